@@ -128,6 +128,10 @@ static void execute_action(struct world *w, const struct action *a)
     case ACTION_CLOSE:
         l->closing = true;
         break;
+    case ACTION_PAUSE:
+    case ACTION_RESUME:
+        REQUIRE(link_at(w, a->as.link.link));
+        break;
     case ACTION_NOTICE: /* only a reassignment lowers a version */
         if (a->as.notice.kind == NOTICE_ROLLBACK || a->as.notice.kind == NOTICE_SPLIT)
             memset(w->known, 0, sizeof w->known);

@@ -187,8 +187,9 @@ void scenario_return_with_backlog(uint64_t seed, struct tally *tally)
     if (!r->is_strict) linearizability_fault_begins(&r->exact.history, 2);
     sim_kill(s, 2);
     fill(r, 0, 2 * KEYS, 0);
-    limit_waits(r, BULK_WAIT_MS_MAX);
-    sim_machine(s, 2)->slowness = seed % 4 < 2 ? 3 : 0;
+    const bool is_slow = seed % 4 < 2;
+    if (!is_slow) limit_waits(r, BULK_WAIT_MS_MAX);
+    sim_machine(s, 2)->slowness = is_slow ? 3 : 0;
     sim_start(s, 2);
     if (!r->is_strict) {
         linearizability_restarted(&r->exact.history, 2, true);
@@ -221,7 +222,7 @@ void scenario_new_id_with_many_keys(uint64_t seed, struct tally *tally)
     finish(r);
 }
 
-/* Node 2 is frozen, has a stuck disk, or merges twenty times as slowly. */
+/* Node 2 is frozen, has a stuck disk, or merges fifty times as slowly. */
 void scenario_import_with_sick_peer(uint64_t seed, struct tally *tally)
 {
     struct event_run *r = begin(seed - seed % 2, 0, tally);
@@ -235,7 +236,7 @@ void scenario_import_with_sick_peer(uint64_t seed, struct tally *tally)
     serve(r, 100);
     if (seed % 3 == 0) sim_pause(s, 2);
     if (seed % 3 == 1) sim_hold_disk(s, 2, true);
-    if (seed % 3 == 2) sim_machine(s, 2)->slowness = 19;
+    if (seed % 3 == 2) sim_machine(s, 2)->slowness = 49;
     bursts_import(&r->bursts, 0, KEYS, KEYS / 2, 0);
     scenario_expect(s, await_bursts(r) < healthy_ms + WAIT_MS_MAX, "a sick peer delays an import once, and briefly");
     finish(r);

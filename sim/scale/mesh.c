@@ -130,6 +130,8 @@ static void execute_action(struct mesh *m, uint32_t node, struct action *a)
         if (a->as.notice.kind == NOTICE_LINK_BROKEN)
             fprintf(stderr, "n%u: %s: %s\n", node, a->as.notice.node, a->as.notice.detail);
         break;
+    case ACTION_PAUSE:
+    case ACTION_RESUME:
     case ACTION_ROTATE:
     case ACTION_SNAPSHOT:
     case ACTION_ADMIN_REPLY:

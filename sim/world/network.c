@@ -263,6 +263,12 @@ void network_close(struct sim *s, uint32_t node, link_id link)
     down_soon(s, wire, end);
 }
 
+void network_set_paused(struct sim *s, uint32_t node, link_id link, bool is_paused)
+{
+    uint32_t wire, end;
+    if (find_end(s, node, link, &wire, &end)) s->network.wires[wire].ends[end].is_paused = is_paused;
+}
+
 static void node_event(struct sim *s, uint32_t node, enum event_kind kind, link_id link, struct bytes bytes,
                        const char *reason)
 {
@@ -308,7 +314,7 @@ static void run_deliver(struct sim *s, const struct sim_task *task)
         return;
     }
     const enum intake intake = node_intake(sim_machine(s, e->node)->node);
-    if (intake == INTAKE_NONE || (intake == INTAKE_ONE_READ && e->has_had_one_read)) {
+    if (e->is_paused || intake == INTAKE_NONE || (intake == INTAKE_ONE_READ && e->has_had_one_read)) {
         e->scheduled = true;
         end_schedule(s, SIM_TASK_DELIVER, task->wire, task->end, s->now_ms + (s->options.reads_soon ? 1 : POLL_MS));
         return;

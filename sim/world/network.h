@@ -37,6 +37,7 @@ struct wire_end {
     uint64_t queued;            /* bytes in transit to this end */
     uint64_t unreported;        /* bytes sent from this end and not yet reported in LINK_SENT */
     bool has_had_one_read;      /* under INTAKE_ONE_READ */
+    bool is_paused;             /* ACTION_PAUSE */
 };
 struct wire {
     struct wire_end ends[2];
@@ -75,6 +76,7 @@ struct network {
 void network_connect(struct sim *s, uint32_t node, link_id link, const char *address);
 void network_send(struct sim *s, uint32_t node, link_id link, struct shared *bytes);
 void network_close(struct sim *s, uint32_t node, link_id link);
+void network_set_paused(struct sim *s, uint32_t node, link_id link, bool is_paused);
 void network_run_task(struct sim *s, const struct sim_task *task);
 /* Closes the links of a process that has ended. If is_visible, its peers see them close. */
 void network_node_gone(struct sim *s, uint32_t node, bool is_visible);

@@ -133,6 +133,10 @@ static void execute_action(struct sim *s, uint32_t node, struct action *a)
     case ACTION_CLOSE:
         network_close(s, node, a->as.link.link);
         break;
+    case ACTION_PAUSE:
+    case ACTION_RESUME:
+        network_set_paused(s, node, a->as.link.link, a->kind == ACTION_PAUSE);
+        break;
     case ACTION_NOTICE:
         record_notice(s, node, &a->as.notice);
         if (a->as.notice.kind == NOTICE_CAUGHT_UP) sim_machine(s, node)->is_newcomer = false;

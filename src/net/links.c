@@ -350,6 +350,18 @@ void links_set_intake(struct links *l, enum intake intake)
     }
 }
 
+void links_set_paused(struct links *l, link_id id, bool is_paused)
+{
+    struct tcp_link *k = find(l, id);
+    if (!k || k->state != LINK_UP) return;
+    k->is_paused = is_paused;
+    k->reads_little = true;
+    if (is_paused)
+        tcp_link_read_stop(k);
+    else if (l->intake != INTAKE_NONE)
+        tcp_link_read_start(k);
+}
+
 void links_stop(struct links *l, void (*stopped)(void *context))
 {
     l->stopped = stopped;

@@ -46,6 +46,8 @@ size_t links_try_send(struct links *l, link_id id, const struct iovec *parts, ui
 void links_flush(struct links *l);
 /* Sets the backpressure on reading from links. */
 void links_set_intake(struct links *l, enum intake intake);
+/* ACTION_PAUSE and ACTION_RESUME. */
+void links_set_paused(struct links *l, link_id id, bool is_paused);
 
 /* Closes all links as links_close does, and calls stopped when none is left, which may be at once. */
 void links_stop(struct links *l, void (*stopped)(void *context));

@@ -152,7 +152,7 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
 {
     (void)suggested;
     struct tcp_link *k = handle->data;
-    *ret_buf = uv_buf_init((char *)k->links->read_buffer, LINK_READ_BYTES);
+    *ret_buf = uv_buf_init((char *)k->links->read_buffer, k->reads_little ? LINK_LITTLE_READ_BYTES : LINK_READ_BYTES);
 }
 
 /* Whether the peer's first bytes start an authentication, which the core would see as an invalid frame. */
@@ -214,6 +214,7 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
     }
     const struct bytes received = bytes_of(buf->base, (size_t)got);
     if (k->state == LINK_CLOSING) return;
+    k->reads_little &= received.len == buf->len;
     if (k->tls)
         receive_ciphertext(k, received);
     else
@@ -223,7 +224,7 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
 
 void tcp_link_read_start(struct tcp_link *k)
 {
-    if (k->is_reading) return;
+    if (k->is_reading || (k->is_paused && k->state == LINK_UP)) return;
     int status = uv_read_start((uv_stream_t *)&k->tcp, on_alloc, on_read);
     if (status != 0) {
         tcp_link_end(k, loop_strerror(status));

@@ -21,6 +21,7 @@
  * below the core's limit (HANDSHAKES_MAX). */
 #define LINK_UNAUTHENTICATED_MAX 64
 #define LINK_READ_BYTES (64u << 10)
+#define LINK_LITTLE_READ_BYTES (8u << 10)
 #define LINK_CONNECT_MS 5000 /* per address */
 #define LINK_CLOSE_MS 1000
 #define LINK_REASON_BYTES 128
@@ -51,10 +52,12 @@ struct tcp_link {
     struct tcp_link *next_unflushed;
     bool is_unflushed, is_writing, is_reading, is_down_reported, is_looking_up, has_shut_down, has_received;
     bool is_unauthenticated;
-    uint64_t network; /* the remote IPv4 address or IPv6 /64 prefix of an incoming link */
-    bool is_known;    /* the core knows this link */
-    uint32_t handles; /* open handles: socket and timer */
-    int idle_fd;      /* its socket while links_try_send may write to it, otherwise -1 */
+    bool is_paused;    /* by the core */
+    bool reads_little; /* since it was paused, each read has filled its buffer */
+    uint64_t network;  /* the remote IPv4 address or IPv6 /64 prefix of an incoming link */
+    bool is_known;     /* the core knows this link */
+    uint32_t handles;  /* open handles: socket and timer */
+    int idle_fd;       /* its socket while links_try_send may write to it, otherwise -1 */
 
     uv_tcp_t tcp;
     uv_timer_t timer; /* connect, authentication and close timeouts */

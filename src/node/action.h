@@ -35,6 +35,8 @@ enum action_kind {
     ACTION_CONNECT,     /* dial; the greeting is sent by the shell; answer EVENT_LINK_UP or _DOWN */
     ACTION_SEND,        /* queue these bytes on the link, in order; the shell takes one reference */
     ACTION_CLOSE,       /* send what is queued within a second, then close */
+    ACTION_PAUSE,       /* stop reading from the link; a few reads may still be reported */
+    ACTION_RESUME,      /* read from it again, a little at a time until it has been drained */
     ACTION_NOTICE,      /* a message for the operator */
     ACTION_ADMIN_REPLY, /* the result of this ticket's EVENT_ADMIN_REQUEST; exactly one each */
     ACTION_ACKED,       /* the result of this ticket's EVENT_ACK; exactly one each */

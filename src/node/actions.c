@@ -22,6 +22,8 @@ void action_release(struct action *a)
     case ACTION_ROTATE:
     case ACTION_CONNECT:
     case ACTION_CLOSE:
+    case ACTION_PAUSE:
+    case ACTION_RESUME:
     case ACTION_NOTICE:
     case ACTION_ACKED:
     case ACTION_STOPPED:

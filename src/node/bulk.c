@@ -2,17 +2,26 @@
 #include "node/bulk.h"
 
 #include "keyspace/replica.h"
+#include "node/commit.h"
 #include "node/context.h"
-#include "node/replication/lock_role.h"
+#include "node/replication/lock.h"
 
 #define DEBT_CELLS_PER_ENTRY 8u /* GC visits an entry several times before it is freed */
-#define DEBT_SLICES_MAX 7u      /* in one step */
-#define WINDOW_SLICES 12u
-#define ALLOWANCE_SLICES 4u
+#define REPAYMENT_DIVISOR 8u
+#define REPAYMENT_SLICES_MAX 32u
+#define WINDOW_SLICES 2u
+#define BACKLOG_SLICES 12u
+#define ENTRY_BYTES 16u           /* at least, in a block */
+#define PATIENCE_MS_PER_SLICE 20u /* a peer that merges more slowly, some 50,000 entries a second, is sick */
+
+struct debt {
+    uint64_t entries; /* that have been accounted for */
+    uint64_t cells;
+};
 
 struct bulk {
     struct bulk_gate gate;
-    struct bulk_debt expiry;
+    struct debt debts[DEBTORS];
     uint64_t awaited_append; /* takes the writes that have used up the allowance; 0: some of it is left */
     bool may_run;
 };
@@ -34,14 +43,27 @@ void bulk_continue_at(struct node *n, uint64_t at_ms)
     n->wake.bulk_ms = lesser(n->wake.bulk_ms, at_ms);
 }
 
-uint32_t bulk_repay(const struct node *n, struct bulk_debt *debt)
+uint32_t bulk_repay(struct node *n, enum debtor debtor)
 {
+    struct debt *debt = &n->bulk->debts[debtor];
     const uint64_t entries = replicas_entries_added(n->replicas);
     debt->cells += DEBT_CELLS_PER_ENTRY * (entries - debt->entries);
     debt->entries = entries;
-    const uint64_t cells = lesser(debt->cells, (uint64_t)DEBT_SLICES_MAX * n->config.slice_cells);
+    const uint64_t cells =
+        lesser(debt->cells / REPAYMENT_DIVISOR, (uint64_t)REPAYMENT_SLICES_MAX * n->config.slice_cells);
     debt->cells -= cells;
     return (uint32_t)cells;
+}
+
+void bulk_forgive(struct node *n, enum debtor debtor)
+{
+    n->bulk->debts[debtor] = (struct debt){ .entries = replicas_entries_added(n->replicas) };
+}
+
+static bool is_in_debt(const struct node *n)
+{
+    const uint64_t cells = n->bulk->debts[DEBTOR_EXPIRY].cells + n->bulk->debts[DEBTOR_GC].cells;
+    return cells > (uint64_t)REPAYMENT_DIVISOR * n->config.slice_cells;
 }
 
 void bulk_begin_step(struct node *n, bool timed)
@@ -50,28 +72,50 @@ void bulk_begin_step(struct node *n, bool timed)
     b->may_run = timed;
     if (!timed) return;
     n->wake.bulk_ms = UINT64_MAX;
-    if (keyspace_expire(n->keyspace, n->config.slice_cells + bulk_repay(n, &b->expiry)))
+    if (keyspace_expire(n->keyspace, n->config.slice_cells + bulk_repay(n, DEBTOR_EXPIRY)))
         bulk_continue_at(n, n->now_ms);
     else
-        b->expiry.cells = 0;
+        bulk_forgive(n, DEBTOR_EXPIRY);
 }
 
 /* --- Bulk writers --- */
 
-uint64_t bulk_window(const struct node *n)
+uint64_t bulk_backlog(const struct node *n)
+{
+    return (uint64_t)BACKLOG_SLICES * n->config.slice_cells;
+}
+
+static uint64_t window(const struct node *n)
 {
     return (uint64_t)WINDOW_SLICES * n->config.slice_cells;
+}
+
+/* Rule (4). All entries count, since the peer may be busy with other writers, but only with some of this node's. */
+static uint64_t earn_patience(const struct node *n, struct peer_link *l, uint64_t merged)
+{
+    struct bulk_link *b = &l->bulk;
+    if (merged == b->merged) return 0;
+    uint64_t total = 0;
+    for (uint32_t i = 1; i < l->digest.count; i++) total += l->digest.entries[i].known;
+    const uint64_t entries = total - lesser(total, b->merged_of_all);
+    b->merged = merged;
+    b->merged_of_all = total;
+    return lesser(entries, UINT32_MAX) * PATIENCE_MS_PER_SLICE / n->config.slice_cells;
 }
 
 /* Rules (3) and (4). */
 static bool is_awaited(struct node *n, struct peer_link *l)
 {
-    uint64_t *until_ms = &l->bulk.healthy_until_ms;
+    struct bulk_link *b = &l->bulk;
     const uint64_t published = replicas_version(n->replicas, n->own)->known;
-    const bool is_within =
-        l->digest.received_full && published <= digest_lookup(&l->digest, n->own).known + bulk_window(n);
-    *until_ms = is_within ? UINT64_MAX : lesser(*until_ms, n->now_ms + n->config.barrier_timeout_ms);
-    return !is_within && n->now_ms < *until_ms;
+    const uint64_t merged = digest_lookup(&l->digest, n->own).known, earned_ms = earn_patience(n, l, merged);
+    if (b->outside_ms > 0) b->patience_ms -= lesser(b->patience_ms, n->now_ms - b->outside_ms);
+    b->outside_ms = l->digest.received_full && published <= merged + window(n) ? 0 : n->now_ms;
+    if (b->patience_ms > 0)
+        b->patience_ms = lesser(b->patience_ms + earned_ms, n->config.barrier_timeout_ms);
+    else if (b->outside_ms == 0)
+        b->patience_ms = n->config.barrier_timeout_ms;
+    return b->outside_ms > 0 && b->patience_ms > 0;
 }
 
 /* Rule (5). */
@@ -81,7 +125,7 @@ static void report_progress(struct node *n, struct peer_link *l)
     if (replica == REPLICA_NONE || !node_may_answer(l)) return;
     const uint64_t reported = digest_lookup(&l->digest, replica).sent_known;
     if (replicas_version(n->replicas, replica)->known >= reported + n->config.slice_cells)
-        sync_send_digest(n, l, replica);
+        sync_send_digest(n, l, REPLICA_NONE);
 }
 
 /* The node's own disk has to keep up too, or one commit could be larger than the window. */
@@ -91,20 +135,56 @@ static void renew_allowance(struct node *n, bool awaits_peer)
     if (b->awaited_append == 0) b->awaited_append = n->commits.appended + keyspace_is_dirty(n->keyspace);
     const uint64_t unpublished = n->own_seq - replicas_version(n->replicas, n->own)->known;
     const bool is_committed = n->commits.appended >= b->awaited_append || !keyspace_is_dirty(n->keyspace);
-    if (awaits_peer || !is_committed || unpublished > bulk_window(n)) {
+    if (awaits_peer || is_in_debt(n) || !is_committed || unpublished > window(n)) {
         bulk_continue_at(n, n->now_ms + n->config.barrier_period_ms);
         return;
     }
     b->awaited_append = 0;
-    atomic_store(&b->gate.allowance, (int64_t)ALLOWANCE_SLICES * BULK_SLICE_BYTES);
+    atomic_store(&b->gate.allowance, BULK_SLICE_BYTES);
 }
 
-void bulk_pace_writers(struct node *n)
+/* --- Other regions --- */
+
+static void set_reading(struct node *n, struct peer_link *l, enum bulk_reading reading)
+{
+    const bool is_paused = reading != BULK_READS, was_paused = l->bulk.reading != BULK_READS;
+    l->bulk.reading = reading;
+    l->bulk.since_us = n->now_us;
+    struct action *a = is_paused != was_paused ? node_act(n, is_paused ? ACTION_PAUSE : ACTION_RESUME) : NULL;
+    if (a) a->as.link.link = l->id;
+}
+
+void bulk_note_read(struct node *n, struct peer_link *l)
+{
+    if (!lock_is_timed(n) || l->stage != LINK_ESTABLISHED || link_is_tunnel(l) || l->bulk.reading != BULK_READS) return;
+    const bool has_slice = staging_blocks(n)->bytes >= (uint64_t)ENTRY_BYTES * n->config.slice_cells;
+    if (!has_slice || !n->members.members[l->member].coordination.is_foreign) return;
+    set_reading(n, l, BULK_AWAITS_MERGE);
+    l->bulk.append = n->commits.appended + 1;
+    l->bulk.until_ms = n->now_ms + n->config.barrier_timeout_ms; /* the link also carries heartbeats */
+}
+
+/* A step does not know how long it takes, so the next one measures the merge. */
+static void step_reading(struct node *n, struct peer_link *l)
+{
+    struct bulk_link *b = &l->bulk;
+    if (b->reading == BULK_HAS_MERGED && n->now_us > b->since_us) {
+        b->until_ms = lesser(b->until_ms, n->now_ms + (n->now_us - b->since_us) / 1000);
+        set_reading(n, l, BULK_RESTS);
+    }
+    if (b->reading == BULK_AWAITS_MERGE && n->commits.merged >= b->append) set_reading(n, l, BULK_HAS_MERGED);
+    if (b->reading == BULK_AWAITS_MERGE && n->commits.appended < b->append) commit_hurry(n, true);
+    if (n->now_ms >= b->until_ms) set_reading(n, l, BULK_READS);
+    if (b->reading != BULK_READS) bulk_continue_at(n, b->reading == BULK_HAS_MERGED ? n->now_ms : b->until_ms);
+}
+
+void bulk_pace(struct node *n)
 {
     struct bulk_gate *g = &n->bulk->gate;
     if (lock_role(n) == ROLE_UNUSED) return;
     bool awaits_peer = false;
     FOR_EACH_PEER (n, l) {
+        if (l->bulk.reading != BULK_READS) step_reading(n, l);
         if (!region_includes(&n->members.members[l->member])) continue;
         awaits_peer |= is_awaited(n, l);
         report_progress(n, l);

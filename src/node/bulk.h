@@ -3,12 +3,16 @@
  * (docs/internals/BULK_WORK.md). Private to src/node; workers see bulk_gate.h.
  *
  *  (1) The node does a slice of its own bulk work only in a timed step. The next one comes from its timer, so all
- * events that have arrived meanwhile come first. (2) Each new entry adds to a debt, which enlarges the slices of expiry
- * and GC. They thus keep up with any load. (3) Once the lock has been used, a bulk writer waits while a healthy peer of
- * the region lacks more than a window of this node's entries. That includes GC, except for its debt. So little is
- * queued ahead of the lock's messages. (4) A peer is healthy from the moment that it is within the window, until it has
- * been outside for a barrier timeout. (5) A node reports to its peer after each slice of that peer's entries that it
- * has merged. */
+ *      events that have arrived meanwhile come first.
+ *  (2) Each new entry adds to a debt, which enlarges the slices of expiry and GC. They thus keep up with any load. The
+ *      writers of rule (3) wait for a large debt, so that the slices stay short while the lock is in use.
+ *  (3) Once the lock has been used, a bulk writer waits while a healthy peer of the region lacks more than a window of
+ *      this node's entries. That includes GC, except for its debt. So little is queued ahead of the lock's messages.
+ *  (4) The writers have a barrier timeout of patience with a peer, which earns more by merging. Once that has run out,
+ *      the peer is sick until it is within the window again.
+ *  (5) A node reports to its peer after each slice of that peer's entries that it has merged.
+ *  (6) Other regions' writers do not wait. While the lock is in use, the node reads their links one slice at a time,
+ *      and rests after each for as long as it took to merge. */
 #ifndef QUIPU_NODE_BULK_H
 #define QUIPU_NODE_BULK_H
 
@@ -17,21 +21,30 @@
 
 #define BULK_SLICE_CELLS_DEFAULT 1024u
 
-/* Rule (2), for one kind of work. */
-struct bulk_debt {
-    uint64_t entries; /* that have been accounted for */
-    uint64_t cells;   /* set it to 0 when no work is left */
-};
+/* Rule (2). */
+enum debtor { DEBTOR_EXPIRY, DEBTOR_GC, DEBTORS };
 
-/* Rule (4). Per link. */
+/* Rule (6). The link is paused in all states but the first. */
+enum bulk_reading { BULK_READS, BULK_AWAITS_MERGE, BULK_HAS_MERGED, BULK_RESTS };
+
 struct bulk_link {
-    uint64_t healthy_until_ms; /* UINT64_MAX within the window */
+    /* Rule (4) */
+    uint64_t patience_ms;           /* 0: the peer is sick */
+    uint64_t merged, merged_of_all; /* the entries for which it has earned patience: this node's, and any node's */
+    uint64_t outside_ms;            /* the last step, if it was outside the window then; otherwise 0 */
+    /* Rule (6) */
+    enum bulk_reading reading;
+    uint64_t append;   /* that has the slice */
+    uint64_t since_us; /* of that state */
+    uint64_t until_ms; /* the end of the pause, at the latest */
 };
 
 /* Call before the step's other work. It expires keys. */
 void bulk_begin_step(struct node *n, bool timed);
 /* Call after lock_step. */
-void bulk_pace_writers(struct node *n);
+void bulk_pace(struct node *n);
+/* Rule (6). Call after a read from the link. */
+void bulk_note_read(struct node *n, struct peer_link *l);
 struct bulk_gate *bulk_gate(struct node *n);
 
 /* Rule (1). */
@@ -39,8 +52,10 @@ bool bulk_may_run(const struct node *n);
 /* Work is left. Each timed step forgets the earlier calls. */
 void bulk_continue_at(struct node *n, uint64_t at_ms);
 /* Rule (2): the cells to add to this slice. */
-uint32_t bulk_repay(const struct node *n, struct bulk_debt *debt);
-/* Rule (3), in entries. A longer queue is a backlog. */
-uint64_t bulk_window(const struct node *n);
+uint32_t bulk_repay(struct node *n, enum debtor debtor);
+/* Call when it has nothing left to do, or nothing that it can do now. */
+void bulk_forgive(struct node *n, enum debtor debtor);
+/* More entries than this are a backlog, which no healthy peer has under rule (3). */
+uint64_t bulk_backlog(const struct node *n);
 
 #endif

@@ -352,10 +352,10 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     catch_up_step(n);
     do lock_step(n);
     while (turns_step(n));
+    bulk_pace(n);
     if (commit_is_hurried(n)) begin_append(n, demand);
     if (commit_is_hurried(n) && n->commits.awaits_writers) lock_step(n); /* lock.h, (8) */
     if (n->commits.published < n->commits.written && FORCE(RELEASE_EARLY)) (void)early_release_publish(n);
-    bulk_pace_writers(n);
     strict_status_step(n, timed);
     pump_links(n, event);
     tunnels_flush(n);

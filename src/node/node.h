@@ -95,7 +95,7 @@ enum intake {
     INTAKE_NONE,     /* node_takes_bytes is false */
 };
 enum intake node_intake(const struct node *n);
-/* Whether a reassignment or the repair of a corrupt journal waits for a snapshot, and not only disk space. */
+/* Whether a reassignment, the repair of a corrupt journal or much garbage waits for a snapshot. */
 bool node_awaits_snapshot(const struct node *n);
 
 /* Set while clients must wait for the initial sync. Any thread may read it while the node exists. */

@@ -4,6 +4,7 @@
 #include "base/force.h"
 #include "node/commit.h"
 #include "node/context.h"
+#include "node/gc/gc.h"
 #include "node/records.h"
 
 enum snapshot_stage { SNAPSHOT_NONE, SNAPSHOT_ROTATING, SNAPSHOT_WAITING, SNAPSHOT_RUNNING };
@@ -103,7 +104,7 @@ void snapshots_request_repair(struct node *n)
 
 bool node_awaits_snapshot(const struct node *n)
 {
-    return n->reassignments_due || n->snapshots->is_repair_due;
+    return n->reassignments_due || n->snapshots->is_repair_due || gc_awaits_snapshot(n);
 }
 
 bool snapshots_is_running(const struct node *n)

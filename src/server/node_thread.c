@@ -124,6 +124,10 @@ static enum err carry_out(struct node_thread *nt, struct action *a)
     case ACTION_CLOSE:
         links_close(nt->links, a->as.link.link);
         return ERR_OK;
+    case ACTION_PAUSE:
+    case ACTION_RESUME:
+        links_set_paused(nt->links, a->as.link.link, a->kind == ACTION_PAUSE);
+        return ERR_OK;
     case ACTION_NOTICE:
         notice_log(&a->as.notice);
         return ERR_OK;

@@ -2,18 +2,19 @@
 #include "node/gc/gc.h"
 
 #include "keyspace/gc/collect.h"
+#include "keyspace/ops/tombstones.h"
 #include "node/context.h"
 #include "node/gc/retire.h"
 #include "node/snapshots.h"
 
 #define UNSYNCED_SLICES_MAX 4u
+#define MUCH_GARBAGE_DIVISOR 16u
 #define PAUSED_MS 5u                /* between attempts while the disk or a peer is behind */
 #define FUTILE_MS 25u               /* after a pass that has achieved little: its counters may wait for a long time */
 #define DIGEST_ENTRIES_PER_MS 5000u /* computing the watermarks of a large cluster takes time as well */
 
 struct gc {
-    struct bulk_debt debt;
-    bool has_more;
+    bool has_more, awaits_snapshot;
     uint32_t unsynced; /* entries rewritten since bulk_append */
     uint64_t pass_at_ms;
     uint64_t rewrite_append; /* commits the last entry that was rewritten */
@@ -59,7 +60,7 @@ static uint64_t next_round(struct node *n, const struct gc_pass *pass)
 static uint32_t slice_cells(struct node *n)
 {
     const bool may_write = n->commits.synced >= n->gc->bulk_append && bulk_gate_is_open(bulk_gate(n));
-    return (may_write ? n->config.slice_cells : 0) + bulk_repay(n, &n->gc->debt);
+    return (may_write ? n->config.slice_cells : 0) + bulk_repay(n, DEBTOR_GC);
 }
 
 static void note_rewrites(struct node *n, uint32_t count)
@@ -74,6 +75,11 @@ static void note_rewrites(struct node *n, uint32_t count)
     gc->unsynced = 0;
 }
 
+static bool has_much_garbage(const struct node *n)
+{
+    return keyspace_tombstones(n->keyspace).bytes > keyspace_bytes_cached(n->keyspace) / MUCH_GARBAGE_DIVISOR;
+}
+
 static void collect(struct node *n)
 {
     struct gc *gc = n->gc;
@@ -85,6 +91,7 @@ static void collect(struct node *n)
     });
     const uint32_t cells = slice_cells(n);
     gc->has_more = mode != GC_PAUSED;
+    gc->awaits_snapshot = gc->has_more && snapshots_has_boundary(n) && has_much_garbage(n);
     gc->pass_at_ms = n->now_ms + (gc->has_more ? PAUSED_MS : 0);
     if (!gc->has_more || cells == 0) return;
     struct gc_pass pass = { .cells_max = cells };
@@ -97,6 +104,7 @@ static void collect(struct node *n)
     note_rewrites(n, (uint32_t)pass.written);
     const bool is_futile = 16 * (pass.dropped + pass.written) < cells;
     const uint64_t pause_ms = (uint64_t)n->links_count * replicas_count(n->replicas) / DIGEST_ENTRIES_PER_MS;
+    if (is_futile) bulk_forgive(n, DEBTOR_GC);
     gc->has_more = pass.more;
     gc->pass_at_ms = n->now_ms + pause_ms + (!pass.more ? GC_PASS_MS : is_futile ? FUTILE_MS : 0);
 }
@@ -110,8 +118,13 @@ void gc_tick(struct node *n)
     if (n->gc->has_more)
         bulk_continue_at(n, n->gc->pass_at_ms);
     else
-        n->gc->debt.cells = 0;
+        bulk_forgive(n, DEBTOR_GC);
     retire_step(n);
+}
+
+bool gc_awaits_snapshot(const struct node *n)
+{
+    return n->gc->awaits_snapshot;
 }
 
 void gc_note_refetch(struct node *n)

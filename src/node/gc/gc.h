@@ -12,6 +12,8 @@
 
 /* Call on every tick, before anything that reads the absence of a member. */
 void gc_tick(struct node *n);
+/* Whether a running snapshot keeps much memory from being freed. */
+bool gc_awaits_snapshot(const struct node *n);
 /* A block with older versions was accepted. No tombstone is dropped until it is merged. */
 void gc_note_refetch(struct node *n);
 /* GC has run without this member so far, so rule (3) of outage.h applies. */

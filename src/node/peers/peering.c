@@ -403,7 +403,10 @@ void peering_take(struct node *n, const struct event *event)
     }
     struct peer_link *l = link_find(n, id);
     if (!l) return;
-    if (event->kind == EVENT_LINK_BYTES) link_bytes(n, l, event->as.link.bytes);
+    if (event->kind == EVENT_LINK_BYTES) {
+        link_bytes(n, l, event->as.link.bytes);
+        bulk_note_read(n, l);
+    }
     if (event->kind == EVENT_LINK_DOWN) link_down(n, l, event->as.link.reason, event->as.link.failure);
     if (event->kind == EVENT_LINK_SENT) {
         REQUIRE(event->as.link.sent <= l->outstanding);

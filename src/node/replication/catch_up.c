@@ -97,7 +97,7 @@ static bool awaits_relay_of(struct node *n, uint32_t replica, uint32_t limit_ms)
     if (is_new) w->to = digest_lookup(&relay->digest, replica).known;
     if (is_new || (w->accepted != sync_progress(sync) && !is_foreign)) w->since_ms = n->now_ms;
     w->accepted = sync_progress(sync);
-    const bool is_backlog = w->to > known + bulk_window(n) && !is_foreign;
+    const bool is_backlog = w->to > known + bulk_backlog(n) && !is_foreign;
     const uint64_t waited_ms = n->now_ms - w->since_ms;
     if (waited_ms >= (is_backlog ? NO_PROGRESS_MS : limit_ms)) return false;
     if (is_backlog) catch_up_fall_behind(n);

@@ -152,7 +152,7 @@ static void receive_block(struct node *n, struct peer_link *l, struct bytes body
         return;
     }
     if (!takes_blocks_of(n, block.replica)) return;
-    if (boundary > block.header.to + bulk_window(n) || node_intake(n) != INTAKE_ALL) l->backlog_ms = n->now_ms;
+    if (boundary > block.header.to + bulk_backlog(n) || node_intake(n) != INTAKE_ALL) l->backlog_ms = n->now_ms;
     reassemble(n, l, &block);
 }
 

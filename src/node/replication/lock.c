@@ -262,6 +262,7 @@ void lock_step(struct node *n)
     FOR_EACH_PEER (n, l) take_messages(n, l);
     const bool has_clients = has_waiters || is_in_use(n);
     const struct lock_condition c = lock_role_step(n, &k->shared, has_clients);
+
     if (k->queue == QUEUE_RESERVED && c.role != ROLE_COMPETES) k->queue = QUEUE_WAITING;
     if (has_waiters ? k->queue < QUEUE_RESERVED : k->queue == QUEUE_WAITING)
         set_queue(n, has_waiters ? QUEUE_WAITING : QUEUE_NONE);

@@ -206,6 +206,7 @@ static void pump_own(struct node *n, struct peer_link *l)
     bool may_wait =
         n->config.durability_sync && l->cursor >= acks_wanted_to(n) && top - l->cursor < BACKLOG_OWN_BASE / 2;
     may_wait &= !barrier_is_awaited(&l->barrier) && l->cursor >= l->votes.awaited_seq;
+    may_wait &= top - l->cursor < n->config.slice_cells || !atomic_load(&bulk_gate(n)->is_paced);
     /* The next holder's entries will depend on these (unsynced.h). */
     may_wait &= !unsynced_includes(n, n->own) || !region_includes(&n->members.members[l->member]);
     /* The intervals are aligned, so that all links send at the same time. */

@@ -193,6 +193,9 @@ static enum err pair_execute(struct pair *p, uint32_t which, const struct action
     case ACTION_CLOSE:
         pair_close(p, which, a->as.link.link);
         return ERR_OK;
+    case ACTION_PAUSE:
+    case ACTION_RESUME:
+        return ERR_OK;
     case ACTION_NOTICE:
         n->notices[a->as.notice.kind]++;
         n->last[a->as.notice.kind] = a->as.notice;
