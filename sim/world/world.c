@@ -212,7 +212,7 @@ void sim_arm(struct sim *s, uint32_t node)
     struct machine *m = sim_machine(s, node);
     if (!m->up || m->is_wake_queued) return;
     uint64_t wake = clock_sim_ms(&m->clock, node_wake_at_ms(m->node));
-    if (wake <= s->now_ms) wake = s->now_ms + 1;
+    wake = greater(wake, greater(s->now_ms, m->busy_until_us / 1000) + 1); /* as the server's timer, after the step */
     if (m->wake_ms > s->now_ms && m->wake_ms <= wake) return;
     m->wake_ms = wake;
     *sim_schedule(s, wake) = (struct sim_task){ .kind = SIM_TASK_WAKE, .node = node, .incarnation = m->incarnation };

@@ -2,8 +2,8 @@
 /* bulk: work on many keys runs in slices, and yields to clients and to the region lock between them
  * (docs/internals/BULK_WORK.md). Private to src/node; workers see bulk_gate.h.
  *
- *  (1) The node does a slice of its own bulk work only in a timed step. The next one comes from its timer, so all
- *      events that have arrived meanwhile come first.
+ *  (1) The node continues its own bulk work only in a timed step, by one slice. The next such step comes from its
+ *      timer, so all events that have arrived meanwhile come first.
  *  (2) Each new entry adds to a debt, which enlarges the slices of expiry and GC. They thus keep up with any load. The
  *      writers of rule (3) wait for a large debt, so that the slices stay short while the lock is in use.
  *  (3) Once the lock has been used, a bulk writer waits while a healthy peer of the region lacks more than a window of

@@ -155,7 +155,8 @@ void reconcile_step(struct node *n)
 {
     struct reconcile *run = n->reconcile;
     struct peer_link *next = run->link == 0 && reconcile_may_remove(n) ? resync_next_link(n) : NULL;
-    if (next && n->now_ms >= next->resync.not_before_ms && !awaits_deltas(n, next)) run->link = next->id;
+    const bool is_new = next && n->now_ms >= next->resync.not_before_ms && !awaits_deltas(n, next);
+    if (is_new) run->link = next->id;
     if (run->link == 0) return;
     struct peer_link *l = link_find(n, run->link);
     if (!l || l->stage != LINK_ESTABLISHED) {
@@ -163,7 +164,7 @@ void reconcile_step(struct node *n)
         return;
     }
     if (!reconcile_may_remove(n)) run->is_walked = true;
-    int64_t cells = bulk_may_run(n) ? (int64_t)STEP_SLICES * n->config.slice_cells : 0;
+    int64_t cells = is_new || bulk_may_run(n) ? (int64_t)STEP_SLICES * n->config.slice_cells : 0;
     while (cells > 0 && may_query(run, l) && !n->failed) query_next(n, l, &cells);
     if (may_query(run, l)) bulk_continue_at(n, n->now_ms);
     if (run->is_walked && run->unanswered == 0 && n->commits.merged >= run->append) run_end(n, l);

@@ -271,12 +271,13 @@ static void scan_send(struct node *n, struct peer_link *l)
 
 static void pump_scan(struct node *n, struct peer_link *l)
 {
-    if (!l->scheduler.scan && l->scheduler.to_scan.count > 0) scan_start(n, l);
+    const bool is_new = !l->scheduler.scan && l->scheduler.to_scan.count > 0;
+    if (is_new) scan_start(n, l);
     l->scheduler.scan_continues = false;
     if (!l->scheduler.scan || n->failed) return;
     bool walked = false;
     const uint32_t cells = FORCE(SCAN_SLOW) ? 1 : SCAN_SLICES * n->config.slice_cells;
-    node_fail(n, full_scan_walk(l->scheduler.scan, bulk_may_run(n) ? cells : 0, &walked));
+    node_fail(n, full_scan_walk(l->scheduler.scan, is_new || bulk_may_run(n) ? cells : 0, &walked));
     l->scheduler.scan_continues = !walked;
     if (walked && !n->failed) scan_send(n, l);
 }
