@@ -280,7 +280,7 @@ void scenario_strict_races(uint64_t seed, struct tally *tally)
                                          .seeds = 2,
                                          .backoff_ms_max = 1000,
                                          .relays = kind != RACE_RETURNS_BY_ONE_LINK };
-    struct availability a = { .sim = sim_new(&options) };
+    struct availability a = { .sim = sim_new(&options), .wait_ms_max = WAIT_MS_MAX };
     a.sim->tally = tally;
     a.clients = (struct strict_clients){ .sim = a.sim, .think_ms_max = 10, .observe = observe };
     if (kind != RACE_WAKES_AT_TAKEOVER) a.clients.idle_nodes = 1u << (node + 1) % 3; /* it only votes */
