@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from multiprocessing.connection import Connection
 from typing import Callable, Iterator
 
-from load import FILL_BATCH, await_batch, send_batch
+from load import FILL_BATCH, await_batch, run_together, send_batch
 from servers import HOST, TIMEOUT_S, BenchError, Config, Product, Server, running, wait_replicated, writable
 from workloads import Results, Size, Workload
 
@@ -123,7 +123,7 @@ class Cluster:
     def __init__(self, servers: list[Server], config: Config, counters: int):
         self.servers, self.first, self.config, self.counters = servers, servers[0], config, counters
         self.figures: dict[str, float] = {}
-        self.repeated = 0
+        self.replies = self.repeated = 0
         self.errors: list[str] = []
         began = time.monotonic()
         write_local(servers, "INCR k:{n}; EXPIRE k:{n} 86400", KEYS * counters)
@@ -143,6 +143,7 @@ class Cluster:
         finally:
             clients.finish()
         self.figures[f"{event}: longest wait ms"] = clients.longest_ms
+        self.replies += len(clients.values)
         self.repeated += len(clients.values) - len(set(clients.values))
         self.errors += clients.errors
 
@@ -157,6 +158,10 @@ class Cluster:
     def wait_until_freed(self) -> None:
         self.wait_for("it had freed the keys", lambda server: server.call("DBSIZE") == self.keys
                       and "db1" not in server.call("INFO", "keyspace") and garbage(server) == 0)
+
+    def run_events(self) -> None:
+        for event in self.expire, self.load, self.flush, self.come_back, self.join:
+            event()
 
     def expire(self) -> None:
         at = time.time() + 1.5 * EXPIRING * self.seconds_per_counter + 1
@@ -210,8 +215,7 @@ class Cluster:
                 new.wait_for("it was ready", lambda: is_ready(new), POLL_S)
                 new.run_for(1)
             if new.product.is_quipu:
-                subprocess.run([*new.product.command, "leave", "--node", f"{HOST}:{new.port}"], check=True,
-                               stdout=subprocess.DEVNULL, timeout=TIMEOUT_S)
+                run_together([[*new.product.command, "leave", "--node", f"{HOST}:{new.port}"]])
 
 
 @dataclass(frozen=True)
@@ -225,8 +229,7 @@ class BulkEvents(Workload):
     def measure(self, servers: list[Server], size: Size) -> Results:
         cluster = Cluster(servers, self.config, size.counters)
         while True:
-            for event in cluster.expire, cluster.load, cluster.flush, cluster.come_back, cluster.join:
-                event()
+            cluster.run_events()
             yield {**cluster.figures, "values returned twice": cluster.repeated, "errors": len(cluster.errors)}
             cluster.repeated, cluster.errors = 0, []
 

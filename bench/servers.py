@@ -54,6 +54,7 @@ class Config:
     last_sync_ms: float = 0  # replaces sync_ms on the last server
     max_memory: int = 0  # Quipu only
     id_window_s: int = 0  # 0: the default
+    barrier_timeout_ms: int = 0  # likewise
 
 
 class LinkDelay:
@@ -90,6 +91,7 @@ class Server:
                        *(["--consistency", config.consistency] if config.consistency else []),
                        *(["--max-memory", str(config.max_memory)] if config.max_memory else []),
                        *(["--id-window-ms", str(config.id_window_s * 1000)] if config.id_window_s else []),
+                       *(["--barrier-timeout-ms", str(config.barrier_timeout_ms)] if config.barrier_timeout_ms else []),
                        "--peers", f"{HOST}:{primary.peer_port}" if primary else ""]
         else:
             options = ["--bind", HOST, "--port", str(self.port), "--dir", str(folder), "--save", "",

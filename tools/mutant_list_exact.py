@@ -34,7 +34,7 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
     ("lock_grants_uncommitted", "a grant follows all executed writes, not only the committed ones", BARRIER,
      "if (keyspace_is_dirty(n->keyspace)) in->append", "if (keyspace_is_dirty(n->keyspace) && n->failed) in->append"),
     ("lock_lease_from_arrival", "a permission is timed from its request, because a stall can delay the reply", LOCK,
-     "l->barrier.out[BARRIER_LOCK].requested_ms + lease_ms(n);", "n->now_ms + lease_ms(n);"),
+     "out->requested_ms + lease_ms(n);", "n->now_ms + lease_ms(n);"),
     ("lock_lease_too_long", "a permission ends before the peer's timeout", LOCK,
      "return n->config.barrier_timeout_ms - n->config.barrier_timeout_ms / 4;",
      "return n->config.barrier_timeout_ms * 4;"),

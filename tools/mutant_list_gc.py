@@ -442,8 +442,8 @@ GC_MUTANTS = (
         "catch_up_ignores_collected",
         "clients wait until the node has removed what was collected",
         "src/node/replication/catch_up.c",
-        " || resync_is_pending(n)",
-        "",
+        "(is_blocking ? resync_is_pending(n) : resync_is_due(n))",
+        "n->failed",
         scenario="SIM-51"),
     Mutant(
         "receipts_in_one_append",

@@ -106,9 +106,9 @@ TAKEOVERS = tuple(Mutant(*fields, scenario="SIM-43o") for fields in (
      "    if (request->kind != VOTE_PREPARE && !frontier_is_held(n, &request->floor)) {",
      "    if (request->kind == VOTE_QUERY && !frontier_is_held(n, &request->floor)) {"),
     ("strict_never_probes", "a probe precedes a turn that could lose the vote", TURNS,
-     "!atomic_load(&lock->is_partial) && proposer_is_current(n))", "lock && proposer_is_current(n))"),
+     "!lock_lacks_member(n) && proposer_is_current(n))", "proposer_is_current(n))"),
     ("strict_bypasses_lock", "a node without the lock runs no turn", TURNS,
-     "if (lock_role(n) == ROLE_BYPASSES) return", "if (lock_role(n) == ROLE_BYPASSES && n->failed) return"),
+     "if (lock_role(n) == ROLE_BYPASSES)\n", "if (lock_role(n) == ROLE_BYPASSES && n->failed)\n"),
 ))
 
 RACES = tuple(Mutant(*fields, scenario="SIM-43e") for fields in (

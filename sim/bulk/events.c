@@ -211,6 +211,25 @@ void scenario_join_with_many_keys(uint64_t seed, struct tally *tally)
     finish(r);
 }
 
+/* The owner of the backlog is down too, so node 2 fetches it from node 1. */
+void scenario_backlog_of_dead_node(uint64_t seed, struct tally *tally)
+{
+    struct event_run *r = begin(seed - seed % 2, 0, tally);
+    struct sim *s = r->sim;
+    limit_waits(r, 2 * BULK_WAIT_MS_MAX);
+    linearizability_fault_begins(&r->exact.history, 2);
+    sim_kill(s, 2);
+    fill(r, 0, 2 * KEYS, 0);
+    linearizability_fault_begins(&r->exact.history, 0);
+    sim_kill(s, 0);
+    serve(r, 500);
+    sim_start(s, 2);
+    linearizability_restarted(&r->exact.history, 2, true);
+    linearizability_fault_ends(&r->exact.history, 2, false);
+    catch_up(r, 2, 2 * KEYS);
+    finish(r);
+}
+
 void scenario_new_id_with_many_keys(uint64_t seed, struct tally *tally)
 {
     struct event_run *r = begin(seed, 0, tally);
@@ -239,6 +258,17 @@ void scenario_import_with_sick_peer(uint64_t seed, struct tally *tally)
     if (seed % 3 == 2) sim_machine(s, 2)->slowness = 49;
     bursts_import(&r->bursts, 0, KEYS, KEYS / 2, 0);
     scenario_expect(s, await_bursts(r) < healthy_ms + WAIT_MS_MAX, "a sick peer delays an import once, and briefly");
+    finish(r);
+}
+
+/* Node 2 syncs slowly, but merges as fast as the others. So its clients wait only for its disk. */
+void scenario_flush_with_slow_disk(uint64_t seed, struct tally *tally)
+{
+    struct event_run *r = begin(seed - seed % 2, 0, tally);
+    fill(r, 0, KEYS, 0);
+    sim_slow_disk(r->sim, 2, 100);
+    bursts_flush(&r->bursts, 0);
+    await_keys(r, 0);
     finish(r);
 }
 

@@ -47,6 +47,27 @@ static void read_local(struct exact *e, uint32_t node)
     sim_session_end_feed(reader);
 }
 
+static bool has_permission(struct sim *s, uint32_t node, uint32_t peer)
+{
+    if (!sim_is_up(s, node)) return false;
+    FOR_EACH_PEER (sim_node(s, node), l) {
+        if (strcmp(link_name(sim_node(s, node), l), sim_machine(s, peer)->name) != 0) continue;
+        return l->barrier.lock.permission_until_ms > sim_node_ms(s, node);
+    }
+    return false;
+}
+
+/* No fault excuses this. */
+static void check_permissions(struct sim *s)
+{
+    for (uint32_t a = 0; a < s->options.nodes; a++) {
+        for (uint32_t b = 0; b < a; b++) {
+            if (has_permission(s, a, b) && has_permission(s, b, a))
+                oracle_fail(s, a, "LINEARIZABLE", "it and n%u have each other's permission", b);
+        }
+    }
+}
+
 /* Workers run first, so after a stall they act before their node has noticed it. */
 void exact_serve(struct exact *e, uint32_t ms)
 {
@@ -59,6 +80,7 @@ void exact_serve(struct exact *e, uint32_t ms)
         bad_link_step(e->sim, &e->bad_link);
         sim_run_ms(e->sim, 1);
         linearizability_poll(&e->history);
+        check_permissions(e->sim);
     }
 }
 
@@ -431,6 +453,27 @@ void scenario_exact_with_backlog(uint64_t seed, struct tally *tally)
     exact_serve(&e, 3 * BARRIER_TIMEOUT_MS_DEFAULT);
     scenario_expect(e.sim, catch_up_state(sim_node(e.sim, 2)) == CATCH_UP_BLOCKING, "the transfer is still under way");
     exact_serve(&e, 3000);
+    sim_free(e.sim);
+}
+
+/* Node 2 withdraws while it catches up. It then goes on without node 0, which has stalled too briefly to catch up. */
+void scenario_exact_with_stale_withdrawal(uint64_t seed, struct tally *tally)
+{
+    struct exact e;
+    begin(&e, &(struct sim_options){ .seed = seed, .nodes = 3, .unchecked = true, .latency_ms_max = 3 }, tally);
+    for (uint32_t node = 0; node < 3; node++)
+        e.loads[node] = (struct workload){ .think_ms_max = 3, .write_percent = 100, .wait_ms_max = 2 * WAIT_MS_MAX };
+    e.workers[1].is_resting = e.workers[4].is_resting = true;
+    write_on_each_node(&e);
+    for (uint32_t round = 0; round < 4; round++) {
+        exact_serve(&e, 500);
+        sim_slow_disk(e.sim, 1, 30); /* its reply to the poll comes after the withdrawal */
+        fail_node(&e, 2, INJECT_KILL, 300);
+        exact_serve(&e, 15 + sim_random(e.sim, 15));
+        sim_slow_disk(e.sim, 1, 0);
+        fail_node(&e, 0, INJECT_PAUSE, 400 + sim_random(e.sim, 250));
+    }
+    exact_serve(&e, 500);
     sim_free(e.sim);
 }
 

@@ -118,6 +118,11 @@ static bool is_awaited(struct node *n, struct peer_link *l)
     return b->outside_ms > 0 && b->patience_ms > 0;
 }
 
+static bool has_staged_slice(const struct node *n)
+{
+    return staging_blocks(n)->bytes >= (uint64_t)ENTRY_BYTES * n->config.slice_cells;
+}
+
 /* Rule (5). */
 static void report_progress(struct node *n, struct peer_link *l)
 {
@@ -157,8 +162,7 @@ static void set_reading(struct node *n, struct peer_link *l, enum bulk_reading r
 void bulk_note_read(struct node *n, struct peer_link *l)
 {
     if (!lock_is_timed(n) || l->stage != LINK_ESTABLISHED || link_is_tunnel(l) || l->bulk.reading != BULK_READS) return;
-    const bool has_slice = staging_blocks(n)->bytes >= (uint64_t)ENTRY_BYTES * n->config.slice_cells;
-    if (!has_slice || !n->members.members[l->member].coordination.is_foreign) return;
+    if (!has_staged_slice(n) || !n->members.members[l->member].coordination.is_foreign) return;
     set_reading(n, l, BULK_AWAITS_MERGE);
     l->bulk.append = n->commits.appended + 1;
     l->bulk.until_ms = n->now_ms + n->config.barrier_timeout_ms; /* the link also carries heartbeats */
@@ -173,7 +177,6 @@ static void step_reading(struct node *n, struct peer_link *l)
         set_reading(n, l, BULK_RESTS);
     }
     if (b->reading == BULK_AWAITS_MERGE && n->commits.merged >= b->append) set_reading(n, l, BULK_HAS_MERGED);
-    if (b->reading == BULK_AWAITS_MERGE && n->commits.appended < b->append) commit_hurry(n, true);
     if (n->now_ms >= b->until_ms) set_reading(n, l, BULK_READS);
     if (b->reading != BULK_READS) bulk_continue_at(n, b->reading == BULK_HAS_MERGED ? n->now_ms : b->until_ms);
 }
@@ -189,6 +192,7 @@ void bulk_pace(struct node *n)
         awaits_peer |= is_awaited(n, l);
         report_progress(n, l);
     }
+    if (has_staged_slice(n)) commit_hurry(n, true);                       /* rule (5) */
     const bool is_paced = keyspace_writes_refused(n->keyspace) == ERR_OK; /* or the writers would not learn that */
     if (is_paced != atomic_load(&g->is_paced)) atomic_store(&g->is_paced, is_paced);
     if (!bulk_gate_is_open(g)) renew_allowance(n, awaits_peer);

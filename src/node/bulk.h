@@ -10,7 +10,7 @@
  *      this node's entries. That includes GC, except for its debt. So little is queued ahead of the lock's messages.
  *  (4) The writers have a barrier timeout of patience with a peer, which earns more by merging. Once that has run out,
  *      the peer is sick until it is within the window again.
- *  (5) A node reports to its peer after each slice of that peer's entries that it has merged.
+ *  (5) A node merges a slice of a peer's entries without waiting for its previous sync, and reports that to the peer.
  *  (6) Other regions' writers do not wait. While the lock is in use, the node reads their links one slice at a time,
  *      and rests after each for as long as it took to merge. */
 #ifndef QUIPU_NODE_BULK_H

@@ -216,8 +216,7 @@ static enum err stripe_reassign_cell(const struct reassignment *reassignment, st
 static bool may_change(const struct reassignment *reassignment, const struct cell *c)
 {
     if (cell_is_free(c)) return false;
-    if (reassignment->has_later_entries || cell_is_expanded(c)) return true;
-    return reassignment->k->has_provenance && cell_is_serialized(c) && !c->is_steady && !cell_is_sum(c);
+    return reassignment->has_later_entries || (reassignment->k->has_provenance && cell_may_have_baselines(c));
 }
 
 static enum err stripe_reassign_slice(const struct reassignment *reassignment, struct stripe *s, uint32_t *number)

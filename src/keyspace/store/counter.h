@@ -138,6 +138,8 @@ MUST_USE enum err stripe_reassign_entry(const struct keyspace *k, struct stripe 
 /* Removes the replica's entry; the caller frees its extras. */
 MUST_USE enum err stripe_remove_entry(const struct keyspace *k, struct stripe *s, uint32_t number, uint32_t replica,
                                       struct reader_view by, struct entry *ret_entry);
+/* False if the cell alone shows that no entry has any. */
+bool cell_may_have_baselines(const struct cell *c);
 /* The node is about to change its replica id, and nothing of the cell is pending. */
 void stripe_disown(struct stripe *s, struct cell *c);
 /* What an entry contributes to its replica's fingerprints. */

@@ -273,6 +273,11 @@ void gc_queue_dismiss(struct stripe *s, uint32_t number)
     stripe_serialize(s, number);
 }
 
+bool cell_may_have_baselines(const struct cell *c)
+{
+    return cell_is_expanded(c) || (cell_is_serialized(c) && !c->is_steady && !cell_is_sum(c));
+}
+
 void stripe_disown(struct stripe *s, struct cell *c)
 {
     REQUIRE(!c->pending);

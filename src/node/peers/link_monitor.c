@@ -148,6 +148,7 @@ bool link_monitor_is_switching(const struct node *n, const struct member *m)
 
 static void switch_to(struct node *n, struct member *m, struct peer_link *carrier, const char *cause)
 {
+    REQUIRE(m->health.check.rounds >= CHECK_ROUNDS); /* rule (2) */
     m->health.switched_ms = n->now_ms;
     if (carrier->stage == LINK_STANDBY) {
         carrier->watch.is_chosen = true;
@@ -177,6 +178,7 @@ static void end_round(struct node *n, struct member *m, struct peer_link *carrie
 {
     struct link_check *c = &m->health.check;
     const struct peer_link *l = region_link(n, m);
+    REQUIRE(c->state == LINK_CHECK_PROBING && c->link == (l ? l->id : 0));
     if (c->rounds++ == 0) {
         c->bytes_in = l ? l->watch.bytes_in : 0;
         c->bytes_out = bytes_out;

@@ -54,7 +54,7 @@ static enum peer_verdict judge(struct node *n, struct member *m, enum barrier_ki
 {
     const uint32_t timeout_ms = n->config.barrier_timeout_ms;
     struct peer_link *l = region_link(n, m);
-    const bool is_flooded = l && n->now_ms < l->backlog_ms + timeout_ms / 2;
+    const bool is_flooded = l && (n->now_ms < l->backlog_ms + timeout_ms / 2 || node_intake(n) == INTAKE_NONE);
     if (is_flooded && waited_ms >= (kind == BARRIER_LOCK ? timeout_ms / 2 : timeout_ms)) return PEER_HAS_BACKLOG;
     if (waited_ms < timeout_ms) return PEER_IN_TIME;
     const bool is_heard = (l && n->now_ms < l->entries_ms + timeout_ms / 2) || link_monitor_is_switching(n, m);

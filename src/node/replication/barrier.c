@@ -389,4 +389,17 @@ enum poll_state barrier_poll_state(const struct node *n, struct barrier_poll pol
     return POLL_COMPLETE;
 }
 
-const struct node_part barrier_part = { .size = sizeof(struct barrier) };
+static const char *check(const struct node *n)
+{
+    const struct barrier_rounds *r = &n->barrier->rounds;
+    if (atomic_load(&r->started) != atomic_load(&r->ended) + (n->barrier->deadline_ms > 0))
+        return "barrier.h (4): one round runs at a time, and it has a deadline";
+    FOR_EACH_PEER (n, l) {
+        for (const struct barrier_outgoing *out = l->barrier.out; out < l->barrier.out + BARRIER_KINDS; out++) {
+            if (out->reply != BARRIER_REPLY_NONE && out->requested == 0) return "barrier.h (3): a reply has a request";
+        }
+    }
+    return NULL;
+}
+
+const struct node_part barrier_part = { .size = sizeof(struct barrier), .check = check };

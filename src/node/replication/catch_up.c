@@ -200,4 +200,12 @@ struct catch_up_status *catch_up_status(struct node *n)
     return &n->catch_up->status;
 }
 
-const struct node_part catch_up_part = { .size = sizeof(struct catch_up) };
+static const char *check(const struct node *n)
+{
+    const struct catch_up *c = n->catch_up;
+    if (c->state == CATCH_UP_BLOCKING && !catch_up_is_needed(&c->status, n->now_ms))
+        return "catch_up.h: clients wait while the node catches up";
+    return c->state != CATCH_UP_DONE && c->poll == 0 ? "catch_up.h (2): the members have been polled" : NULL;
+}
+
+const struct node_part catch_up_part = { .size = sizeof(struct catch_up), .check = check };

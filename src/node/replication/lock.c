@@ -278,6 +278,14 @@ void lock_step(struct node *n)
     reserve_with_grant(n);
 }
 
+bool lock_lacks_member(const struct node *n)
+{
+    FOR_EACH_PEER (n, l) {
+        if (permission_until_ms(l) == UINT64_MAX) return true;
+    }
+    return atomic_load(&n->lock->shared.is_partial);
+}
+
 bool lock_is_timed(const struct node *n)
 {
     return n->lock->is_timed;

@@ -29,6 +29,8 @@
 /* Call after catch_up_step. */
 void lock_step(struct node *n);
 bool lock_has_holders(const struct node *n);
+/* Whether the node holds it without a recent reply from some member of the region. */
+bool lock_lacks_member(const struct node *n);
 /* Whether the lock is in use or contended, so that the node has to be stepped every barrier_period_ms. */
 bool lock_is_timed(const struct node *n);
 

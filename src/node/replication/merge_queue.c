@@ -16,6 +16,8 @@ struct queued_blocks {
     struct queued_blocks *next;
     uint64_t append;
     struct incoming_list blocks;
+    uint32_t merged; /* of those */
+    uint64_t merged_bytes;
 };
 
 struct merge_queue {
@@ -67,7 +69,8 @@ static void release(struct node *n)
 bool merge_queue_refuses(struct node *n)
 {
     struct merge_queue *q = n->merge_queue;
-    const uint64_t blocked_bytes = q->unmerged_bytes + (n->commits.awaits_writers ? staging_blocks(n)->bytes : 0);
+    const uint64_t blocked_bytes =
+        (q->merging_to > 0 ? 0 : q->unmerged_bytes) + (n->commits.awaits_writers ? staging_blocks(n)->bytes : 0);
     const bool is_full = blocked_bytes > 0 && (blocked_bytes >= UNMERGED_BYTES_MAX || FORCE(INCOMING_FULL));
     q->has_dropped |= is_full;
     return is_full;
@@ -82,18 +85,24 @@ static void request_dropped(struct node *n)
     }
 }
 
+/* One block, since an append that follows a pause of the journal may have megabytes of them. */
 static void merge_next(struct node *n)
 {
     struct merge_queue *q = n->merge_queue;
-    struct incoming_list *blocks = &q->unmerged->blocks;
-    n->commits.merged = q->unmerged->append;
-    for (uint32_t i = 0; i < blocks->count; i++) {
-        unsynced_note_merge(n, &blocks->items[i], q->unmerged->append);
-        node_fail(n, apply_block(n, &blocks->items[i]));
+    struct queued_blocks *queued = q->unmerged;
+    struct incoming_list *blocks = &queued->blocks;
+    n->commits.merged = queued->append;
+    if (queued->merged < blocks->count) {
+        struct incoming *item = &blocks->items[queued->merged++];
+        unsynced_note_merge(n, item, queued->append);
+        node_fail(n, apply_block(n, item));
+        queued->merged_bytes += item->bytes->len;
+        q->unmerged_bytes -= item->bytes->len;
     }
+    if (queued->merged < blocks->count) return;
     if (blocks->discards.len > 0) node_fail(n, discards_remove(n, buffer_view(&blocks->discards)));
-    q->unmerged_bytes -= blocks->bytes;
-    q->unmerged = q->unmerged->next;
+    q->unmerged_bytes -= blocks->bytes - queued->merged_bytes;
+    q->unmerged = queued->next;
 }
 
 /* Whatever is left afterwards has either the gate or a request for it, so another step will follow. */
@@ -154,7 +163,8 @@ enum intake node_intake(const struct node *n)
     if (!node_takes_bytes(n)) return INTAKE_NONE;
     const bool is_stalled = n->commits.awaits_writers || node_journal_is_paused(n) ||
                             n->now_ms - n->commits.began_ms >= n->members.peer_timeout_ms / 4;
-    const bool has_enough = staging_blocks(n)->bytes >= bytes_goal(n) || receipt_sync_needs_append(n);
+    const uint64_t merging_bytes = merge_queue_is_merging(n) ? n->merge_queue->unmerged_bytes : 0;
+    const bool has_enough = staging_blocks(n)->bytes + merging_bytes >= bytes_goal(n) || receipt_sync_needs_append(n);
     return has_enough && !is_stalled ? INTAKE_ONE_READ : INTAKE_ALL;
 }
 

@@ -6,9 +6,9 @@
  *
  *  (1) Blocks are merged in journal order. commits.merged is the append up to which all are.
  *  (2) A block counts as durable once it is both merged and synced.
- *  (3) The queue is bounded: while it is full, the node drops new blocks and asks for them again later. It keeps
- *      reading its links, which also carry heartbeats and lock requests. Blocks whose append waits for a script count
- *      as queued.
+ *  (3) The queue is bounded: while a script keeps it full, the node drops new blocks and asks for them again later. It
+ *      keeps reading its links, which also carry heartbeats and lock requests. Blocks whose append waits for a script
+ *      count as queued.
  *  (4) A backlog is merged over several steps. The gate stays closed for what was written when the first began. */
 #ifndef QUIPU_NODE_REPLICATION_MERGE_QUEUE_H
 #define QUIPU_NODE_REPLICATION_MERGE_QUEUE_H

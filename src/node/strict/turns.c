@@ -329,7 +329,7 @@ static bool take_lock(struct node *n)
     if (lock_role(n) == ROLE_BYPASSES)
         return give_up(n, STRICT_BEHIND); /* it would displace the node that has the lock */
     if (obstacle != STRICT_ADMITTED) return obstacle == STRICT_NO_MAJORITY ? give_up(n, obstacle) : leave_lock(n);
-    if (!must_probe && !atomic_load(&lock->is_partial) && proposer_is_current(n)) return admit(n);
+    if (!must_probe && !lock_lacks_member(n) && proposer_is_current(n)) return admit(n);
     proposer_probe(n);
     t->stage = TURN_PROBING;
     return end_probe(n);

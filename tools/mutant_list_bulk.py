@@ -1,0 +1,50 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Mutants of bulk work, and of a node that is behind. mutant_list.py describes the fields."""
+from mutant_list import Mutant
+
+BULK = "src/node/bulk.c"
+LOCK = "src/node/replication/lock.c"
+BARRIER = "src/node/replication/barrier.c"
+CATCH_UP = "src/node/replication/catch_up.c"
+ADMISSION = "src/command/admission.c"
+
+# name, rule, file, old text, new text, scenario
+BULK_MUTANTS = tuple(Mutant(*fields[:5], scenario=fields[5]) for fields in (
+    ("expiry_in_one_step", "expiry runs in slices", BULK,
+     "n->config.slice_cells + bulk_repay(n, DEBTOR_EXPIRY)", "UINT32_MAX", "SIM-44b"),
+    ("flush_not_paced", "each slice of a long write passes the bulk gate", ADMISSION,
+     "(writes && await_allowance(", "(writes && c->is_atomic && await_allowance(", "SIM-44c"),
+    ("pipeline_not_paced", "so does each feed of a long pipeline", ADMISSION,
+     "r->writes && command_is_paced(c) &&", "c->is_atomic &&", "SIM-44d"),
+    ("writers_ignore_peers", "a bulk writer waits for a healthy peer", BULK,
+     "return b->outside_ms > 0 && b->patience_ms > 0;", "return n->failed;", "SIM-44d"),
+    ("peer_earns_no_patience", "a peer that keeps merging stays healthy", BULK,
+     "b->patience_ms + earned_ms,", "b->patience_ms + earned_ms / UINT32_MAX,", "SIM-44d"),
+    ("merging_not_reported", "a node reports each slice that it has merged", BULK,
+     "reported + n->config.slice_cells)", "reported + UINT32_MAX)", "SIM-44d"),
+    ("writers_await_sick_peer", "a bulk writer does not wait for a sick peer", BULK,
+     "return b->outside_ms > 0 && b->patience_ms > 0;", "return b->outside_ms > 0;", "SIM-44i"),
+    ("reclaiming_has_fixed_pace", "expiry and GC keep up with new entries", BULK,
+     "DEBT_CELLS_PER_ENTRY 8u", "DEBT_CELLS_PER_ENTRY 0u", "SIM-44j"),
+    ("writers_ignore_debt", "bulk writers wait for expiry and GC", BULK,
+     "|| is_in_debt(n) ||", "|| (n->failed && is_in_debt(n)) ||", "SIM-44j"),
+    ("foreign_backlog_read_at_once", "a backlog from another region is read in slices", BULK,
+     "if (!has_staged_slice(n) ||", "if (!n->failed ||", "SIM-44g"),
+    ("slice_awaits_sync", "a slow sync does not keep a node from merging", BULK,
+     "    if (has_staged_slice(n)) commit_hurry(n, true);", "", "SIM-44l"),
+    ("new_id_decodes_all", "a new replica ID decodes few counters", "src/keyspace/merge/reassign.c",
+     "return reassignment->has_later_entries ||", "return reassignment->k ||", "SIM-44h"),
+    ("behind_runs_alone", "a node that is behind and hears a peer does not bypass the lock",
+     "src/node/replication/lock_role.c", "if (role == ROLE_BEHIND && since_ms > 0)", "if (n->failed)", "SIM-44e"),
+    ("behind_does_not_withdraw", "the peers do not wait for a node that is behind", LOCK,
+     "if (c.role == ROLE_BEHIND &&", "if (n->failed &&", "SIM-44f"),
+    ("withdrawals_cross", "a node that has withdrawn ignores its peer's withdrawal", BARRIER,
+     "        if (lock->withdrawal != WITHDRAWAL_NONE) return;\n", "", "SIM-41j"),
+    ("withdrawal_outlasts_stall", "a stall ends a permission that has no time limit", LOCK,
+     "== UINT64_MAX && has_stalled)", "== UINT64_MAX && has_stalled && n->failed)", "SIM-41r"),
+    ("relayed_backlog_not_awaited", "the lock waits for all of a dead member's backlog", CATCH_UP,
+     "const bool is_new = known >= w->to, is_foreign = region_is_foreign_replica(n, replica);",
+     "const bool is_new = known >= w->to, is_foreign = !n->failed;", "SIM-44k"),
+    ("ready_while_behind", "a node is not ready while it makes progress", "src/node/peers/readiness.c",
+     " || progress != n->readiness->progress || catch_up_state(n) == CATCH_UP_BEHIND", "", "SIM-44e"),
+))
