@@ -56,7 +56,8 @@ def test_a_paced_client_may_send_everything_and_close(cluster):
         client.socket.sendall(b"CLIENT REPLY OFF\r\n" + increments(KEYS))
         client.socket.shutdown(socket.SHUT_WR)
         assert client.socket.recv(1) == b""
-    assert b.redis().dbsize() == KEYS
+    assert a.redis().dbsize() == KEYS
+    eventually(lambda: b.redis().dbsize() == KEYS, 30, "a peer has the keys")
     assert a.metric("quipu_bulk_waits_total") > 0
 
 
