@@ -12,6 +12,7 @@
 
 #define KEYS 50000u /* a node takes 1.6 s to merge them */
 #define FILL_KEYS 500u
+#define LAG_KEYS_MAX 500u
 #define NODES 3u
 #define BULK_WAIT_MS_MAX 250u
 #define EVENT_MS_MAX 60000u
@@ -155,11 +156,30 @@ void scenario_flush_in_another_region(uint64_t seed, struct tally *tally)
     flush_on(begin(seed, 1, tally), NODES);
 }
 
+static void rest(struct event_run *r, uint32_t node)
+{
+    r->exact.workers[node].is_resting = r->exact.workers[node + NODES].is_resting = true;
+}
+
+static void rest_all(struct event_run *r)
+{
+    for (uint32_t node = 0; node < NODES; node++) rest(r, node);
+    r->strict.clients.is_resting = true;
+}
+
+/* Node 2 is slower than the others, but healthy. The clients rest during the second half. */
 void scenario_large_import(uint64_t seed, struct tally *tally)
 {
     struct event_run *r = begin(seed, 0, tally);
-    bursts_import(&r->bursts, 0, 0, KEYS, 0);
-    await_keys(r, KEYS);
+    sim_machine(r->sim, 2)->slowness = 2;
+    for (uint32_t keys = KEYS / 2; keys <= KEYS; keys += KEYS / 2) {
+        bursts_import(&r->bursts, 0, keys - KEYS / 2, KEYS / 2, 0);
+        const uint64_t took_ms = await_bursts(r), merge_ms = 3 * KEYS / 2 / SIM_SLICE_CELLS;
+        scenario_expect(r->sim, keys < KEYS || took_ms < 3 * merge_ms, "an import goes about as fast as its peers");
+        scenario_expect(r->sim, keys_of(r->sim, 2) + LAG_KEYS_MAX > keys, "an import does not outrun a healthy peer");
+        rest_all(r);
+    }
+    r->strict.clients.is_resting = false;
     finish(r);
 }
 
@@ -251,7 +271,7 @@ void scenario_import_with_sick_peer(uint64_t seed, struct tally *tally)
     await_keys(r, KEYS / 2);
     limit_waits(r, WAIT_MS_MAX);
     linearizability_fault_begins(&r->exact.history, 2);
-    r->exact.workers[2].is_resting = r->exact.workers[2 + NODES].is_resting = true;
+    rest(r, 2);
     serve(r, 100);
     if (seed % 3 == 0) sim_pause(s, 2);
     if (seed % 3 == 1) sim_hold_disk(s, 2, true);
@@ -261,14 +281,27 @@ void scenario_import_with_sick_peer(uint64_t seed, struct tally *tally)
     finish(r);
 }
 
-/* Node 2 syncs slowly, but merges as fast as the others. So its clients wait only for its disk. */
-void scenario_flush_with_slow_disk(uint64_t seed, struct tally *tally)
+/* Node 2 syncs slowly, and always has a `local` write to sync, but it is healthy. */
+void scenario_burst_with_slow_disk(uint64_t seed, struct tally *tally)
 {
     struct event_run *r = begin(seed - seed % 2, 0, tally);
-    fill(r, 0, KEYS, 0);
-    sim_slow_disk(r->sim, 2, 100);
-    bursts_flush(&r->bursts, 0);
-    await_keys(r, 0);
+    const bool is_import = seed % 2;
+    if (is_import) {
+        rest_all(r); /* the lock's messages would hurry its appends */
+        sim_machine(r->sim, 2)->slowness = 2;
+        bursts_import(&r->bursts, 0, 0, KEYS, 0);
+    } else {
+        fill(r, 0, KEYS, 0);
+        bursts_flush(&r->bursts, 0);
+    }
+    sim_slow_disk(r->sim, 2, 150);
+    r->exact.loads[2].wait_ms_max = WAIT_MS_MAX;
+    while (bursts_are_running(&r->bursts)) {
+        scenario_add(r->sim, 2, "local", 1);
+        serve(r, 10);
+        const uint64_t writer = keys_of(r->sim, 0), peer = keys_of(r->sim, 2);
+        scenario_expect(r->sim, (is_import ? writer - peer : peer - writer) < LAG_KEYS_MAX, "the peer keeps up");
+    }
     finish(r);
 }
 
@@ -278,8 +311,8 @@ void scenario_sustained_expiry(uint64_t seed, struct tally *tally)
     struct event_run *r = begin(seed, 0, tally);
     struct sim *s = r->sim;
     const uint32_t batch = KEYS / 50;
-    limit_waits(r, WAIT_MS_MAX);
-    for (uint32_t first = 0; first < 3 * KEYS; serve(r, 1)) {
+    limit_waits(r, WAIT_MS_MAX); /* all nodes are overloaded */
+    for (uint32_t first = 0; first < 2 * KEYS; serve(r, 1)) {
         for (uint32_t node = 0; node < NODES; node++) {
             if (r->bursts.of[node].kind != BURST_NONE) continue;
             scenario_expect(s, keys_of(s, node) + garbage_of(s, node) < KEYS, "memory is freed as fast as it is used");

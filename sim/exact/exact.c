@@ -456,23 +456,30 @@ void scenario_exact_with_backlog(uint64_t seed, struct tally *tally)
     sim_free(e.sim);
 }
 
-/* Node 2 withdraws while it catches up. It then goes on without node 0, which has stalled too briefly to catch up. */
+/* Node 1 withdraws while it catches up. It then goes on without node 0, which stalls too briefly to catch up. Finally
+ * both restart, so that their withdrawals cross. */
 void scenario_exact_with_stale_withdrawal(uint64_t seed, struct tally *tally)
 {
     struct exact e;
-    begin(&e, &(struct sim_options){ .seed = seed, .nodes = 3, .unchecked = true, .latency_ms_max = 3 }, tally);
-    for (uint32_t node = 0; node < 3; node++)
+    begin(&e, &(struct sim_options){ .seed = seed, .nodes = 2, .unchecked = true, .latency_ms_max = 3 }, tally);
+    for (uint32_t node = 0; node < 2; node++)
         e.loads[node] = (struct workload){ .think_ms_max = 3, .write_percent = 100, .wait_ms_max = 2 * WAIT_MS_MAX };
-    e.workers[1].is_resting = e.workers[4].is_resting = true;
     write_on_each_node(&e);
     for (uint32_t round = 0; round < 4; round++) {
         exact_serve(&e, 500);
-        sim_slow_disk(e.sim, 1, 30); /* its reply to the poll comes after the withdrawal */
-        fail_node(&e, 2, INJECT_KILL, 300);
-        exact_serve(&e, 15 + sim_random(e.sim, 15));
-        sim_slow_disk(e.sim, 1, 0);
-        fail_node(&e, 0, INJECT_PAUSE, 400 + sim_random(e.sim, 250));
+        sim_slow_disk(e.sim, 0, 100); /* its reply to the poll comes well after the withdrawal */
+        fail_node(&e, 1, INJECT_KILL, 300);
+        exact_serve(&e, 20 + sim_random(e.sim, 30));
+        sim_slow_disk(e.sim, 0, 0);
+        fail_node(&e, 0, INJECT_PAUSE, 520 + sim_random(e.sim, 150));
     }
+    exact_serve(&e, 500);
+    linearizability_fault_begins(&e.history, 0);
+    sim_kill(e.sim, 0);
+    fail_node(&e, 1, INJECT_KILL, 0);
+    sim_start(e.sim, 0);
+    linearizability_restarted(&e.history, 0, true);
+    linearizability_fault_ends(&e.history, 0, false);
     exact_serve(&e, 500);
     sim_free(e.sim);
 }

@@ -60,12 +60,6 @@ void bulk_forgive(struct node *n, enum debtor debtor)
     n->bulk->debts[debtor] = (struct debt){ .entries = replicas_entries_added(n->replicas) };
 }
 
-static bool is_in_debt(const struct node *n)
-{
-    const uint64_t cells = n->bulk->debts[DEBTOR_EXPIRY].cells + n->bulk->debts[DEBTOR_GC].cells;
-    return cells > (uint64_t)REPAYMENT_DIVISOR * n->config.slice_cells;
-}
-
 void bulk_begin_step(struct node *n, bool timed)
 {
     struct bulk *b = n->bulk;
@@ -140,7 +134,7 @@ static void renew_allowance(struct node *n, bool awaits_peer)
     if (b->awaited_append == 0) b->awaited_append = n->commits.appended + keyspace_is_dirty(n->keyspace);
     const uint64_t unpublished = n->own_seq - replicas_version(n->replicas, n->own)->known;
     const bool is_committed = n->commits.appended >= b->awaited_append || !keyspace_is_dirty(n->keyspace);
-    if (awaits_peer || is_in_debt(n) || !is_committed || unpublished > window(n)) {
+    if (awaits_peer || !is_committed || unpublished > window(n)) {
         bulk_continue_at(n, n->now_ms + n->config.barrier_period_ms);
         return;
     }

@@ -4,8 +4,7 @@
  *
  *  (1) The node continues its own bulk work only in a timed step, by one slice. The next such step comes from its
  *      timer, so all events that have arrived meanwhile come first.
- *  (2) Each new entry adds to a debt, which enlarges the slices of expiry and GC. They thus keep up with any load. The
- *      writers of rule (3) wait for a large debt, so that the slices stay short while the lock is in use.
+ *  (2) Each new entry adds to a debt, which enlarges the slices of expiry and GC. They thus keep up with any load.
  *  (3) Once the lock has been used, a bulk writer waits while a healthy peer of the region lacks more than a window of
  *      this node's entries. That includes GC, except for its debt. So little is queued ahead of the lock's messages.
  *  (4) The writers have a barrier timeout of patience with a peer, which earns more by merging. Once that has run out,
