@@ -39,7 +39,7 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
      "return n->config.barrier_timeout_ms - n->config.barrier_timeout_ms / 4;",
      "return n->config.barrier_timeout_ms * 4;"),
     ("lock_times_the_wait", "a peer that reports that it is busy is not silent", LOCK,
-     " || link->is_busy || ", " || "),
+     "is_alive = link->is_busy || ", "is_alive = "),
     ("lock_never_times_out", "a node goes on without a silent peer", LOCK,
      "    c->is_silent = verdict == PEER_SILENT;\n", ""),
     ("lock_ignores_own_stall", "after its own stall a node restarts its timeouts", "src/node/stall_detector.c",

@@ -442,7 +442,7 @@ GC_MUTANTS = (
         "catch_up_ignores_collected",
         "clients wait until the node has removed what was collected",
         "src/node/replication/catch_up.c",
-        "(is_blocking ? resync_is_pending(n) : resync_is_due(n))",
+        "(is_blocking ? resync_is_pending(n) : resync_is_due(n, true))",
         "n->failed",
         scenario="SIM-51"),
     Mutant(

@@ -188,12 +188,16 @@ static void catch_up(struct event_run *r, uint32_t node, uint64_t keys)
 {
     struct sim *s = r->sim;
     const uint64_t end_ms = s->now_ms + EVENT_MS_MAX;
+    const bool has_hiccups = s->options.seed % 3 == 0 && !r->is_strict; /* its disk counts as stuck for moments */
     r->exact.loads[node].wait_ms_max = EVENT_MS_MAX;
     while (!sim_node(s, node)->status.is_ready) {
+        const bool is_behind = catch_up_state(sim_node(s, node)) == CATCH_UP_BEHIND;
+        sim_hold_disk(s, node, has_hiccups && is_behind && s->now_ms % 1000 < 200);
         scenario_expect(s, s->now_ms < end_ms, "the node becomes ready");
         if (r->is_strict) availability_excuse(&r->strict, node, WAIT_MS_MAX, true);
         serve(r, 1);
     }
+    sim_hold_disk(s, node, false);
     scenario_expect(s, keys_of(s, node) == keys, "a node that is ready has caught up");
     serve(r, 2 * WAIT_MS_MAX);
 }

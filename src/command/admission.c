@@ -160,7 +160,8 @@ static enum request_verdict decide(struct command_context *c, const struct reque
         return await_data(c, c->service->is_loading, ADMIT_LOADING);
     if (r->is_queued) return ADMIT_RUN;
     if (needs_catch_up(c, r)) return await_catch_up(c);
-    if (r->writes && command_is_paced(c) && await_allowance(c, c->waits.input_bytes)) return ADMIT_WAIT;
+    const size_t bytes = greater(c->waits.input_bytes, r->body_bytes);
+    if (r->writes && bytes >= BULK_INPUT_BYTES && await_allowance(c, bytes)) return ADMIT_WAIT;
     enum request_verdict verdict = await_level(c, r->level); /* a read barrier, the region lock or a strict turn */
     if (verdict == ADMIT_RUN) verdict = await_gate(c);
     if (verdict == ADMIT_RUN) verdict = await_keys(c, r);

@@ -37,6 +37,7 @@ struct request_profile {
     bool writes;
     bool is_queued;          /* it runs later, in a transaction that is admitted as a whole */
     bool is_followed;        /* by more of the client's input */
+    size_t body_bytes;       /* of its input, if the session has consumed that already */
     lock_set locks;          /* of its keys; needed only while key_locks_are_on */
     claim_lister *list_keys; /* lists its keys and their modes; NULL: it has none, or claims them itself */
     const void *request;     /* for list_keys */

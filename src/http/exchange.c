@@ -42,6 +42,7 @@ static struct request_profile describe(const struct exchange *x, bool uses_value
         profile.locks |= command_lock_of(x->context, command_hash(x->context, reader_string(&r, SIZE_MAX)));
     /* A batch is applied item by item, so the keyspace cannot admit it as a whole. */
     const size_t len = x->names_key ? 0 : x->request->body.len;
+    profile.body_bytes = len;
     if (len > 0 && command_is_capped(x->context))
         profile.cost.working = cost_of_members(len / BATCH_ITEM_BYTES_MIN, 0, len).working;
     return profile;

@@ -127,14 +127,13 @@ static void report_progress(struct node *n, struct peer_link *l)
         sync_send_digest(n, l, REPLICA_NONE);
 }
 
-/* The node's own disk has to keep up too, or one commit could be larger than the window. */
+/* Commits have to keep up too, or one commit could be larger than the window. */
 static void renew_allowance(struct node *n, bool awaits_peer)
 {
     struct bulk *b = n->bulk;
     if (b->awaited_append == 0) b->awaited_append = n->commits.appended + keyspace_is_dirty(n->keyspace);
-    const uint64_t unpublished = n->own_seq - replicas_version(n->replicas, n->own)->known;
     const bool is_committed = n->commits.appended >= b->awaited_append || !keyspace_is_dirty(n->keyspace);
-    if (awaits_peer || !is_committed || unpublished > window(n)) {
+    if (awaits_peer || !is_committed) {
         bulk_continue_at(n, n->now_ms + n->config.barrier_period_ms);
         return;
     }
@@ -190,8 +189,9 @@ void bulk_pace(struct node *n)
     const bool is_paced = keyspace_writes_refused(n->keyspace) == ERR_OK; /* or the writers would not learn that */
     if (is_paced != atomic_load(&g->is_paced)) atomic_store(&g->is_paced, is_paced);
     if (!bulk_gate_is_open(g)) renew_allowance(n, awaits_peer);
-    if (bulk_gate_is_open(g) && !barrier_has_ended(&g->rounds, atomic_load(&g->rounds.wanted)))
-        atomic_store(&g->rounds.ended, atomic_fetch_add(&g->rounds.started, 1) + 1);
+    if (!bulk_gate_is_open(g) || barrier_has_ended(&g->rounds, atomic_load(&g->rounds.wanted))) return;
+    n->bulk->debts[DEBTOR_GC].cells += n->config.slice_cells; /* the writers will leave GC none of the allowance */
+    atomic_store(&g->rounds.ended, atomic_fetch_add(&g->rounds.started, 1) + 1);
 }
 
 static const char *check(const struct node *n)

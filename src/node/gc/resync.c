@@ -65,18 +65,19 @@ void resync_send(struct node *n, struct peer_link *l, enum resync_message type, 
     node_send_body(n, l, FRAME_RESYNC, &body);
 }
 
-bool resync_is_due(const struct node *n)
+bool resync_is_due(const struct node *n, bool in_region)
 {
     for (uint32_t i = 0; n->resync->is_requested && i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
-        if (l->stage == LINK_ESTABLISHED && l->resync.differs && l->resync.futile == 0) return true;
+        if (l->stage != LINK_ESTABLISHED || !l->resync.differs || l->resync.futile > 0) continue;
+        if (!in_region || region_includes(&n->members.members[l->member])) return true;
     }
     return false;
 }
 
 bool resync_is_pending(const struct node *n)
 {
-    if (resync_is_due(n)) return true;
+    if (resync_is_due(n, false)) return true;
     for (uint32_t i = 1; n->now_ms < n->resync->transfer_until_ms && i < n->syncs_count; i++) {
         if (version_is_partial(replicas_version(n->replicas, i))) return true;
     }

@@ -39,8 +39,8 @@ void resync_set_removing(struct node *n, bool is_removing);
 void resync_note_retirement(struct node *n);
 bool resync_is_retiring(const struct node *n);
 
-/* Whether a reconciliation is running or has yet to start. */
-bool resync_is_due(const struct node *n);
+/* Whether a reconciliation is running or has yet to start. in_region: with a peer of this node's region. */
+bool resync_is_due(const struct node *n, bool in_region);
 /* Whether reads may include counts that the cluster has deleted. That also holds during a transfer. */
 bool resync_is_pending(const struct node *n);
 /* Whether the peer may still hold entries of the replica that this node has collected. It lacks their deletion then,

@@ -174,8 +174,8 @@ void readiness_drop_rank(struct node *n)
     n->view_version++;
 }
 
-/* The node is ready once it has caught up with the peers that it has met, or after ten seconds without
- * progress. */
+/* The node is ready once it has caught up with the peers that it has met, or after ten seconds in which it has
+ * made no progress and was not behind its region. */
 static void update_ready(struct node *n)
 {
     bool alone = membership_is_alone(&n->members);

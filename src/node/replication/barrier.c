@@ -57,13 +57,15 @@ void barrier_grant_lock(struct node *n, struct peer_link *l)
     n->wake.pump_ms = 0;
 }
 
-void barrier_withdraw(struct node *n, struct peer_link *l)
+bool barrier_withdraw(struct node *n, struct peer_link *l)
 {
     struct barrier_lock_link *lock = &l->barrier.lock;
-    if (lock->withdrawal == WITHDRAWAL_STANDS || lock->deferred > 0 || l->barrier.in[BARRIER_LOCK].round > 0) return;
+    if (lock->withdrawal == WITHDRAWAL_STANDS || lock->deferred > 0 || l->barrier.in[BARRIER_LOCK].round > 0)
+        return false;
     lock->deferred = ROUND_WITHDRAWN;
     barrier_grant_lock(n, l);
     lock->withdrawal = WITHDRAWAL_STANDS;
+    return true;
 }
 
 uint64_t barrier_grant_append(const struct node *n, const struct peer_link *l)

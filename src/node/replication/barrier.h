@@ -99,8 +99,8 @@ bool barrier_has_more(const struct node *n, const struct peer_link *l, uint32_t 
 void barrier_request_lock(struct node *n, struct peer_link *l, uint64_t timestamp);
 /* Lets the deferred request be answered, and voids this node's own request and permission. */
 void barrier_grant_lock(struct node *n, struct peer_link *l);
-/* Grants ROUND_WITHDRAWN, unless that stands already or another request is open. */
-void barrier_withdraw(struct node *n, struct peer_link *l);
+/* Grants ROUND_WITHDRAWN, unless that stands already or another request is open. Returns whether it did. */
+bool barrier_withdraw(struct node *n, struct peer_link *l);
 /* The unpublished append that a granted request waits for; 0: none. */
 uint64_t barrier_grant_append(const struct node *n, const struct peer_link *l);
 /* Whether a request is granted and waits for no append, so that the reply follows in this step. */

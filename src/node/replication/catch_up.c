@@ -136,7 +136,7 @@ static void advance(struct node *n)
     bool waits = false;
     FOR_EACH_MEMBER (n, m) waits |= awaits_member(n, m);
     waits = waits || catch_up_awaits_relay(n, is_blocking ? limit_ms_of(n) : n->config.barrier_timeout_ms) ||
-            (is_blocking ? resync_is_pending(n) : resync_is_due(n));
+            (is_blocking ? resync_is_pending(n) : resync_is_due(n, true));
     n->wake.barrier |= waits; /* so that a new link is polled at once */
     if (!waits) c->state = CATCH_UP_DONE;
     /* A read barrier ends a probation (node/gc/outage.h). */

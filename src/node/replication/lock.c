@@ -90,13 +90,14 @@ static void take_messages(struct node *n, struct peer_link *l)
     struct member *m = &n->members.members[l->member];
     struct barrier_lock_link *link = &l->barrier.lock;
     if (link->peer_timestamp > n->lock->clock) n->lock->clock = link->peer_timestamp;
-    if (take_permission(n, m, l) || link->is_busy || (link->has_new_request && m->coordination.is_silent))
+    const bool is_alive = link->is_busy || (link->has_new_request && m->coordination.is_silent);
+    if (take_permission(n, m, l) || is_alive || barrier_awaits_merge(n, l, BARRIER_LOCK))
         peer_wait_restart(m, BARRIER_LOCK);
     link->is_busy = link->has_new_request = false;
-    /* A withdrawal that is read just after a stall may be old. */
-    const bool has_stalled =
-        l->barrier.out[BARRIER_LOCK].requested_ms < stall_resumed_ms(n) + n->config.barrier_period_ms;
-    if (link->permission_until_ms == UINT64_MAX && has_stalled) link->permission_until_ms = 0;
+    /* A withdrawal may be old if it is read just after a stall, or if a backlog hides the request that revokes it. */
+    const uint64_t read_ms = l->barrier.out[BARRIER_LOCK].requested_ms;
+    const bool is_old = read_ms < stall_resumed_ms(n) + n->config.barrier_period_ms || read_ms < l->backlog_ms;
+    if (link->permission_until_ms == UINT64_MAX && is_old) link->permission_until_ms = 0;
 }
 
 static void ask(struct node *n, struct peer_link *l)
@@ -222,6 +223,13 @@ static void answer(struct node *n, struct peer_link *l, const struct lock_condit
     if (k->timestamp > 0) pursue(n, m, true);
 }
 
+/* Rule (9). As after any grant, the peer may hold the lock, so it is not silent. */
+static void withdraw(struct node *n, struct peer_link *l)
+{
+    struct member *m = &n->members.members[l->member];
+    if (!lock_has_holders(n) && region_includes(m) && barrier_withdraw(n, l)) peer_wait_restart(m, BARRIER_LOCK);
+}
+
 /* Rule (7). */
 static void reserve_with_grant(struct node *n)
 {
@@ -271,8 +279,7 @@ void lock_step(struct node *n)
     admit(n, &c, collect(n, is_wanted));
     FOR_EACH_PEER (n, l) {
         if (l->barrier.lock.deferred > 0) answer(n, l, &c);
-        if (c.role == ROLE_BEHIND && !lock_has_holders(n) && region_includes(&n->members.members[l->member]))
-            barrier_withdraw(n, l);
+        if (c.role == ROLE_BEHIND) withdraw(n, l);
     }
     release_grants(n, &c);
     reserve_with_grant(n);
@@ -310,6 +317,8 @@ static const char *check(const struct node *n)
         if (l->barrier.lock.withdrawal == WITHDRAWAL_STANDS &&
             (permission_until_ms(l) > 0 || l->barrier.out[BARRIER_LOCK].requested > 0))
             return "lock.h (9): a node that has withdrawn has no permission and no request";
+        if (l->barrier.lock.withdrawal == WITHDRAWAL_STANDS && m->coordination.is_silent && l->is_greeted)
+            return "lock.h (9): a peer that has a permission without a time limit is not silent";
         if (competes(n) && region_includes(m) && !is_skipped(n, m) && until_ms > permission_until_ms(l))
             return "lock.h (1): the lock ends with the first permission";
     }

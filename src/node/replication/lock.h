@@ -20,7 +20,7 @@
  *      unless it may have writes that were made under the lock. The node then sends BARRIER_BUSY.
  *  (9) A node that is behind withdraws: it gives each peer a permission without a time limit, since their requests
  *      would queue behind its backlog. That ends with the node's next request, which it sends once it has caught up.
- *      It also ends with a stall of the peer, during which the node may have gone on without that peer. */
+ *      The peer also drops it after its own stall, or when a backlog arrives, since it could miss that request. */
 #ifndef QUIPU_NODE_REPLICATION_LOCK_H
 #define QUIPU_NODE_REPLICATION_LOCK_H
 

@@ -16,7 +16,8 @@ struct lock_role {
     uint64_t stepped_ms;
     uint64_t paused_ms;    /* when the pause began */
     uint64_t owed_turn;    /* the first turn after the latest pause */
-    uint64_t withdrawn_ms; /* since when clients have waited under rule (1); 0: they have not */
+    uint64_t withdrawn_ms; /* when the time of rule (2) began to run; 0: no client has waited */
+    uint64_t competed_ms;  /* the last step in which it could, or no client had waited */
     bool is_bypass_logged; /* in this episode */
 };
 
@@ -77,11 +78,10 @@ static bool gives_up(struct node *n, const struct region_lock *lock, enum role r
         return false;
     }
     if (r->withdrawn_ms == 0 && has_waiters) r->withdrawn_ms = n->now_ms;
-    uint64_t since_ms = r->withdrawn_ms;
     FOR_EACH_PEER (n, l) {
-        if (role == ROLE_BEHIND && since_ms > 0) since_ms = greater(since_ms, l->heard_ms);
+        if (role == ROLE_BEHIND && r->withdrawn_ms > 0) r->withdrawn_ms = greater(r->withdrawn_ms, l->heard_ms);
     }
-    return role == ROLE_BYPASSES || (since_ms > 0 && n->now_ms - since_ms >= limit_ms(n));
+    return role == ROLE_BYPASSES || (r->withdrawn_ms > 0 && n->now_ms - r->withdrawn_ms >= limit_ms(n));
 }
 
 static void log_bypass(struct node *n, enum role cause)
@@ -100,6 +100,7 @@ struct lock_condition lock_role_step(struct node *n, const struct region_lock *l
     observe_pause(n, lock);
     c->is_disk_stuck = is_disk_stuck(n);
     const enum role role = find_role(n, has_clients);
+    if (role == ROLE_COMPETES || r->withdrawn_ms == 0) r->competed_ms = n->now_ms;
     c->role = gives_up(n, lock, role) ? ROLE_BYPASSES : role;
     if (c->role == ROLE_BYPASSES && has_clients) log_bypass(n, role);
     c->is_turn_owed =
@@ -114,7 +115,7 @@ struct lock_condition lock_role_step(struct node *n, const struct region_lock *l
 bool lock_role_is_overdue(const struct node *n)
 {
     const struct lock_role *r = n->lock_role;
-    return r->now.role == ROLE_BEHIND && r->withdrawn_ms > 0 && n->now_ms - r->withdrawn_ms >= limit_ms(n);
+    return r->now.role == ROLE_BEHIND && n->now_ms - r->competed_ms >= limit_ms(n);
 }
 
 enum role lock_role(const struct node *n)

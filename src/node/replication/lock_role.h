@@ -7,8 +7,8 @@
  *  (2) If clients have waited for that long, or the disk is full, they run without the lock. But a node that is
  *      behind is not partitioned: its clients wait on for as long as it hears a peer.
  *  (3) It does not compete while its journal wants or has a pause (journal_pause.h). It allows the pause once the
- * writes that were made under the lock are in the journal. Running commands, and clients that have waited through one
- *      pause, come before the next. The peers' timeouts stand still meanwhile. */
+ *      writes that were made under the lock are in the journal. Running commands, and clients that have waited through
+ *      one pause, come before the next. The peers' timeouts stand still meanwhile. */
 #ifndef QUIPU_NODE_REPLICATION_LOCK_ROLE_H
 #define QUIPU_NODE_REPLICATION_LOCK_ROLE_H
 
