@@ -10,6 +10,7 @@
 #define REPAYMENT_DIVISOR 8u
 #define REPAYMENT_SLICES_MAX 32u
 #define WINDOW_SLICES 2u
+#define AWAITED_SLICES_MAX 128u
 #define BACKLOG_SLICES 12u
 #define ENTRY_BYTES 16u           /* at least, in a block */
 #define PATIENCE_MS_PER_SLICE 20u /* a peer that merges more slowly, some 50,000 entries a second, is sick */
@@ -101,15 +102,17 @@ static uint64_t earn_patience(const struct node *n, struct peer_link *l, uint64_
 static bool is_awaited(struct node *n, struct peer_link *l)
 {
     struct bulk_link *b = &l->bulk;
+    if (!l->digest.received_full) return false;
     const uint64_t published = replicas_version(n->replicas, n->own)->known;
-    const uint64_t merged = digest_lookup(&l->digest, n->own).known, earned_ms = earn_patience(n, l, merged);
-    if (b->outside_ms > 0) b->patience_ms -= lesser(b->patience_ms, n->now_ms - b->outside_ms);
-    b->outside_ms = l->digest.received_full && published <= merged + window(n) ? 0 : n->now_ms;
-    if (b->patience_ms > 0)
-        b->patience_ms = lesser(b->patience_ms + earned_ms, n->config.barrier_timeout_ms);
-    else if (b->outside_ms == 0)
-        b->patience_ms = n->config.barrier_timeout_ms;
-    return b->outside_ms > 0 && b->patience_ms > 0;
+    const uint64_t merged = digest_lookup(&l->digest, n->own).known, lag = published - lesser(published, merged);
+    const uint64_t elapsed_ms = n->now_ms - b->stepped_ms;
+    b->spent_ms += b->is_outside ? elapsed_ms : 0;
+    b->spent_ms = lesser(b->spent_ms, n->config.barrier_timeout_ms);
+    b->spent_ms -= lesser(b->spent_ms, earn_patience(n, l, merged) + (b->is_outside ? 0 : elapsed_ms));
+    b->stepped_ms = n->now_ms;
+    b->is_outside = lag > window(n);
+    return b->is_outside && b->spent_ms < n->config.barrier_timeout_ms &&
+           lag <= (uint64_t)AWAITED_SLICES_MAX * n->config.slice_cells;
 }
 
 static bool has_staged_slice(const struct node *n)

@@ -7,8 +7,8 @@
  *  (2) Each new entry adds to a debt, which enlarges the slices of expiry and GC. They thus keep up with any load.
  *  (3) Once the lock has been used, a bulk writer waits while a healthy peer of the region lacks more than a window of
  *      this node's entries. That includes GC, except for its debt. So little is queued ahead of the lock's messages.
- *  (4) The writers have a barrier timeout of patience with a peer, which earns more by merging. Once that has run out,
- *      the peer is sick until it is within the window again.
+ *  (4) The writers have a barrier timeout of patience with a peer, which earns it back by merging. A peer is sick while
+ *      none is left, or if it is too far behind to catch up soon.
  *  (5) A node merges a slice of a peer's entries without waiting for its previous sync, and reports that to the peer.
  *  (6) Other regions' writers do not wait. While the lock is in use, the node reads their links one slice at a time,
  *      and rests after each for as long as it took to merge. */
@@ -28,9 +28,10 @@ enum bulk_reading { BULK_READS, BULK_AWAITS_MERGE, BULK_HAS_MERGED, BULK_RESTS }
 
 struct bulk_link {
     /* Rule (4) */
-    uint64_t patience_ms;           /* 0: the peer is sick */
+    uint64_t spent_ms;              /* of the patience */
     uint64_t merged, merged_of_all; /* the entries for which it has earned patience: this node's, and any node's */
-    uint64_t outside_ms;            /* the last step, if it was outside the window then; otherwise 0 */
+    uint64_t stepped_ms;
+    bool is_outside; /* the window, at that step */
     /* Rule (6) */
     enum bulk_reading reading;
     uint64_t append;   /* that has the slice */

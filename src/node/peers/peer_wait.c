@@ -2,6 +2,7 @@
 #include "node/peers/peer_wait.h"
 
 #include "node/context.h"
+#include "node/replication/merge_queue.h"
 #include "node/stall_detector.h"
 
 #define DELAYED_TIMEOUTS 3u
@@ -54,7 +55,8 @@ static enum peer_verdict judge(struct node *n, struct member *m, enum barrier_ki
 {
     const uint32_t timeout_ms = n->config.barrier_timeout_ms;
     struct peer_link *l = region_link(n, m);
-    const bool is_flooded = l && (n->now_ms < l->backlog_ms + timeout_ms / 2 || node_intake(n) == INTAKE_NONE);
+    const bool is_unread = merge_queue_is_merging(n) || node_intake(n) == INTAKE_NONE;
+    const bool is_flooded = l && (n->now_ms < l->backlog_ms + timeout_ms / 2 || is_unread);
     if (is_flooded && waited_ms >= (kind == BARRIER_LOCK ? timeout_ms / 2 : timeout_ms)) return PEER_HAS_BACKLOG;
     if (waited_ms < timeout_ms) return PEER_IN_TIME;
     const bool is_heard = (l && n->now_ms < l->entries_ms + timeout_ms / 2) || link_monitor_is_switching(n, m);
