@@ -44,8 +44,9 @@ BULK_MUTANTS = tuple(Mutant(*fields[:5], scenario=fields[5]) for fields in (
     ("withdrawal_outlasts_stall", "a stall ends a permission that has no time limit", LOCK,
      "== UINT64_MAX && is_old)", "== UINT64_MAX && is_old && n->failed)", "SIM-41r"),
     ("relayed_backlog_not_awaited", "the lock waits for all of a dead member's backlog", CATCH_UP,
-     "const bool is_new = known >= w->to, is_foreign = region_is_foreign_replica(n, replica);",
-     "const bool is_new = known >= w->to, is_foreign = !n->failed;", "SIM-44k"),
+     "region_is_foreign_replica(n, replica) ||", "!n->failed ||", "SIM-44k"),
+    ("restart_needs_a_scan", "a restarted node sends its last entries without a scan", "src/node/node.c",
+     "if (boot_marker_was_found(n) &&", "if (n->failed &&", "SIM-44m"),
     ("ready_while_behind", "a node is not ready while it makes progress", "src/node/peers/readiness.c",
      " || progress != n->readiness->progress || catch_up_state(n) == CATCH_UP_BEHIND", "", "SIM-44e"),
 ))

@@ -55,7 +55,8 @@ static bool import_some(struct burst *x, struct keyspace *k)
         const struct bytes name =
             name_encode(&(struct name_parts){ .db = BURST_DB, .key = bytes_of_text(key) }, room.bytes);
         const enum err err = keyspace_change(k, keyspace_hash(k, name), name, &change, &changed);
-        REQUIRE(err == ERR_OK || err == keyspace_writes_refused(k));
+        if (err != ERR_OK && err != ERR_SKEWED && err != keyspace_writes_refused(k))
+            oracle_fail(x->session.sim, x->session.node, "SCENARIO", "an import fails: %s", err_text(err));
         if (err != ERR_OK) return true;
     }
     return x->next == x->end;

@@ -254,6 +254,31 @@ void scenario_backlog_of_dead_node(uint64_t seed, struct tally *tally)
     finish(r);
 }
 
+/* Node 2 has writes on its disk that no peer has. A scan for them would take it a second. */
+void scenario_crash_with_many_keys(uint64_t seed, struct tally *tally)
+{
+    struct event_run *r = begin(seed - seed % 2, 0, tally);
+    struct sim *s = r->sim;
+    fill(r, 0, KEYS, 0);
+    limit_waits(r, 2 * BULK_WAIT_MS_MAX);
+    linearizability_fault_begins(&r->exact.history, 2);
+    for (uint32_t peer = 0; peer < 2; peer++) {
+        sim_partition_one_way(s, 2, peer);
+        linearizability_partition(&r->exact.history, 2, peer, s->now_ms + 600);
+    }
+    serve(r, 600);
+    (seed % 2 ? sim_power_cut : sim_kill)(s, 2);
+    for (uint32_t peer = 0; peer < 2; peer++) sim_break_links(s, 2, peer);
+    sim_heal_all(s);
+    serve(r, RECONNECT_MS);
+    sim_machine(s, 2)->slowness = 4;
+    sim_start(s, 2);
+    linearizability_restarted(&r->exact.history, 2, !s->options.async);
+    linearizability_fault_ends(&r->exact.history, 2, false);
+    serve(r, 3000);
+    finish(r);
+}
+
 void scenario_new_id_with_many_keys(uint64_t seed, struct tally *tally)
 {
     struct event_run *r = begin(seed, 0, tally);

@@ -305,7 +305,10 @@ static void run_with_faults(const struct sim_options *options, struct tally *tal
     begin(&e, options, tally);
     struct bursts bursts = { .sim = e.sim, .mean_ms = 500 };
     if (options->has_costs) e.bursts = &bursts;
-    for (uint32_t node = 0; node < options->nodes && e.bursts; node++) e.loads[node].backlog_ms_max = BACKLOG_MS_MAX;
+    for (uint32_t node = 0; node < options->nodes && e.bursts; node++) {
+        e.loads[node].wait_ms_max += 1000 - WAIT_MS_MAX; /* several bursts and a fault may coincide */
+        e.loads[node].backlog_ms_max = BACKLOG_MS_MAX;
+    }
     exact_serve(&e, 500);
     for (uint32_t faults = 1 + sim_random(e.sim, 3); faults > 0; faults--) {
         inject_one(&e);

@@ -67,6 +67,11 @@ void boot_marker_discard(struct node *n)
     n->boot_marker->was_found = false;
 }
 
+bool boot_marker_was_found(const struct node *n)
+{
+    return n->boot_marker->was_found;
+}
+
 bool boot_marker_is_stale(const struct node *n)
 {
     const struct boot_marker *b = n->boot_marker;

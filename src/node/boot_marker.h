@@ -22,6 +22,8 @@ void boot_marker_write(const struct node *n, struct buffer *members);
 /* Recovery: call boot_marker_discard before each members record. False if the item is not a marker. */
 bool boot_marker_recover(struct node *n, const struct member_item *item);
 void boot_marker_discard(struct node *n);
+/* Whether the previous process used the lock, and did not stop cleanly. */
+bool boot_marker_was_found(const struct node *n);
 /* Rule (2). */
 bool boot_marker_is_stale(const struct node *n);
 

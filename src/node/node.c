@@ -8,6 +8,7 @@
 #include "keyspace/proposal.h"
 #include "keyspace/receipts/receipts.h"
 #include "keyspace/replica.h"
+#include "node/boot_marker.h"
 #include "node/context.h"
 #include "node/gc/gc.h"
 #include "node/gc/reconcile.h"
@@ -26,6 +27,7 @@
 #include "node/replication/frame_cache.h"
 #include "node/replication/lock.h"
 #include "node/replication/merge_queue.h"
+#include "node/replication/salvage.h"
 #include "node/rotation.h"
 #include "node/snapshots.h"
 #include "node/stall_detector.h"
@@ -156,6 +158,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
 {
     REQUIRE(!n->started);
     keyspace_set_clock(n->keyspace, wall_ms * 1000);
+    const uint32_t last_writer = n->own;
     const enum err err = identity_finish_recovery(n);
     if (err != ERR_OK) return err;
     n->started = true;
@@ -164,6 +167,9 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     n->now_ms = n->started_ms = now_ms;
     n->wall_ms = n->clock_ms = wall_ms;
     while (keyspace_expire(n->keyspace, UINT32_MAX)) continue;
+    /* The peers may lack its last entries, and their lock would wait for them. */
+    if (boot_marker_was_found(n) && last_writer != REPLICA_NONE && !salvage_is_corrupt(n))
+        sync_restore_backlog(n, last_writer);
     pull_plan_round(n);
     n->actions = actions;
     membership_restart_timeouts(&n->members, now_ms);

@@ -93,14 +93,16 @@ static bool awaits_relay_of(struct node *n, uint32_t replica, uint32_t limit_ms)
     /* While the owner is linked, its entries are not accepted from others (gossip.c). */
     if (owner) link_close(n, owner, "it does not answer, and another peer has more of its writes");
     struct relay_wait *w = &sync->relay;
-    const bool is_new = known >= w->to, is_foreign = region_is_foreign_replica(n, replica);
+    const bool is_new = known >= w->to;
+    const bool is_foreign =
+        region_is_foreign_replica(n, replica) || !region_includes(&n->members.members[relay->member]);
     if (is_new) w->to = digest_lookup(&relay->digest, replica).known;
     if (is_new || (w->accepted != sync_progress(sync) && !is_foreign)) w->since_ms = n->now_ms;
     w->accepted = sync_progress(sync);
-    const bool is_backlog = w->to > known + bulk_backlog(n) && !is_foreign;
+    const bool is_backlog = w->to > known + bulk_backlog(n);
     const uint64_t waited_ms = n->now_ms - w->since_ms;
-    if (waited_ms >= (is_backlog ? NO_PROGRESS_MS : limit_ms)) return false;
-    if (is_backlog) catch_up_fall_behind(n);
+    if (waited_ms >= (is_foreign ? limit_ms : NO_PROGRESS_MS)) return false;
+    if (!is_foreign && (is_backlog || waited_ms >= n->config.barrier_timeout_ms / 2)) catch_up_fall_behind(n);
     /* A request repeats the blocks that are on their way. */
     const bool is_arriving = is_backlog && !is_new && waited_ms < n->config.barrier_timeout_ms;
     if (sync->accepted < w->to && !is_arriving) sync_request_missing(n, relay, replica);

@@ -40,8 +40,8 @@ void catch_up_after_stall(struct node *n);
 /* Call after barrier_step. */
 void catch_up_step(struct node *n);
 
-/* Rule (3): requests those entries. True while some are missing, unless none has arrived for limit_ms. If they are
- * a backlog, the node falls behind. */
+/* Rule (3): requests those entries, and returns whether some are missing. If they take long, the node falls behind.
+ * limit_ms bounds the wait for another region. */
 bool catch_up_awaits_relay(struct node *n, uint32_t limit_ms);
 
 /* Whether the node has to be stepped every barrier_period_ms. */

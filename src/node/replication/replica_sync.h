@@ -69,6 +69,8 @@ void sync_init(const struct node *n, uint32_t replica, struct replica_sync *sync
 /* NULL: no memory, `failed` is set. */
 struct replica_sync *sync_of(struct node *n, uint32_t replica);
 
+/* At startup: indexes the replica's latest entries, so that sending them needs no scan. */
+void sync_restore_backlog(struct node *n, uint32_t replica);
 void sync_release_all(struct node *n);
 
 /* The established link with the highest version of the replica, if that is above `above`. Ties are broken at random. */
