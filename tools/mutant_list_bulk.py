@@ -38,7 +38,7 @@ BULK_MUTANTS = tuple(Mutant(*fields[:5], scenario=fields[5]) for fields in (
     ("behind_does_not_withdraw", "the peers do not wait for a node that is behind", LOCK,
      "if (c.role == ROLE_BEHIND)", "if (n->failed)", "SIM-44e"),
     ("merging_node_blames_peer", "a peer is not silent while the node is too busy to read", "src/node/peers/peer_wait.c",
-     "is_unread = merge_queue_is_merging(n) ||", "is_unread =", "SIM-44"),
+     "is_unread = merge_queue_is_merging(n) ||", "is_unread =", "SIM-44n"),
     ("withdrawals_cross", "a node that has withdrawn ignores its peer's withdrawal", BARRIER,
      "        if (lock->withdrawal != WITHDRAWAL_NONE) return;\n", "", "SIM-41r"),
     ("withdrawal_outlasts_stall", "a stall ends a permission that has no time limit", LOCK,
@@ -47,6 +47,8 @@ BULK_MUTANTS = tuple(Mutant(*fields[:5], scenario=fields[5]) for fields in (
      "region_is_foreign_replica(n, replica) ||", "!n->failed ||", "SIM-44k"),
     ("restart_needs_a_scan", "a restarted node sends its last entries without a scan", "src/node/node.c",
      "if (boot_marker_was_found(n) &&", "if (n->failed &&", "SIM-44m"),
+    ("held_grant_is_silent", "a peer is told that a new link waits for a sync", LOCK,
+     "        report_held_grant(n, l, &c);\n", "        if (n->failed) report_held_grant(n, l, &c);\n", "SIM-41s"),
     ("ready_while_behind", "a node is not ready while it makes progress", "src/node/peers/readiness.c",
      " || progress != n->readiness->progress || catch_up_state(n) == CATCH_UP_BEHIND", "", "SIM-44e"),
 ))

@@ -8,6 +8,7 @@
 #include "sim/strict/availability.h"
 #include "sim/world/world.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #define KEYS 50000u /* a node takes 1.6 s to merge them */
@@ -331,6 +332,25 @@ void scenario_burst_with_slow_disk(uint64_t seed, struct tally *tally)
         const uint64_t writer = keys_of(r->sim, 0), peer = keys_of(r->sim, 2);
         scenario_expect(r->sim, (is_import ? writer - peer : peer - writer) < LAG_KEYS_MAX, "the peer keeps up");
     }
+    finish(r);
+}
+
+/* Many small `local` clients of node 0, which are not paced, write faster than node 2 merges. */
+void scenario_merge_longer_than_timeout(uint64_t seed, struct tally *tally)
+{
+    struct event_run *r = begin(seed - seed % 2, 0, tally);
+    struct sim *s = r->sim;
+    limit_waits(r, EVENT_MS_MAX);
+    linearizability_fault_begins(&r->exact.history, 2);
+    sim_machine(s, 2)->slowness = sim_random(s, 5);
+    sim_slow_disk(s, 2, sim_random(s, 200));
+    for (uint32_t ms = sim_random(s, 500); ms < 600; ms++) {
+        char prefix[24];
+        snprintf(prefix, sizeof prefix, "small:%u:", ms);
+        scenario_add_many(s, 0, prefix, SIM_SLICE_CELLS);
+        serve(r, 1);
+    }
+    serve(r, 4000);
     finish(r);
 }
 

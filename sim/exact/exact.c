@@ -616,6 +616,23 @@ void scenario_exact_with_slow_disk(uint64_t seed, struct tally *tally)
     sim_free(e.sim);
 }
 
+/* A new link carries no entries until the node has synced the end of its peer's absence (node/gc/outage.h). */
+void scenario_exact_with_reset_at_slow_disk(uint64_t seed, struct tally *tally)
+{
+    struct sim_options options = slow_disk_options(seed, 1u << 20);
+    options.has_gc = true;
+    options.grace_ms = 10000;
+    struct exact e;
+    begin(&e, &options, tally);
+    keep_busy(&e, 3 * WAIT_MS_MAX);
+    sim_slow_disk(e.sim, 2, 100 + sim_random(e.sim, 200));
+    for (uint32_t reset = 0; reset < 4; reset++) {
+        exact_serve(&e, 3 * WAIT_MS_MAX);
+        sim_break_links(e.sim, 2, reset % 2);
+    }
+    sim_free(e.sim);
+}
+
 /* Strict turns share the region lock. The disk becomes slow before the first of them or later, and its node keeps
  * starting segments and snapshots. In half of the runs it has no clients, and receives more during a sync than one
  * commit takes. */

@@ -21,6 +21,7 @@ void scenario_exact_with_reset_of_busy_link(uint64_t seed, struct tally *tally);
 void scenario_exact_in_a_crash_loop(uint64_t seed, struct tally *tally);
 void scenario_exact_with_rotations(uint64_t seed, struct tally *tally);
 void scenario_exact_with_slow_disk(uint64_t seed, struct tally *tally);
+void scenario_exact_with_reset_at_slow_disk(uint64_t seed, struct tally *tally);
 void scenario_exact_beside_strict(uint64_t seed, struct tally *tally);
 void scenario_exact_with_slow_snapshots(uint64_t seed, struct tally *tally);
 void scenario_exact_with_blackouts(uint64_t seed, struct tally *tally);

@@ -106,7 +106,8 @@ static void send_busy(struct node *n, struct peer_link *l, uint64_t round)
 
 void barrier_send_busy(struct node *n, struct peer_link *l)
 {
-    send_busy(n, l, l->barrier.lock.deferred);
+    const uint64_t deferred = l->barrier.lock.deferred;
+    send_busy(n, l, deferred > 0 ? deferred : l->barrier.in[BARRIER_LOCK].round);
 }
 
 void barrier_commit_is_blocked(struct node *n, struct peer_link *l, bool has_locked_writes)

@@ -107,7 +107,7 @@ uint64_t barrier_grant_append(const struct node *n, const struct peer_link *l);
 bool barrier_grant_is_ready(const struct node *n, const struct peer_link *l);
 /* Of the peers whose grant is about to be sent, the one with the oldest request; or NULL. */
 struct peer_link *barrier_next_holder(const struct node *n);
-/* Tells the peer that its request is still deferred, once per period. */
+/* Tells the peer that its request is still deferred, or its grant unsent, once per period. */
 void barrier_send_busy(struct node *n, struct peer_link *l);
 /* A script holds up the next commit. A grant keeps waiting for that commit, with BARRIER_BUSY, only if it may have
  * writes that were made under the lock. */

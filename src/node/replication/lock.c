@@ -223,6 +223,14 @@ static void answer(struct node *n, struct peer_link *l, const struct lock_condit
     if (k->timestamp > 0) pursue(n, m, true);
 }
 
+/* Rule (5). A new link carries no entries, and so no grant, until a sync has ended (outage.h). */
+static void report_held_grant(struct node *n, struct peer_link *l, const struct lock_condition *c)
+{
+    if (l->barrier.in[BARRIER_LOCK].round == 0 || !link_is_present(n, l) || !outage_holds_link(n, l)) return;
+    if (!c->is_disk_stuck) barrier_send_busy(n, l);
+    n->lock->is_timed = true;
+}
+
 /* Rule (9). As after any grant, the peer may hold the lock, so it is not silent. */
 static void withdraw(struct node *n, struct peer_link *l)
 {
@@ -280,6 +288,7 @@ void lock_step(struct node *n)
     FOR_EACH_PEER (n, l) {
         if (l->barrier.lock.deferred > 0) answer(n, l, &c);
         if (c.role == ROLE_BEHIND) withdraw(n, l);
+        report_held_grant(n, l, &c);
     }
     release_grants(n, &c);
     reserve_with_grant(n);
