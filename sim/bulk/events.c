@@ -336,7 +336,7 @@ void scenario_burst_with_slow_disk(uint64_t seed, struct tally *tally)
 }
 
 /* Many small `local` clients of node 0, which are not paced, write faster than node 2 merges. */
-void scenario_merge_longer_than_timeout(uint64_t seed, struct tally *tally)
+void scenario_peer_outrun_by_small_clients(uint64_t seed, struct tally *tally)
 {
     struct event_run *r = begin(seed - seed % 2, 0, tally);
     struct sim *s = r->sim;

@@ -17,7 +17,7 @@ void scenario_crash_with_many_keys(uint64_t seed, struct tally *tally);
 void scenario_new_id_with_many_keys(uint64_t seed, struct tally *tally);
 void scenario_import_with_sick_peer(uint64_t seed, struct tally *tally);
 void scenario_burst_with_slow_disk(uint64_t seed, struct tally *tally);
-void scenario_merge_longer_than_timeout(uint64_t seed, struct tally *tally);
+void scenario_peer_outrun_by_small_clients(uint64_t seed, struct tally *tally);
 void scenario_sustained_expiry(uint64_t seed, struct tally *tally);
 
 #endif

@@ -176,7 +176,7 @@ static const struct scenario scenarios[] = {
     { "SIM-44k", "exact clients wait for a dead member's backlog, however long", scenario_backlog_of_dead_node },
     { "SIM-44l", "a flush or import does not outrun a peer that syncs slowly", scenario_burst_with_slow_disk },
     { "SIM-44m", "a crashed node with many keys sends its last writes at once", scenario_crash_with_many_keys },
-    { "SIM-44n", "a long merge does not make a node take its peers for silent", scenario_merge_longer_than_timeout },
+    { "SIM-44n", "counts stay exact when unpaced clients outrun a peer", scenario_peer_outrun_by_small_clients },
     { "SIM-50", "both sides of a partition free memory, also after a restart and a join",
       scenario_collection_in_a_partition },
     { "SIM-50b", "a TTL that the excused member extended is not collected", scenario_extension_by_an_excused_member },
