@@ -128,7 +128,8 @@ static bool could_ask(const struct sim *s, uint32_t node, uint32_t suspect)
         for (uint32_t end = 0; w->used && end < 2; end++) {
             const struct wire_end *e = &w->ends[end];
             if (e->node != node || e->link == 0 || e->closed || e->first_received_ms == 0) continue;
-            if (w->ends[!end].closed) continue; /* its stream may end within a frame */
+            if (w->ends[!end].closed) continue;   /* its stream may end within a frame */
+            if (e->established_ms == 0) continue; /* a standby link carries no questions (link_monitor.h) */
             if (w->ends[!end].node == suspect || s->now_ms - e->first_received_ms < ESTABLISHED_SIM_MS) continue;
             if (sim_node_ms(s, node) - e->last_received_ms < RECENTLY_RECEIVED_MS) return true;
         }
