@@ -123,7 +123,8 @@ static void pursue(struct node *n, struct member *m, bool is_wanted)
     }
     if (c->needed_ms == 0) c->needed_ms = n->now_ms;
     const enum peer_verdict verdict = peer_wait_judge(n, m, BARRIER_LOCK);
-    if (verdict == PEER_HAS_BACKLOG) catch_up_fall_behind(n);
+    const bool is_rejoining = l && l->barrier.lock.withdrawal != WITHDRAWAL_NONE;
+    if (verdict == PEER_HAS_BACKLOG || (verdict == PEER_DELAYED && is_rejoining)) catch_up_fall_behind(n);
     c->is_silent = verdict == PEER_SILENT;
     stats_add(n->stats, STAT_barrier_timeouts, c->is_silent);
 }
