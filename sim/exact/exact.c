@@ -305,6 +305,7 @@ static void run_with_faults(const struct sim_options *options, struct tally *tal
     begin(&e, options, tally);
     struct bursts bursts = { .sim = e.sim, .mean_ms = 500 };
     if (options->has_costs) e.bursts = &bursts;
+    e.history.is_overloaded = options->has_costs;
     for (uint32_t node = 0; node < options->nodes && e.bursts; node++) {
         e.loads[node].wait_ms_max += 1000 - WAIT_MS_MAX; /* several bursts and a fault may coincide */
         e.loads[node].backlog_ms_max = BACKLOG_MS_MAX;

@@ -2,6 +2,7 @@
 #include "sim/exact/linearizability.h"
 
 #include "keyspace/change.h"
+#include "node/context.h"
 #include "sim/world/world.h"
 
 #define DIGIT_BITS 15u
@@ -161,8 +162,23 @@ void linearizability_read_local(struct linearizability *h, uint32_t node)
     }
 }
 
+static void note_lags(struct linearizability *h)
+{
+    struct sim *s = h->sim;
+    for (uint32_t a = 0; a < s->options.nodes; a++) {
+        for (uint32_t b = 0; b < s->options.nodes; b++) {
+            if (a == b || !sim_is_up(s, a) || !sim_is_up(s, b)) continue;
+            const struct node *writer = sim_node(s, a), *peer = sim_node(s, b);
+            const uint32_t replica = replicas_find(peer->replicas, replicas_id(writer->replicas, writer->own));
+            const uint64_t merged = replica == REPLICA_NONE ? 0 : replicas_version(peer->replicas, replica)->known;
+            if (merged + bulk_backlog(writer) < writer->own_seq) h->nodes[b].lagged_ms = s->now_ms;
+        }
+    }
+}
+
 void linearizability_poll(struct linearizability *h)
 {
+    if (h->is_overloaded) note_lags(h);
     for (uint32_t node = 0; node < h->sim->options.nodes; node++) {
         struct node_history *own = &h->nodes[node];
         const struct machine *m = sim_machine(h->sim, node);
@@ -226,7 +242,10 @@ bool linearizability_may_be_behind(const struct linearizability *h, uint32_t nod
 bool linearizability_has_healthy_peers(const struct linearizability *h, uint32_t node)
 {
     bool has_fault = linearizability_is_partitioned(h);
-    for (uint32_t peer = 0; peer < h->sim->options.nodes; peer++)
-        has_fault |= peer != node && is_recent(h, h->nodes[peer].fault_ends_ms);
+    for (uint32_t peer = 0; peer < h->sim->options.nodes; peer++) {
+        const struct node_history *p = &h->nodes[peer];
+        const bool lags = p->lagged_ms > 0 && h->sim->now_ms < p->lagged_ms + BARRIER_TIMEOUT_MS_DEFAULT;
+        has_fault |= peer != node && (lags || is_recent(h, p->fault_ends_ms));
+    }
     return !has_fault;
 }

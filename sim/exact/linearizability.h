@@ -36,6 +36,7 @@ struct node_history {
     uint64_t shown_commit;                /* 0: there is none */
     struct counts seen_by[RECENT_WRITES]; /* its latest writes, by their number */
     uint64_t fault_ends_ms;               /* UINT64_MAX: it is failing now */
+    uint64_t lagged_ms;                   /* when it last lacked a backlog of a peer's entries */
     bool has_run_since_fault;             /* so `last` is not excused */
 };
 
@@ -47,6 +48,7 @@ struct linearizability {
     int64_t register_value; /* 0: absent */
     uint32_t register_writer;
     bool is_register_known; /* its writer had seen all earlier writes */
+    bool is_overloaded;     /* so the lock may skip a node that lags. That excuses no wrong result */
 };
 
 /* Executes and checks one transaction. The caller holds the region lock. */
