@@ -170,6 +170,7 @@ static void fail_link(struct exact *e, uint32_t length_ms)
     exact_serve(e, length_ms);
     if (sim_random(s, 3) == 0) {
         exact_serve(e, WAIT_MS_MAX);
+        e->loads[link->a].wait_ms_max += e->loads[link->a].backlog_ms_max; /* it gets b's entries from others */
         fail_node(e, link->b, sim_random(s, 1) ? INJECT_KILL : INJECT_PAUSE, 20 + sim_random(s, 1000));
         exact_serve(e, 2 * WAIT_MS_MAX);
     }
@@ -299,6 +300,19 @@ static struct sim_options draw_options(uint64_t seed, uint32_t nodes_min)
     return options;
 }
 
+/* A node that merges a backlog cannot relay in time (docs/internals/COMPOUND_FAULTS.md). */
+static void await_backlogs(struct exact *e)
+{
+    struct sim *s = e->sim;
+    const uint64_t end_ms = s->now_ms + 4 * BACKLOG_MS_MAX;
+    for (uint32_t node = 0; node < s->options.nodes; node++) {
+        while (catch_up_state(sim_node(s, node)) != CATCH_UP_DONE) {
+            scenario_expect(s, s->now_ms < end_ms, "a node catches up");
+            exact_serve(e, 1);
+        }
+    }
+}
+
 static void run_with_faults(const struct sim_options *options, struct tally *tally)
 {
     struct exact e;
@@ -312,6 +326,7 @@ static void run_with_faults(const struct sim_options *options, struct tally *tal
     }
     exact_serve(&e, 500);
     for (uint32_t faults = 1 + sim_random(e.sim, 3); faults > 0; faults--) {
+        if (options->has_costs) await_backlogs(&e);
         inject_one(&e);
         exact_serve(&e, WAIT_MS_MAX + 200 + (sim_random(e.sim, 3) == 0 ? RECONNECT_MS : sim_random(e.sim, 500)));
     }

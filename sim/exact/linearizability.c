@@ -151,6 +151,7 @@ void linearizability_read_local(struct linearizability *h, uint32_t node)
 {
     const struct counts seen = read_counts(h, node), *floor = &h->nodes[node].floor;
     reply(h, node);
+    if (h->is_overloaded && catch_up_is_overdue(sim_node(h->sim, node))) return; /* `local` waits for a limited time */
     for (uint32_t writer = 0; writer < h->sim->options.nodes; writer++) {
         if (floor->of[writer] == 0 || is_partitioned(h, node, writer) || is_recent(h, h->nodes[writer].fault_ends_ms))
             continue;

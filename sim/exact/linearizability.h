@@ -48,7 +48,7 @@ struct linearizability {
     int64_t register_value; /* 0: absent */
     uint32_t register_writer;
     bool is_register_known; /* its writer had seen all earlier writes */
-    bool is_overloaded;     /* so the lock may skip a node that lags. That excuses no wrong result */
+    bool is_overloaded;     /* so a node may lag. That excuses no wrong result under the lock */
 };
 
 /* Executes and checks one transaction. The caller holds the region lock. */
