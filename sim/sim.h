@@ -51,7 +51,7 @@ struct sim_options {
     bool relays;           /* otherwise a partitioned link is not relayed, as scripted topologies need */
     bool barriers;         /* one client in eight requests a read barrier */
     bool catches_up;       /* a removed member may return with collected data: reads are unchecked until convergence */
-    bool reads_soon;       /* a node that has paused its links is polled every millisecond */
+    bool reads_soon;       /* paused links are polled every millisecond, and a read takes all small frames */
     bool has_costs;        /* a node's work takes time (world/costs.h) */
     bool has_gc;           /* tombstone GC is enabled */
     bool commands;         /* clients also use sim_change; oracle_reset.h checks the values */

@@ -12,6 +12,7 @@
 #define SENT_SOON_BYTES (16u << 10) /* larger sends are reported at once, smaller ones later */
 #define SENT_LATE_MS 40u
 #define SEGMENT_BYTES 1400u /* maximum piece size on a slow link */
+#define READ_BYTES (64u << 10)
 #define SOCKET_BYTES (64u << 10)
 #define LINK_WIRE_BITS 24u
 
@@ -302,6 +303,23 @@ static void run_connect(struct sim *s, const struct sim_task *task)
     end_schedule(s, SIM_TASK_UP, task->wire, 0, s->now_ms);
 }
 
+/* A real read takes all the small frames that have arrived. Only bulk data is scaled down in a run with costs. */
+static struct piece *join_small_pieces(struct sim *s, struct wire_end *e)
+{
+    struct piece *p = e->first;
+    while (p->len > 0 && p->len < READ_BYTES && p->next && p->next->at_ms <= s->now_ms) {
+        struct piece *next = p->next;
+        if (next->len == 0 || next->len > s->options.piece_bytes_max / 4) break;
+        p = realloc(p, sizeof *p + p->len + next->len);
+        REQUIRE(p);
+        memcpy(p->bytes + p->len, next->bytes, next->len);
+        p->len += next->len;
+        p->next = next->next;
+        free(next);
+    }
+    return p;
+}
+
 static void run_deliver(struct sim *s, const struct sim_task *task)
 {
     struct wire_end *e = &s->network.wires[task->wire].ends[task->end];
@@ -320,6 +338,7 @@ static void run_deliver(struct sim *s, const struct sim_task *task)
         return;
     }
     e->has_had_one_read = intake == INTAKE_ONE_READ;
+    if (s->options.reads_soon) p = join_small_pieces(s, e);
     e->first = p->next;
     e->queued -= p->len;
     if (!e->first) e->last = NULL;
