@@ -29,7 +29,7 @@ BULK_MUTANTS = tuple(Mutant(*fields[:5], scenario=fields[5]) for fields in (
     ("foreign_backlog_read_at_once", "a backlog from another region is read in slices", BULK,
      "if (!has_staged_slice(n) ||", "if (!n->failed ||", "SIM-44g"),
     ("slice_awaits_sync", "a slow sync does not keep a node from merging", BULK,
-     "    if (has_staged_slice(n)) commit_hurry(n, true);", "", "SIM-44l"),
+     "(has_staged_slice(n) || receipt_sync_needs_append(n))", "(has_staged_slice(n) && n->failed)", "SIM-44l"),
     ("new_id_decodes_all", "a new replica ID decodes few counters", "src/keyspace/merge/reassign.c",
      "return reassignment->has_later_entries ||", "return reassignment->k ||", "SIM-44h"),
     ("behind_runs_alone", "a node that is behind and hears a peer does not bypass the lock",

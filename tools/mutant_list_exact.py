@@ -125,9 +125,6 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
      "r->owed_turn = atomic_load(&lock->turns.begun);"),
     ("grant_waits_for_pause", "a grant does not wait for `local` writes during a pause", BARRIER,
      "if (has_locked_writes || n->commits.published <", "if (has_locked_writes || n->commits.published <="),
-)) + tuple(Mutant(*fields, scenario="SIM-41p") for fields in (
-    ("paused_links_await_sync", "a node that has paused its links writes their blocks without waiting for a sync",
-     EARLY, "node_intake(n) == INTAKE_ONE_READ;", "node_intake(n) == INTAKE_NONE;"),
 )) + tuple(Mutant(*fields, often=("POWER", "SYNC_STALLS")) for fields in (
     ("published_counts_as_durable", "a commit that is published early is not reported as durable", COMMIT,
      "        commit_offer(n, c);\n",

@@ -88,6 +88,12 @@ static uint64_t keys_of(struct sim *s, uint32_t node)
     return keyspace_count_keys(node_keyspace(sim_node(s, node)), BURST_DB, &with_ttl);
 }
 
+/* Under `async`, a writer does not wait for its own sync, after which its entries are sent. */
+static uint64_t lag_max(const struct event_run *r)
+{
+    return r->sim->options.async ? 4 * LAG_KEYS_MAX : LAG_KEYS_MAX;
+}
+
 static uint64_t garbage_of(struct sim *s, uint32_t node)
 {
     return keyspace_tombstones(node_keyspace(sim_node(s, node))).count;
@@ -330,7 +336,7 @@ void scenario_burst_with_slow_disk(uint64_t seed, struct tally *tally)
         scenario_add(r->sim, 2, "local", 1);
         serve(r, 10);
         const uint64_t writer = keys_of(r->sim, 0), peer = keys_of(r->sim, 2);
-        scenario_expect(r->sim, (is_import ? writer - peer : peer - writer) < LAG_KEYS_MAX, "the peer keeps up");
+        scenario_expect(r->sim, (is_import ? writer - peer : peer - writer) < lag_max(r), "the peer keeps up");
     }
     finish(r);
 }

@@ -426,6 +426,12 @@ static bool lose_request_after_rotation(struct exact *e)
     for (uint32_t ms = 0; ms < WAIT_MS_MAX && n->syncs[former].request.at_ms == 0; ms++) exact_serve(e, 1);
     if (n->syncs[former].accepted >= n->syncs[former].relay.to) return false;
     sim_break_links(s, 0, 1);
+    const link_id lost = n->syncs[former].request.link;
+    for (uint32_t linked_ms = 0; n->syncs[former].request.link == lost; exact_serve(e, 1)) {
+        if (n->syncs[former].accepted >= n->syncs[former].relay.to) break;
+        FOR_EACH_PEER (n, l) linked_ms += l->id != lost;
+        scenario_expect(s, linked_ms < 100, "the request is repeated on the next link at once");
+    }
     return true;
 }
 

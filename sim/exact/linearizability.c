@@ -167,6 +167,9 @@ static void note_lags(struct linearizability *h)
 {
     struct sim *s = h->sim;
     for (uint32_t a = 0; a < s->options.nodes; a++) {
+        /* Only a change of replica ID is not sliced. The scenarios of sim/bulk check that. */
+        if (sim_machine(s, a)->busy_until_us / 1000 > s->now_ms + BARRIER_TIMEOUT_MS_DEFAULT / 2)
+            h->nodes[a].lagged_ms = s->now_ms;
         for (uint32_t b = 0; b < s->options.nodes; b++) {
             if (a == b || !sim_is_up(s, a) || !sim_is_up(s, b)) continue;
             const struct node *writer = sim_node(s, a), *peer = sim_node(s, b);
@@ -237,7 +240,8 @@ bool linearizability_is_partitioned(const struct linearizability *h)
 
 bool linearizability_may_be_behind(const struct linearizability *h, uint32_t node)
 {
-    return is_recent(h, h->nodes[node].fault_ends_ms) || linearizability_is_partitioned(h);
+    const struct node_history *own = &h->nodes[node];
+    return is_recent(h, own->fault_ends_ms) || is_recent(h, own->lagged_ms) || linearizability_is_partitioned(h);
 }
 
 bool linearizability_has_healthy_peers(const struct linearizability *h, uint32_t node)

@@ -36,7 +36,7 @@ struct node_history {
     uint64_t shown_commit;                /* 0: there is none */
     struct counts seen_by[RECENT_WRITES]; /* its latest writes, by their number */
     uint64_t fault_ends_ms;               /* UINT64_MAX: it is failing now */
-    uint64_t lagged_ms;                   /* when it last lacked a backlog of a peer's entries */
+    uint64_t lagged_ms;                   /* when it last had a backlog to merge, or a long step */
     bool has_run_since_fault;             /* so `last` is not excused */
 };
 
@@ -69,7 +69,7 @@ void linearizability_restarted(struct linearizability *h, uint32_t node, bool ke
 void linearizability_partition(struct linearizability *h, uint32_t a, uint32_t b, uint64_t ends_ms);
 /* Whether a partition excuses anything now. */
 bool linearizability_is_partitioned(const struct linearizability *h);
-/* Whether the node has recently failed, or been cut off. */
+/* Whether the node has recently failed, lagged or been cut off. */
 bool linearizability_may_be_behind(const struct linearizability *h, uint32_t node);
 /* Whether no fault excuses this node now. */
 bool linearizability_has_healthy_peers(const struct linearizability *h, uint32_t node);

@@ -188,7 +188,7 @@ void bulk_pace(struct node *n)
         awaits_peer |= is_awaited(n, l);
         report_progress(n, l);
     }
-    if (has_staged_slice(n)) commit_hurry(n, true);                       /* rule (5) */
+    if (has_staged_slice(n) || receipt_sync_needs_append(n)) commit_hurry(n, true); /* rule (5) */
     const bool is_paced = keyspace_writes_refused(n->keyspace) == ERR_OK; /* or the writers would not learn that */
     if (is_paced != atomic_load(&g->is_paced)) atomic_store(&g->is_paced, is_paced);
     if (!bulk_gate_is_open(g)) renew_allowance(n, awaits_peer);

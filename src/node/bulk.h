@@ -10,6 +10,7 @@
  *  (4) The writers have a barrier timeout of patience with a peer, which earns it back by merging. A peer is sick while
  *      none is left, or if it is too far behind to catch up soon.
  *  (5) A node merges a slice of a peer's entries without waiting for its previous sync, and reports that to the peer.
+ *      That applies to receipts too, which would otherwise pause the links (node_intake).
  *  (6) Other regions' writers do not wait. While the lock is in use, the node reads their links one slice at a time,
  *      and rests after each for as long as it took to merge. */
 #ifndef QUIPU_NODE_BULK_H

@@ -43,6 +43,5 @@ void early_release_step(struct node *n, bool is_waiting)
     if (append > 0 && !early_release_publish(n)) staging_expedite(n, append);
     const bool has_marker_to_write = staging_is_requested(n, RECORD_MEMBERS) && !boot_marker_is_synced(n);
     const bool has_blocks_to_merge = is_waiting && staging_blocks(n)->count > 0;
-    const bool are_links_paused = node_intake(n) == INTAKE_ONE_READ;
-    commit_hurry(n, append > n->commits.appended || has_marker_to_write || has_blocks_to_merge || are_links_paused);
+    commit_hurry(n, append > n->commits.appended || has_marker_to_write || has_blocks_to_merge);
 }

@@ -7,8 +7,7 @@
  *  (2) That needs the boot marker on disk, and OPTION_UNSYNCED from every connected peer. Otherwise the grant waits for
  *      the sync.
  *  (3) A node does not compete for the lock until its marker is on disk, so no peer waits for that sync either.
- *  (4) An append that the lock depends on does not wait for the previous sync. That includes one for which the node has
- *      paused its links (node_intake), since they carry the lock's messages. */
+ *  (4) An append that the lock depends on does not wait for the previous sync. */
 #ifndef QUIPU_NODE_REPLICATION_EARLY_RELEASE_H
 #define QUIPU_NODE_REPLICATION_EARLY_RELEASE_H
 
