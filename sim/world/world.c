@@ -5,7 +5,6 @@
 #include "cluster/frame.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
-#include "node/replication/merge_queue.h"
 #include "sim/oracle/oracle_revival.h"
 #include "sim/world/costs.h"
 #include "sim/world/lifecycle.h"
@@ -256,15 +255,6 @@ static void trace_event(struct sim *s, uint32_t node, const struct event *event)
     sim_trace(s, node, event_name(event->kind), detail, 0);
 }
 
-/* The ledger expects a written append to be merged whole, so the steps that it takes follow at once. */
-static void finish_merge(struct sim *s, struct node *n, const struct event *after)
-{
-    const struct event next = {
-        .kind = EVENT_DIRTY, .now_ms = after->now_ms, .now_us = after->now_us, .wall_ms = after->wall_ms
-    };
-    while (merge_queue_is_merging(n)) REQUIRE(node_step(n, &next, &s->actions) == ERR_OK);
-}
-
 void sim_event(struct sim *s, uint32_t node, struct event *event)
 {
     struct machine *m = sim_machine(s, node);
@@ -282,7 +272,6 @@ void sim_event(struct sim *s, uint32_t node, struct event *event)
     oracle_revival_begin(s, node);
     costs_begin_step();
     REQUIRE(node_step(m->node, event, &s->actions) == ERR_OK);
-    if (!s->options.unchecked) finish_merge(s, m->node, event);
     costs_end_step(s, node);
     oracle_revival_end();
     oracle_stepped(s, node, event);

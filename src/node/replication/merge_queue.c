@@ -113,7 +113,7 @@ static void merge_slice(struct node *n)
     const uint64_t before = q->unmerged_bytes;
     while (q->unmerged && gate_close(gate)) {
         if (q->merging_to == 0) q->merging_to = n->commits.written;
-        if (before - q->unmerged_bytes >= bytes_goal(n)) return;
+        if (before - q->unmerged_bytes >= bytes_goal(n) && !n->config.merges_at_once) return;
         merge_next(n);
         if (q->unmerged && q->unmerged->append <= q->merging_to) continue;
         q->merging_to = 0;
