@@ -142,7 +142,8 @@ void link_monitor_suspect(struct node *n, struct member *m)
 bool link_monitor_is_switching(const struct node *n, const struct member *m)
 {
     const struct link_health *h = &m->health;
-    if (h->check.state != LINK_CHECK_IDLE && h->check.rounds > 0) return true;
+    const bool is_advancing = n->now_ms - h->check.round_us / 1000 < n->config.barrier_timeout_ms;
+    if (h->check.state != LINK_CHECK_IDLE && h->check.rounds > 0 && is_advancing) return true;
     return h->switched_ms > 0 && n->now_ms - h->switched_ms < n->config.barrier_timeout_ms;
 }
 

@@ -34,8 +34,8 @@ struct link_watch {
 uint32_t link_monitor_period_ms(const struct node *n);
 /* Call while clients wait for a member that has no link, or has not answered for a barrier period. */
 void link_monitor_suspect(struct node *n, struct member *m);
-/* Whether the member is between two links, so that its replies are late: it has answered through a relay while its link
- * has not, or its link has ended or was replaced within the last barrier timeout. */
+/* Whether the member is between two links, so that its replies are late: within the last barrier timeout, it has
+ * answered through a relay while its link has not, or its link has ended or was replaced. */
 bool link_monitor_is_switching(const struct node *n, const struct member *m);
 
 /* Call once per heartbeat interval for each link, before its heartbeat is sent. */
