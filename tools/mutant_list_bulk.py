@@ -32,6 +32,8 @@ BULK_MUTANTS = tuple(Mutant(*fields[:5], scenario=fields[5]) for fields in (
      "(has_staged_slice(n) || receipt_sync_needs_append(n))", "(has_staged_slice(n) && n->failed)", "SIM-44l"),
     ("new_id_decodes_all", "a new replica ID decodes few counters", "src/keyspace/merge/reassign.c",
      "return reassignment->has_later_entries ||", "return reassignment->k ||", "SIM-44h"),
+    ("former_id_needs_a_scan", "a former ID's last entries are sent without a scan", "src/node/replication/divergence.c",
+     "(is_abandoned ? sync_reset", "(!n->failed ? sync_reset", "SIM-44h"),
     ("behind_runs_alone", "a node that is behind and hears a peer does not bypass the lock",
      "src/node/replication/lock_role.c", "if (role == ROLE_BEHIND && r->withdrawn_ms > 0)", "if (n->failed)",
      "SIM-44e"),

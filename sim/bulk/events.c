@@ -179,11 +179,12 @@ void scenario_large_import(uint64_t seed, struct tally *tally)
 {
     struct event_run *r = begin(seed, 0, tally);
     sim_machine(r->sim, 2)->slowness = 2;
+    if (r->sim->options.async) limit_waits(r, 2 * BULK_WAIT_MS_MAX); /* it gets a whole sync's entries at once */
     for (uint32_t keys = KEYS / 2; keys <= KEYS; keys += KEYS / 2) {
         bursts_import(&r->bursts, 0, keys - KEYS / 2, KEYS / 2, 0);
         const uint64_t took_ms = await_bursts(r), merge_ms = 3 * KEYS / 2 / SIM_SLICE_CELLS;
         scenario_expect(r->sim, keys < KEYS || took_ms < 3 * merge_ms, "an import goes about as fast as its peers");
-        scenario_expect(r->sim, keys_of(r->sim, 2) + LAG_KEYS_MAX > keys, "an import does not outrun a healthy peer");
+        scenario_expect(r->sim, keys_of(r->sim, 2) + lag_max(r) > keys, "an import does not outrun a healthy peer");
         rest_all(r);
     }
     r->strict.clients.is_resting = false;
@@ -219,8 +220,8 @@ void scenario_return_with_backlog(uint64_t seed, struct tally *tally)
     sim_kill(s, 2);
     fill(r, 0, 2 * KEYS, 0);
     const bool is_slow = seed % 4 < 2;
-    if (!is_slow) limit_waits(r, BULK_WAIT_MS_MAX);
-    sim_machine(s, 2)->slowness = is_slow ? 3 : 0;
+    limit_waits(r, is_slow ? WAIT_MS_MAX : BULK_WAIT_MS_MAX);
+    sim_machine(s, 2)->slowness = is_slow ? 2 : 0;
     sim_start(s, 2);
     if (!r->is_strict) {
         linearizability_restarted(&r->exact.history, 2, true);
@@ -286,12 +287,25 @@ void scenario_crash_with_many_keys(uint64_t seed, struct tally *tally)
     finish(r);
 }
 
+static void rotate_with_unsent_write(struct event_run *r)
+{
+    for (uint32_t peer = 1; peer < NODES; peer++) sim_partition_one_way(r->sim, 0, peer);
+    scenario_add(r->sim, 0, "last", 1);
+    divergence_rotate(sim_node(r->sim, 0));
+    while (sim_node(r->sim, 0)->reassignments_due) serve(r, 1);
+    for (uint32_t peer = 1; peer < NODES; peer++) sim_break_links(r->sim, 0, peer);
+    sim_heal_all(r->sim);
+}
+
 void scenario_new_id_with_many_keys(uint64_t seed, struct tally *tally)
 {
     struct event_run *r = begin(seed, 0, tally);
     fill(r, 0, KEYS, sim_wall_ms(r->sim, 0) + 10 * EVENT_MS_MAX);
     const uint32_t former = sim_node(r->sim, 0)->own;
-    divergence_rotate(sim_node(r->sim, 0));
+    if (r->is_strict)
+        divergence_rotate(sim_node(r->sim, 0));
+    else
+        rotate_with_unsent_write(r);
     serve(r, 2 * WAIT_MS_MAX);
     scenario_expect(r->sim, sim_node(r->sim, 0)->own != former, "the node has a new replica ID");
     finish(r);

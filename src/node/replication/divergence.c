@@ -392,6 +392,19 @@ static enum err begin_incarnation(struct node *n)
     return incarnations_extend(replicas_history(n->replicas, n->own), n->own_seq, n->incarnation_id);
 }
 
+/* The entries stay as they are. A peer that lacks the last ones needs them for the lock, and must not wait for a scan.
+ */
+static void sync_retire(struct node *n, uint32_t former)
+{
+    struct replica_sync *sync = sync_of(n, former);
+    if (!sync) return;
+    struct backlog backlog = sync->backlog;
+    sync->backlog = (struct backlog){ 0 };
+    sync_reset(n, former);
+    backlog_trim(&backlog, backlog.top, BACKLOG_OWN_KEPT);
+    sync->backlog = backlog;
+}
+
 static void rotate(struct node *n)
 {
     const uint32_t former = n->own;
@@ -401,7 +414,7 @@ static void rotate(struct node *n)
         n->failed = true;
         return;
     }
-    sync_reset(n, former);
+    (is_abandoned ? sync_reset : sync_retire)(n, former);
     sync_reset(n, n->own);
     acks_reassigned(n, former, n->own_seq);
     switch_own_replica(n);
