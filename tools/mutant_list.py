@@ -762,7 +762,7 @@ MUTANTS = (
         "barrier_without_a_timer",
         "a round ends at its timeout, also on an idle node",
         "src/node/node.c",
-        "    wake = lesser(wake, barrier_wake_at_ms(n));\n",
+        "    wake = lesser(wake, read_barrier_wake_at_ms(n));\n",
         ""),
 
     # --- Increments with an id

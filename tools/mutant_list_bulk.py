@@ -3,6 +3,7 @@
 from mutant_list import Mutant
 
 BULK = "src/node/bulk.c"
+PACING = "src/node/bulk_pacing.c"
 LOCK = "src/node/replication/lock.c"
 BARRIER = "src/node/replication/barrier.c"
 CATCH_UP = "src/node/replication/catch_up.c"
@@ -16,30 +17,32 @@ BULK_MUTANTS = tuple(Mutant(*fields[:5], scenario=fields[5]) for fields in (
      "(writes && await_allowance(", "(writes && c->is_atomic && await_allowance(", "SIM-44c"),
     ("pipeline_not_paced", "so does each feed of a long pipeline", ADMISSION,
      "r->writes && bytes >= BULK_INPUT_BYTES &&", "c->is_atomic &&", "SIM-44d"),
-    ("writers_ignore_peers", "a bulk writer waits for a healthy peer", BULK,
+    ("writers_ignore_peers", "a bulk writer waits for a healthy peer", PACING,
      "return b->is_outside &&", "return n->failed &&", "SIM-44d"),
-    ("peer_earns_no_patience", "a peer that keeps merging stays healthy", BULK,
+    ("peer_earns_no_patience", "a peer that keeps merging stays healthy", PACING,
      "earn_patience(n, l, merged) +", "earn_patience(n, l, merged) / UINT32_MAX +", "SIM-44d"),
-    ("merging_not_reported", "a node reports each slice that it has merged", BULK,
+    ("merging_not_reported", "a node reports each slice that it has merged", PACING,
      "reported + n->config.slice_cells)", "reported + UINT32_MAX)", "SIM-44d"),
-    ("writers_await_sick_peer", "a bulk writer does not wait for a sick peer", BULK,
+    ("writers_await_sick_peer", "a bulk writer does not wait for a sick peer", PACING,
      "b->spent_ms < n->config.barrier_timeout_ms &&", "!n->failed &&", "SIM-44i"),
     ("reclaiming_has_fixed_pace", "expiry and GC keep up with new entries", BULK,
      "DEBT_CELLS_PER_ENTRY 8u", "DEBT_CELLS_PER_ENTRY 0u", "SIM-44j"),
-    ("foreign_backlog_read_at_once", "a backlog from another region is read in slices", BULK,
+    ("foreign_backlog_read_at_once", "a backlog from another region is read in slices", PACING,
      "if (!has_staged_slice(n) ||", "if (!n->failed ||", "SIM-44g"),
-    ("slice_awaits_sync", "a slow sync does not keep a node from merging", BULK,
+    ("slice_awaits_sync", "a slow sync does not keep a node from merging", PACING,
      "(has_staged_slice(n) || receipt_sync_needs_append(n))", "(has_staged_slice(n) && n->failed)", "SIM-44l"),
     ("new_id_decodes_all", "a new replica ID decodes few counters", "src/keyspace/merge/reassign.c",
      "return reassignment->has_later_entries ||", "return reassignment->k ||", "SIM-44h"),
-    ("former_id_needs_a_scan", "a former ID's last entries are sent without a scan", "src/node/replication/divergence.c",
+    ("former_id_needs_a_scan", "a former ID's last entries are sent without a scan",
+     "src/node/replication/divergence.c",
      "(is_abandoned ? sync_reset", "(!n->failed ? sync_reset", "SIM-44h"),
     ("behind_runs_alone", "a node that is behind and hears a peer does not bypass the lock",
      "src/node/replication/lock_role.c", "if (role == ROLE_BEHIND && r->withdrawn_ms > 0)", "if (n->failed)",
      "SIM-44e"),
     ("behind_does_not_withdraw", "the peers do not wait for a node that is behind", LOCK,
      "if (c.role == ROLE_BEHIND)", "if (n->failed)", "SIM-44e"),
-    ("merging_node_blames_peer", "a peer is not silent while the node is too busy to read", "src/node/peers/peer_wait.c",
+    ("merging_node_blames_peer", "a peer is not silent while the node is too busy to read",
+     "src/node/peers/peer_wait.c",
      "is_unread = merge_queue_is_merging(n) ||", "is_unread =", "SIM-44"),
     ("withdrawals_cross", "a node that has withdrawn ignores its peer's withdrawal", BARRIER,
      "        if (lock->withdrawal != WITHDRAWAL_NONE) return;\n", "", "SIM-41r"),

@@ -19,7 +19,7 @@ struct barrier_rounds {
 };
 
 struct node;
-struct barrier_rounds *node_barrier_rounds(struct node *n);
+struct barrier_rounds *node_barrier_rounds(const struct node *n);
 /* The latest append that is to be synced without delay. For flush_expedite, after a step. */
 uint64_t node_urgent_append(const struct node *n);
 

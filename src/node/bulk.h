@@ -24,29 +24,9 @@
 /* Rule (2). */
 enum debtor { DEBTOR_EXPIRY, DEBTOR_GC, DEBTORS };
 
-/* Rule (6). The link is paused in all states but the first. */
-enum bulk_reading { BULK_READS, BULK_AWAITS_MERGE, BULK_HAS_MERGED, BULK_RESTS };
-
-struct bulk_link {
-    /* Rule (4) */
-    uint64_t spent_ms;              /* of the patience */
-    uint64_t merged, merged_of_all; /* the entries for which it has earned patience: this node's, and any node's */
-    uint64_t stepped_ms;
-    bool is_outside; /* the window, at that step */
-    /* Rule (6) */
-    enum bulk_reading reading;
-    uint64_t append;   /* that has the slice */
-    uint64_t since_us; /* of that state */
-    uint64_t until_ms; /* the end of the pause, at the latest */
-};
-
 /* Call before the step's other work. It expires keys. */
 void bulk_begin_step(struct node *n, bool timed);
-/* Call after lock_step. */
-void bulk_pace(struct node *n);
-/* Rule (6). Call after a read from the link. */
-void bulk_note_read(struct node *n, struct peer_link *l);
-struct bulk_gate *bulk_gate(struct node *n);
+struct bulk_gate *bulk_gate(const struct node *n);
 
 /* Rule (1). */
 bool bulk_may_run(const struct node *n);
@@ -54,6 +34,7 @@ bool bulk_may_run(const struct node *n);
 void bulk_continue_at(struct node *n, uint64_t at_ms);
 /* Rule (2): the cells to add to this slice. */
 uint32_t bulk_repay(struct node *n, enum debtor debtor);
+void bulk_add_debt(struct node *n, enum debtor debtor, uint32_t cells);
 /* Call when it has nothing left to do, or nothing that it can do now. */
 void bulk_forgive(struct node *n, enum debtor debtor);
 /* More entries than this are a backlog, which no healthy peer has under rule (3). */

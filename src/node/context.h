@@ -27,10 +27,12 @@
 #define NODE_PARTS(X) \
     X(commit_queue) X(staging) X(snapshots) X(recovery) X(boot_marker) X(rotation) X(salvage) /* the journal */ \
     X(link_table) X(tunnels) X(roster) X(merge_guard) X(admin_requests) X(queries) X(readiness) /* peers */ \
-    X(skew) X(drift) X(stall_detector) /* the clock */ \
+    X(skew) X(drift) /* the clock */ \
     X(frame_cache) X(pull) X(initial_sync) X(merge_queue) X(history) X(divergences) /* replication */ \
     X(gc) X(stability) X(outage) X(checkpoints) X(resync) X(reconcile) X(retire) /* garbage collection */ \
-    X(acks) X(barrier) X(catch_up) X(lock) X(lock_role) X(pauses) X(sharing) X(bulk) /* waiting clients */ \
+    X(acks) X(barrier) X(read_barrier) X(catch_up) X(lock) X(lock_role) X(pauses) X(sharing) /* waiting clients */ \
+    X(peer_wait) /* ... and how long they wait for a peer */ \
+    X(bulk) X(bulk_pacing) /* bulk work */ \
     X(acceptor) X(voter) X(proposer) X(turns) X(strict_status) /* the level strict */ \
     X(electorate) X(founding) X(announcer) X(reconfiguration) /* ... and its voters */ \
     X(corrector) X(handover_round) X(confirmations) X(sweeper) /* ids and meters */

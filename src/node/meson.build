@@ -4,6 +4,7 @@ node_sources = files(
   'boot_marker.c',
   'bottleneck.c',
   'bulk.c',
+  'bulk_pacing.c',
   'check.c',
   'commit.c',
   'flush.c',

@@ -27,6 +27,7 @@
 #include "node/replication/frame_cache.h"
 #include "node/replication/lock.h"
 #include "node/replication/merge_queue.h"
+#include "node/replication/read_barrier.h"
 #include "node/replication/salvage.h"
 #include "node/rotation.h"
 #include "node/snapshots.h"
@@ -354,9 +355,9 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     acks_step(n);
     sharing_step(n);
     queries_step(n);
-    barrier_step(n, timed, catch_up_state(n) == CATCH_UP_BLOCKING);
+    read_barrier_step(n, timed, catch_up_state(n) == CATCH_UP_BLOCKING);
     confirmation_step(n);
-    catch_up_step(n);
+    catch_up_step(n, atomic_load(&node_admission(n).lock->turns.waiters) > 0);
     do lock_step(n);
     while (turns_step(n));
     bulk_pace(n);
@@ -405,11 +406,16 @@ uint64_t node_wake_at_ms(const struct node *n)
         wake = lesser(wake, lesser(corrector_wake_at_ms(n), sweeper_wake_at_ms(n)));
     wake = lesser(wake, confirmation_wake_at_ms(n));
     wake = lesser(wake, acks_wake_at_ms(n));
-    wake = lesser(wake, barrier_wake_at_ms(n));
+    wake = lesser(wake, read_barrier_wake_at_ms(n));
     wake = lesser(wake, sharing_deadline_ms(n));
     if (lock_is_timed(n) || catch_up_is_timed(n) || voter_is_timed(n) || turns_is_timed(n))
         wake = lesser(wake, n->now_ms + n->config.barrier_period_ms);
     return wake < n->now_ms ? n->now_ms : wake;
+}
+
+bool node_awaits_snapshot(const struct node *n)
+{
+    return snapshots_is_awaited(n) || gc_awaits_snapshot(n);
 }
 
 uint64_t node_view_version(const struct node *n)

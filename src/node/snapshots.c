@@ -4,7 +4,6 @@
 #include "base/force.h"
 #include "node/commit.h"
 #include "node/context.h"
-#include "node/gc/gc.h"
 #include "node/records.h"
 
 enum snapshot_stage { SNAPSHOT_NONE, SNAPSHOT_ROTATING, SNAPSHOT_WAITING, SNAPSHOT_RUNNING };
@@ -102,9 +101,9 @@ void snapshots_request_repair(struct node *n)
     n->snapshots->is_repair_due = true;
 }
 
-bool node_awaits_snapshot(const struct node *n)
+bool snapshots_is_awaited(const struct node *n)
 {
-    return n->reassignments_due || n->snapshots->is_repair_due || gc_awaits_snapshot(n);
+    return n->reassignments_due || n->snapshots->is_repair_due;
 }
 
 bool snapshots_is_running(const struct node *n)

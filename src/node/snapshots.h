@@ -16,6 +16,8 @@ void snapshots_ended(struct node *n, enum err result);
 void snapshots_begin_if_ready(struct node *n);
 /* Retries a failed snapshot, even if nothing is written any more. */
 void snapshots_tick(struct node *n);
+/* Whether a reassignment or a repair of the journal waits for one. */
+bool snapshots_is_awaited(const struct node *n);
 void snapshots_request_repair(struct node *n);
 bool snapshots_is_running(const struct node *n);
 /* A snapshot is running, or has failed and will be retried at the same boundary. */

@@ -15,7 +15,5 @@
 
 /* Call at the start of a step, before anything expires by the new time. gap_ms: since the previous step. */
 void stall_detect(struct node *n, uint64_t gap_ms);
-/* When the latest gap of rule (1) ended. */
-uint64_t stall_resumed_ms(const struct node *n);
 
 #endif

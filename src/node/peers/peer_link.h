@@ -4,7 +4,7 @@
 #define QUIPU_NODE_PEERS_PEER_LINK_H
 
 #include "cluster/digest.h"
-#include "node/bulk.h"
+#include "node/bulk_pacing.h"
 #include "node/gc/outage.h"
 #include "node/gc/progress.h"
 #include "node/gc/resync.h"
@@ -83,7 +83,7 @@ struct peer_link {
     /* Written by receipt_sync.c. */
     struct receipt_link receipts;
 
-    /* Written by barrier.c, lock.c. */
+    /* Written by barrier.c, read_barrier.c, lock.c. */
     struct barrier_link barrier;
 
     /* Written by announcer.c, frontier.c, vote_link.c, voter.c. */

@@ -3,11 +3,14 @@
 
 #include "node/context.h"
 #include "node/replication/merge_queue.h"
-#include "node/stall_detector.h"
 
 #define DELAYED_TIMEOUTS 3u
 
 _Static_assert(COORDINATION_WAITS == BARRIER_KINDS, "a member has a timeout for each kind of request");
+
+struct peer_wait {
+    uint64_t resumed_ms;
+};
 
 void peer_wait_start(const struct node *n, struct member *m, enum barrier_kind kind)
 {
@@ -20,8 +23,14 @@ void peer_wait_restart(struct member *m, enum barrier_kind kind)
     m->coordination.is_silent &= kind != BARRIER_LOCK;
 }
 
-void peer_wait_restart_all(struct node *n)
+uint64_t peer_wait_resumed_ms(const struct node *n)
 {
+    return n->peer_wait->resumed_ms;
+}
+
+void peer_wait_after_stall(struct node *n)
+{
+    n->peer_wait->resumed_ms = n->now_ms;
     FOR_EACH_MEMBER (n, m) {
         for (enum barrier_kind kind = 0; kind < BARRIER_KINDS; kind++) peer_wait_restart(m, kind);
     }
@@ -37,7 +46,8 @@ void peer_wait_extend_all(struct node *n, enum barrier_kind kind, uint64_t by_ms
 bool peer_has_stopped(const struct node *n, const struct member *m)
 {
     const uint64_t stopped_ms = m->coordination.stopped_ms;
-    return !region_link(n, m) && stopped_ms > 0 && stopped_ms >= stall_resumed_ms(n) && stopped_ms >= m->contact_ms;
+    return !region_link(n, m) && stopped_ms > 0 && stopped_ms >= n->peer_wait->resumed_ms &&
+           stopped_ms >= m->contact_ms;
 }
 
 /* Rule (3). The peer may have to scan its keyspace before it sends the entries that it has announced. */
@@ -77,3 +87,5 @@ enum peer_verdict peer_wait_judge(struct node *n, struct member *m, enum barrier
     if (verdict == PEER_HAS_BACKLOG) *since_ms = n->now_ms;
     return verdict;
 }
+
+const struct node_part peer_wait_part = { .size = sizeof(struct peer_wait) };

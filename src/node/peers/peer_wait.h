@@ -23,7 +23,10 @@ enum peer_verdict peer_wait_judge(struct node *n, struct member *m, enum barrier
 void peer_wait_start(const struct node *n, struct member *m, enum barrier_kind kind);
 /* The next call of peer_wait_judge starts it again. For the lock, the member is then no longer silent. */
 void peer_wait_restart(struct member *m, enum barrier_kind kind);
-void peer_wait_restart_all(struct node *n);
+/* Restarts all timeouts: this node has not run for a while (stall_detector.h). */
+void peer_wait_after_stall(struct node *n);
+/* When that was last called. */
+uint64_t peer_wait_resumed_ms(const struct node *n);
 void peer_wait_extend_all(struct node *n, enum barrier_kind kind, uint64_t by_ms);
 /* Rule (4). Evidence from before this node's latest stall does not count. */
 bool peer_has_stopped(const struct node *n, const struct member *m);

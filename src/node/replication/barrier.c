@@ -2,19 +2,18 @@
 #include "node/replication/barrier.h"
 
 #include "node/context.h"
-#include "node/peers/peer_wait.h"
+#include "node/peers/region.h"
 #include "node/staging.h"
 
 #define TIMESTAMP_MAX (UINT64_MAX / 2) /* so that the Lamport clock cannot overflow */
 
 struct barrier {
     struct barrier_rounds rounds;
-    uint64_t deadline_ms; /* of the running round; 0: none is running */
     uint64_t polls;
     bool has_lock_request; /* a peer has sent one since the start */
 };
 
-struct barrier_rounds *node_barrier_rounds(struct node *n)
+struct barrier_rounds *node_barrier_rounds(const struct node *n)
 {
     return &n->barrier->rounds;
 }
@@ -202,7 +201,7 @@ void barrier_receive(struct node *n, struct peer_link *l, struct bytes body)
 
 /* Asking peers */
 
-static void ask(struct node *n, struct peer_link *l, enum barrier_kind kind, uint64_t round)
+void barrier_ask(struct node *n, struct peer_link *l, enum barrier_kind kind, uint64_t round)
 {
     struct barrier_outgoing *out = &l->barrier.out[kind];
     if (out->requested > 0) return;
@@ -218,7 +217,7 @@ void barrier_request_lock(struct node *n, struct peer_link *l, uint64_t timestam
         l->barrier.lock.withdrawal = WITHDRAWAL_REVOKED;
     }
     l->barrier.lock.timestamp = timestamp;
-    ask(n, l, BARRIER_LOCK, ++l->barrier.lock.rounds);
+    barrier_ask(n, l, BARRIER_LOCK, ++l->barrier.lock.rounds);
 }
 
 bool barrier_count_reply(struct node *n, struct peer_link *l, enum barrier_kind kind)
@@ -249,42 +248,6 @@ bool barrier_awaits_merge(const struct node *n, const struct peer_link *l, enum 
 {
     return l->barrier.out[kind].reply != BARRIER_REPLY_NONE &&
            (n->commits.merged < n->commits.written || n->commits.awaits_writers);
-}
-
-static void step_link(struct node *n, struct peer_link *l)
-{
-    struct barrier_link *link = &l->barrier;
-    (void)barrier_count_reply(n, l, BARRIER_POLL);
-    if (link->out[BARRIER_POLL].answered < n->barrier->polls) ask(n, l, BARRIER_POLL, n->barrier->polls);
-    if (!region_includes(&n->members.members[l->member])) return;
-    if (barrier_count_reply(n, l, BARRIER_READ))
-        link->is_lagging &= n->now_ms - link->out[BARRIER_READ].requested_ms >= n->config.barrier_timeout_ms;
-    if (link->is_lagging) ask(n, l, BARRIER_READ, atomic_load(&n->barrier->rounds.started));
-}
-
-/* Rule (4), during a round. After a stall of this node, the round ends without a member being lagging. */
-static bool awaits_member(struct node *n, struct member *m)
-{
-    struct barrier *b = n->barrier;
-    const uint64_t round = atomic_load(&b->rounds.started);
-    struct peer_link *l = region_link(n, m);
-    if (!region_includes(m)) return false;
-    if (!l) return m->health.reconnect_by_ms > 0 && member_is_connected(m) && n->now_ms < b->deadline_ms;
-    if (l->barrier.out[BARRIER_READ].answered >= round || l->barrier.is_lagging) return false;
-    ask(n, l, BARRIER_READ, round);
-    region_check_distance(n, l);
-    l->barrier.is_lagging = peer_wait_judge(n, m, BARRIER_READ) != PEER_IN_TIME;
-    stats_add(n->stats, STAT_barrier_timeouts, l->barrier.is_lagging);
-    if (n->now_ms >= b->deadline_ms && barrier_awaits_merge(n, l, BARRIER_READ))
-        b->deadline_ms = n->now_ms + n->config.barrier_period_ms;
-    return !l->barrier.is_lagging && m->state == MEMBER_ALIVE && n->now_ms < b->deadline_ms;
-}
-
-static bool round_waits(struct node *n)
-{
-    bool waits = false;
-    FOR_EACH_MEMBER (n, m) waits |= awaits_member(n, m);
-    return waits;
 }
 
 static bool is_asked(const struct member *m, enum barrier_kind kind)
@@ -320,53 +283,12 @@ static bool lacks_entries(const struct node *n, uint32_t replica)
 }
 
 /* A reply does not cover a member's former replica IDs. Those arrive by anti-entropy, which is too slow to wait for. */
-static bool round_is_complete(const struct node *n, uint64_t round)
+bool barrier_round_is_complete(const struct node *n, uint64_t round)
 {
     for (uint32_t i = 1; i < n->syncs_count; i++) {
         if (lacks_entries(n, i) && !link_of_owner(n, i)) return false;
     }
     return all_members_answered(n, BARRIER_READ, round) && !resync_is_pending(n);
-}
-
-static void end_round(struct node *n)
-{
-    struct barrier_rounds *rounds = &n->barrier->rounds;
-    const uint64_t round = atomic_load(&rounds->started);
-    if (round_is_complete(n, round)) atomic_store(&rounds->completed, round);
-    atomic_store(&rounds->ended, round);
-    n->barrier->deadline_ms = 0;
-}
-
-static bool start_round(struct node *n)
-{
-    struct barrier *b = n->barrier;
-    if (b->deadline_ms > 0 || atomic_load(&b->rounds.wanted) <= atomic_load(&b->rounds.started)) return false;
-    atomic_fetch_add(&b->rounds.started, 1);
-    b->deadline_ms = n->now_ms + n->config.barrier_timeout_ms;
-    FOR_EACH_MEMBER (n, m) peer_wait_start(n, m, BARRIER_READ);
-    stats_add(n->stats, STAT_barrier_rounds, 1);
-    return true;
-}
-
-void barrier_step(struct node *n, bool timed, bool is_suspended)
-{
-    struct barrier *b = n->barrier;
-    if (timed || n->links_count > 0) {
-        const bool is_alone = n->links_count == 0 && membership_is_alone(&n->members);
-        if (is_alone != atomic_load(&b->rounds.is_alone)) atomic_store(&b->rounds.is_alone, is_alone);
-    }
-    if (b->deadline_ms > 0 || n->wake.barrier || timed) {
-        n->wake.barrier = false;
-        FOR_EACH_PEER (n, l) step_link(n, l);
-    }
-    if (b->deadline_ms > 0 && !round_waits(n)) end_round(n);
-    if (!is_suspended && start_round(n) && !round_waits(n)) end_round(n);
-}
-
-uint64_t barrier_wake_at_ms(const struct node *n)
-{
-    const uint64_t deadline_ms = n->barrier->deadline_ms;
-    return deadline_ms == 0 ? UINT64_MAX : lesser(deadline_ms, n->now_ms + n->config.barrier_period_ms);
 }
 
 bool barrier_has_lock_request(const struct node *n)
@@ -378,8 +300,14 @@ struct barrier_poll barrier_poll_start(struct node *n)
 {
     n->barrier->polls++;
     staging_expedite_blocks(n);
-    FOR_EACH_PEER (n, l) ask(n, l, BARRIER_POLL, n->barrier->polls);
+    FOR_EACH_PEER (n, l) barrier_ask(n, l, BARRIER_POLL, n->barrier->polls);
     return (struct barrier_poll){ n->barrier->polls, n->members.gossip_seq };
+}
+
+void barrier_step_poll(struct node *n, struct peer_link *l)
+{
+    (void)barrier_count_reply(n, l, BARRIER_POLL);
+    if (l->barrier.out[BARRIER_POLL].answered < n->barrier->polls) barrier_ask(n, l, BARRIER_POLL, n->barrier->polls);
 }
 
 enum poll_state barrier_poll_state(const struct node *n, struct barrier_poll poll)
@@ -394,9 +322,6 @@ enum poll_state barrier_poll_state(const struct node *n, struct barrier_poll pol
 
 static const char *check(const struct node *n)
 {
-    const struct barrier_rounds *r = &n->barrier->rounds;
-    if (atomic_load(&r->started) != atomic_load(&r->ended) + (n->barrier->deadline_ms > 0))
-        return "barrier.h (4): one round runs at a time, and it has a deadline";
     FOR_EACH_PEER (n, l) {
         for (const struct barrier_outgoing *out = l->barrier.out; out < l->barrier.out + BARRIER_KINDS; out++) {
             if (out->reply != BARRIER_REPLY_NONE && out->requested == 0) return "barrier.h (3): a reply has a request";

@@ -74,10 +74,6 @@ struct barrier_link {
 };
 
 void barrier_receive(struct node *n, struct peer_link *l, struct bytes body);
-/* is_suspended: rule (6). */
-void barrier_step(struct node *n, bool timed, bool is_suspended);
-/* During a round: when it may be time to suspect a link, or to give up. */
-uint64_t barrier_wake_at_ms(const struct node *n);
 /* Whether any peer has asked for the region lock since the start. */
 bool barrier_has_lock_request(const struct node *n);
 /* Sends the replies that are due. Call when the peer has been sent all of this node's entries. */
@@ -89,6 +85,10 @@ static inline bool barrier_is_awaited(const struct barrier_link *link)
     return link->in[BARRIER_READ].round > 0 || link->in[BARRIER_LOCK].round > 0;
 }
 
+/* Sends a request, unless one of that kind is open. */
+void barrier_ask(struct node *n, struct peer_link *l, enum barrier_kind kind, uint64_t round);
+/* Rule (4), at the end of a read round. */
+bool barrier_round_is_complete(const struct node *n, uint64_t round);
 /* Rule (3). True if this ends the open request. */
 bool barrier_count_reply(struct node *n, struct peer_link *l, enum barrier_kind kind);
 /* The peer has replied, and its entries wait for a script here. That time does not count against the peer. */
@@ -128,5 +128,7 @@ enum poll_state {
 /* Call during a step. Polls may overlap and need no cleanup. */
 struct barrier_poll barrier_poll_start(struct node *n);
 enum poll_state barrier_poll_state(const struct node *n, struct barrier_poll poll);
+/* Counts a reply to a poll, and sends the latest poll if the peer has not answered it. */
+void barrier_step_poll(struct node *n, struct peer_link *l);
 
 #endif

@@ -127,7 +127,7 @@ static bool awaits_member(struct node *n, struct member *m)
     return peer_wait_judge(n, m, BARRIER_POLL) <= PEER_HAS_BACKLOG;
 }
 
-static void advance(struct node *n)
+static void advance(struct node *n, bool lock_has_waiters)
 {
     struct catch_up *c = n->catch_up;
     if (c->state == CATCH_UP_BLOCKING && catch_up_is_overdue(n)) {
@@ -142,7 +142,7 @@ static void advance(struct node *n)
     n->wake.barrier |= waits; /* so that a new link is polled at once */
     if (!waits) c->state = CATCH_UP_DONE;
     /* A read barrier ends a probation (node/gc/outage.h). */
-    if (waits && !is_blocking && outage_is_on_probation(n) && atomic_load(&node_admission(n).lock->turns.waiters) > 0)
+    if (waits && !is_blocking && outage_is_on_probation(n) && lock_has_waiters)
         (void)barrier_request(node_barrier_rounds(n));
 }
 
@@ -177,11 +177,11 @@ static void end_round(struct node *n)
     c->round_ends_ms = 0;
 }
 
-void catch_up_step(struct node *n)
+void catch_up_step(struct node *n, bool lock_has_waiters)
 {
     struct catch_up *c = n->catch_up;
     const bool is_running = c->state != CATCH_UP_DONE;
-    if (is_running) advance(n);
+    if (is_running) advance(n, lock_has_waiters);
     const bool has_first_peer = c->is_alone && !atomic_load(&node_barrier_rounds(n)->is_alone);
     if (is_running || has_first_peer || c->tick_at_ms != n->wake.tick_ms) publish(n);
     if (!barrier_has_ended(&c->status.rounds, atomic_load(&c->status.rounds.wanted))) end_round(n);

@@ -38,7 +38,7 @@ void catch_up_fall_behind(struct node *n);
 void catch_up_start(struct node *n);
 void catch_up_after_stall(struct node *n);
 /* Call after barrier_step. */
-void catch_up_step(struct node *n);
+void catch_up_step(struct node *n, bool lock_has_waiters);
 
 /* Rule (3): requests those entries, and returns whether some are missing. If they take long, the node falls behind.
  * limit_ms bounds the wait for another region. */

@@ -4,7 +4,6 @@
 #include "node/context.h"
 #include "node/peers/peer_wait.h"
 #include "node/replication/early_release.h"
-#include "node/stall_detector.h"
 
 /* This node's place in the region's queue. The last two have a timestamp. */
 enum queue_state {
@@ -96,7 +95,7 @@ static void take_messages(struct node *n, struct peer_link *l)
     link->is_busy = link->has_new_request = false;
     /* A withdrawal may be old if it is read just after a stall, or if a backlog hides the request that revokes it. */
     const uint64_t read_ms = l->barrier.out[BARRIER_LOCK].requested_ms;
-    const bool is_old = read_ms < stall_resumed_ms(n) + n->config.barrier_period_ms || read_ms < l->backlog_ms;
+    const bool is_old = read_ms < peer_wait_resumed_ms(n) + n->config.barrier_period_ms || read_ms < l->backlog_ms;
     if (link->permission_until_ms == UINT64_MAX && is_old) link->permission_until_ms = 0;
 }
 

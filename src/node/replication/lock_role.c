@@ -4,7 +4,6 @@
 #include "node/context.h"
 #include "node/peers/peer_wait.h"
 #include "node/replication/early_release.h"
-#include "node/stall_detector.h"
 
 struct disk_wait {
     uint64_t done, since_ms; /* the last append seen done, and since when a later one waits; 0: none does */
@@ -72,7 +71,7 @@ static bool gives_up(struct node *n, const struct region_lock *lock, enum role r
 {
     struct lock_role *r = n->lock_role;
     const bool has_waiters = atomic_load(&lock->turns.waiters) > 0;
-    if (r->withdrawn_ms < stall_resumed_ms(n) || (role == ROLE_COMPETES && !has_waiters)) r->withdrawn_ms = 0;
+    if (r->withdrawn_ms < peer_wait_resumed_ms(n) || (role == ROLE_COMPETES && !has_waiters)) r->withdrawn_ms = 0;
     if (role == ROLE_COMPETES) {
         if (atomic_load(&lock->valid_until_ms) > 0) r->withdrawn_ms = 0;
         return false;

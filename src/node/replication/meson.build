@@ -16,6 +16,7 @@ node_sources += files(
   'lock.c',
   'lock_role.c',
   'merge_queue.c',
+  'read_barrier.c',
   'reassembly.c',
   'replica_sync.c',
   'salvage.c',

@@ -1,0 +1,98 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/replication/read_barrier.h"
+
+#include "node/context.h"
+#include "node/peers/peer_wait.h"
+
+struct read_barrier {
+    uint64_t deadline_ms; /* of the running round; 0: none is running */
+};
+
+static void step_link(struct node *n, struct peer_link *l)
+{
+    struct barrier_link *link = &l->barrier;
+    barrier_step_poll(n, l);
+    if (!region_includes(&n->members.members[l->member])) return;
+    if (barrier_count_reply(n, l, BARRIER_READ))
+        link->is_lagging &= n->now_ms - link->out[BARRIER_READ].requested_ms >= n->config.barrier_timeout_ms;
+    if (link->is_lagging) barrier_ask(n, l, BARRIER_READ, atomic_load(&node_barrier_rounds(n)->started));
+}
+
+/* Rule (4), during a round. After a stall of this node, the round ends without a member being lagging. */
+static bool awaits_member(struct node *n, struct member *m)
+{
+    struct read_barrier *b = n->read_barrier;
+    struct barrier_rounds *rounds = node_barrier_rounds(n);
+    const uint64_t round = atomic_load(&rounds->started);
+    struct peer_link *l = region_link(n, m);
+    if (!region_includes(m)) return false;
+    if (!l) return m->health.reconnect_by_ms > 0 && member_is_connected(m) && n->now_ms < b->deadline_ms;
+    if (l->barrier.out[BARRIER_READ].answered >= round || l->barrier.is_lagging) return false;
+    barrier_ask(n, l, BARRIER_READ, round);
+    region_check_distance(n, l);
+    l->barrier.is_lagging = peer_wait_judge(n, m, BARRIER_READ) != PEER_IN_TIME;
+    stats_add(n->stats, STAT_barrier_timeouts, l->barrier.is_lagging);
+    if (n->now_ms >= b->deadline_ms && barrier_awaits_merge(n, l, BARRIER_READ))
+        b->deadline_ms = n->now_ms + n->config.barrier_period_ms;
+    return !l->barrier.is_lagging && m->state == MEMBER_ALIVE && n->now_ms < b->deadline_ms;
+}
+
+static bool round_waits(struct node *n)
+{
+    bool waits = false;
+    FOR_EACH_MEMBER (n, m) waits |= awaits_member(n, m);
+    return waits;
+}
+
+static void end_round(struct node *n)
+{
+    struct barrier_rounds *rounds = node_barrier_rounds(n);
+    const uint64_t round = atomic_load(&rounds->started);
+    if (barrier_round_is_complete(n, round)) atomic_store(&rounds->completed, round);
+    atomic_store(&rounds->ended, round);
+    n->read_barrier->deadline_ms = 0;
+}
+
+static bool start_round(struct node *n)
+{
+    struct read_barrier *b = n->read_barrier;
+    struct barrier_rounds *rounds = node_barrier_rounds(n);
+    if (b->deadline_ms > 0 || atomic_load(&rounds->wanted) <= atomic_load(&rounds->started)) return false;
+    atomic_fetch_add(&rounds->started, 1);
+    b->deadline_ms = n->now_ms + n->config.barrier_timeout_ms;
+    FOR_EACH_MEMBER (n, m) peer_wait_start(n, m, BARRIER_READ);
+    stats_add(n->stats, STAT_barrier_rounds, 1);
+    return true;
+}
+
+void read_barrier_step(struct node *n, bool timed, bool is_suspended)
+{
+    struct read_barrier *b = n->read_barrier;
+    struct barrier_rounds *rounds = node_barrier_rounds(n);
+    if (timed || n->links_count > 0) {
+        const bool is_alone = n->links_count == 0 && membership_is_alone(&n->members);
+        if (is_alone != atomic_load(&rounds->is_alone)) atomic_store(&rounds->is_alone, is_alone);
+    }
+    if (b->deadline_ms > 0 || n->wake.barrier || timed) {
+        n->wake.barrier = false;
+        FOR_EACH_PEER (n, l) step_link(n, l);
+    }
+    if (b->deadline_ms > 0 && !round_waits(n)) end_round(n);
+    if (!is_suspended && start_round(n) && !round_waits(n)) end_round(n);
+}
+
+uint64_t read_barrier_wake_at_ms(const struct node *n)
+{
+    const uint64_t deadline_ms = n->read_barrier->deadline_ms;
+    return deadline_ms == 0 ? UINT64_MAX : lesser(deadline_ms, n->now_ms + n->config.barrier_period_ms);
+}
+
+static const char *check(const struct node *n)
+{
+    const struct barrier_rounds *r = node_barrier_rounds(n);
+    if (atomic_load(&r->started) != atomic_load(&r->ended) + (n->read_barrier->deadline_ms > 0))
+        return "barrier.h (4): one round runs at a time, and it has a deadline";
+    return NULL;
+}
+
+const struct node_part read_barrier_part = { .size = sizeof(struct read_barrier), .check = check };
