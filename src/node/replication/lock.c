@@ -231,11 +231,13 @@ static void report_held_grant(struct node *n, struct peer_link *l, const struct 
     n->lock->is_timed = true;
 }
 
-/* Rule (9). As after any grant, the peer may hold the lock, so it is not silent. */
+/* Rule (9). As after any grant, the peer may hold the lock, so it is not silent. Before the greeting, the node could
+ * not send the request that revokes the withdrawal. */
 static void withdraw(struct node *n, struct peer_link *l)
 {
     struct member *m = &n->members.members[l->member];
-    if (!lock_has_holders(n) && region_includes(m) && barrier_withdraw(n, l)) peer_wait_restart(m, BARRIER_LOCK);
+    if (!l->is_greeted || lock_has_holders(n) || !region_includes(m)) return;
+    if (barrier_withdraw(n, l)) peer_wait_restart(m, BARRIER_LOCK);
 }
 
 /* Rule (7). */
@@ -326,7 +328,7 @@ static const char *check(const struct node *n)
         if (l->barrier.lock.withdrawal == WITHDRAWAL_STANDS &&
             (permission_until_ms(l) > 0 || l->barrier.out[BARRIER_LOCK].requested > 0))
             return "lock.h (9): a node that has withdrawn has no permission and no request";
-        if (l->barrier.lock.withdrawal == WITHDRAWAL_STANDS && m->coordination.is_silent && l->is_greeted)
+        if (l->barrier.lock.withdrawal == WITHDRAWAL_STANDS && m->coordination.is_silent)
             return "lock.h (9): a peer that has a permission without a time limit is not silent";
         if (competes(n) && region_includes(m) && !is_skipped(n, m) && until_ms > permission_until_ms(l))
             return "lock.h (1): the lock ends with the first permission";
