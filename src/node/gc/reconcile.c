@@ -147,8 +147,8 @@ static void query_next(struct node *n, struct peer_link *l, int64_t *cells)
 static bool may_query(const struct reconcile *run, const struct peer_link *l)
 {
     if (run->is_walked || run->unanswered >= UNANSWERED_MAX || l->stage != LINK_ESTABLISHED) return false;
-    /* One query is always allowed, or a link that is full of deltas would never carry any. */
-    return run->unanswered == 0 || l->outstanding < LINK_WINDOW_BYTES;
+    /* Queries have a window of their own, since a link may be full of deltas for as long as the nodes differ. */
+    return run->unanswered < LINK_WINDOW_BYTES / FRAME_BODY_BYTES_GOAL || l->outstanding < LINK_WINDOW_BYTES;
 }
 
 void reconcile_step(struct node *n)
