@@ -12,12 +12,15 @@ from dataclasses import dataclass, field, replace
 from multiprocessing.connection import Connection
 from typing import Callable, Iterator
 
+import redis
+
 from load import FILL_BATCH, await_batch, run_together, send_batch
 from servers import HOST, TIMEOUT_S, BenchError, Config, Product, Server, running, wait_replicated, writable
 from workloads import Results, Size, Workload
 
 PROBE_PERIOD_S = 0.005
 POLL_S = 0.1
+EXPIRY_WATCHED_S = 60
 KEYS, EXPIRING, IMPORTED, MISSED = 6, 1, 1.5, 3  # in units of --counters
 
 
@@ -68,7 +71,9 @@ def write_local(servers: list[Server], commands: str, count: int) -> None:
 
 def probe(port: int, stop: multiprocessing.synchronize.Event, results: Connection) -> None:
     """Sends back the longest wait in seconds, the values that it got, and the errors."""
-    longest, values, errors = 0.0, [], []
+    longest = 0.0
+    values: list[int] = []
+    errors: list[str] = []
     with socket.create_connection((HOST, port), TIMEOUT_S) as connection, connection.makefile("rb") as replies:
         while not values and not errors or not stop.is_set():
             began = time.monotonic()
@@ -155,9 +160,12 @@ class Cluster:
         self.first.call("INCR", "barrier")
         self.first.wait_for("its peers caught up", lambda: self.first.call("WAIT", 2, 1000) >= 2)
 
+    def is_freed(self, server: Server) -> bool:
+        return (server.call("DBSIZE") == self.keys and "db1" not in server.call("INFO", "keyspace")
+                and garbage(server) == 0)
+
     def wait_until_freed(self) -> None:
-        self.wait_for("it had freed the keys", lambda server: server.call("DBSIZE") == self.keys
-                      and "db1" not in server.call("INFO", "keyspace") and garbage(server) == 0)
+        self.wait_for("it had freed the keys", self.is_freed)
 
     def run_events(self) -> None:
         for event in self.expire, self.load, self.flush, self.come_back, self.join:
@@ -169,8 +177,22 @@ class Cluster:
         self.first.run_for(max(0, at - time.time() - 2 * POLL_S))
         with self.clients("expiry", self.servers):
             self.first.run_for(max(0, at - time.time()))
-            self.wait_until_freed()
-        self.figures["expiry: seconds until freed"] = time.time() - at
+            while time.time() < at + EXPIRY_WATCHED_S and not all(map(self.is_freed, self.servers)):
+                self.first.run_for(POLL_S)
+            seconds = time.time() - at
+            left = max(server.call("DBSIZE") - self.keys + garbage(server) for server in self.servers)
+        self.figures["expiry: keys not freed after a minute"] = left
+        if left == 0:
+            self.figures["expiry: seconds until freed"] = seconds
+        elif not self.first.product.is_quipu:
+            self.scan_all_keys()
+        self.wait_until_freed()
+
+    def scan_all_keys(self) -> None:
+        """Redis stops looking for expired keys once they are a small share. It frees those that a scan meets."""
+        with redis.Redis(HOST, self.first.port, socket_timeout=TIMEOUT_S) as client:
+            for _ in client.scan_iter(count=FILL_BATCH):
+                pass
 
     def load(self) -> None:
         count, is_quipu = int(IMPORTED * self.counters), self.first.product.is_quipu
