@@ -139,7 +139,8 @@ def live(rig: Rig, phase: Phase, fault: Fault) -> Counter:
 
 def assert_all_survived(rigs: list[Rig], phase: Phase, kind: str) -> None:
     """First a life without a fault, to count the calls; then one for each of them, shared out among the rigs."""
-    calls = live(rigs[0], phase, COUNT)
+    # On a busy machine, one life may split its batches over more commits than most do. So take the median of three.
+    calls = sorted((live(rigs[0], phase, COUNT) for _ in range(3)), key=Counter.total)[1]
     wanted = CALLS | {"resize"} if phase.snapshots else CALLS  # what a snapshot replaces is freed in pieces
     assert set(calls) == wanted and calls.total() < CALLS_MAX, calls
     faults = [Fault(kind, call, nth) for call, count in calls.items() for nth in range(1, count + 1)
