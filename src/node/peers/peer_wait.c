@@ -67,7 +67,7 @@ static enum peer_verdict judge(struct node *n, struct member *m, enum barrier_ki
     struct peer_link *l = region_link(n, m);
     const bool is_unread = merge_queue_is_merging(n) || node_intake(n) == INTAKE_NONE;
     const bool is_flooded = l && (n->now_ms < l->backlog_ms + timeout_ms / 2 || is_unread);
-    if (is_flooded && waited_ms >= (kind == BARRIER_LOCK ? timeout_ms / 2 : timeout_ms)) return PEER_HAS_BACKLOG;
+    if (is_flooded && waited_ms >= (kind == BARRIER_READ ? timeout_ms : timeout_ms / 2)) return PEER_HAS_BACKLOG;
     if (waited_ms < timeout_ms) return PEER_IN_TIME;
     const bool is_heard = (l && n->now_ms < l->entries_ms + timeout_ms / 2) || link_monitor_is_switching(n, m);
     if (is_heard && waited_ms < DELAYED_TIMEOUTS * timeout_ms) return PEER_DELAYED;

@@ -5,7 +5,8 @@
  *  (1) The member has one barrier timeout. A delay on this node, by a stall or a script, starts the timeout again.
  *  (2) It has DELAYED_TIMEOUTS while its entries arrive, or its link is being replaced (link_monitor.h).
  *  (3) A member is not silent while its reply is queued behind a backlog: it is this node that is behind. The
- *      timeout starts again. The lock finds that out after half a timeout, before its other peers give up on it.
+ *      timeout starts again. Except for a read, which then ends, the node checks this after half a timeout. So the
+ *      member has the other half once the backlog is gone, and the lock withdraws before its peers give up on it.
  *  (4) A member that is known to have stopped gets no time.
  *  (5) After a barrier period without a reply, the link is checked. */
 #ifndef QUIPU_NODE_PEERS_PEER_WAIT_H
