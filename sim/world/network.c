@@ -332,7 +332,7 @@ static void run_deliver(struct sim *s, const struct sim_task *task)
         return;
     }
     const enum intake intake = node_intake(sim_machine(s, e->node)->node);
-    if (e->is_paused || intake == INTAKE_NONE || (intake == INTAKE_ONE_READ && e->has_had_one_read)) {
+    if (!e->is_read || e->is_paused || intake == INTAKE_NONE || (intake == INTAKE_ONE_READ && e->has_had_one_read)) {
         e->scheduled = true;
         end_schedule(s, SIM_TASK_DELIVER, task->wire, task->end, s->now_ms + (s->options.reads_soon ? 1 : POLL_MS));
         return;
@@ -402,6 +402,7 @@ void network_run_task(struct sim *s, const struct sim_task *task)
         run_sent(s, task);
         return;
     case SIM_TASK_UP:
+        e->is_read = true;
         if (!e->closed) node_event(s, task->node, EVENT_LINK_UP, e->link, bytes_of(NULL, 0), NULL);
         return;
     case SIM_TASK_REFUSE:

@@ -25,7 +25,7 @@ struct piece {
 struct wire_end {
     uint32_t node, incarnation;
     link_id link;
-    bool up, closed;            /* the node has had LINK_UP; it has had LINK_DOWN, or is about to */
+    bool up, closed;            /* the node has had LINK_UP, or LINK_DOWN, or is about to */
     bool greeted;               /* its HELLO was sent */
     bool scheduled;             /* delivery of the first piece is scheduled */
     bool sent_scheduled;        /* a LINK_SENT event is scheduled */
@@ -38,6 +38,7 @@ struct wire_end {
     uint64_t unreported;        /* bytes sent from this end and not yet reported in LINK_SENT */
     bool has_had_one_read;      /* under INTAKE_ONE_READ */
     bool is_paused;             /* ACTION_PAUSE */
+    bool is_read;               /* LINK_UP has been delivered: a busy node takes its tasks in any order */
 };
 struct wire {
     struct wire_end ends[2];
