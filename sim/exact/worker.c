@@ -28,6 +28,13 @@ static void await_admission(struct sim_worker *w, struct linearizability *h, con
     struct sim *s = h->sim;
     const enum request_verdict verdict = sim_session_poll(&w->session);
     if (verdict == ADMIT_WAIT) return;
+    /* A node that was cut off in its first seconds may lack most of the data. It is then not ready: initial_sync.h (4).
+     */
+    if (verdict == ADMIT_LOADING && h->is_overloaded && initial_sync_blocks(sim_node(s, w->node))) {
+        sim_session_close(&w->session);
+        w->state = WORKER_IDLE;
+        return;
+    }
     if (verdict != ADMIT_RUN) oracle_fail(s, w->node, "LOCK_WAIT", "a request is refused with verdict %d", verdict);
     if (w->session.context.waits.fell_back && linearizability_has_healthy_peers(h, w->node))
         oracle_fail(s, w->node, "LINEARIZABLE", "it takes the lock without a healthy peer");
