@@ -212,6 +212,7 @@ static enum err collect_stripe(struct keyspace *k, struct stripe *s, struct gc_p
         err = visit(k, s, number, pass, &outcome, ret_retired);
         OBSERVE(s, number, true);
         pass->dropped += outcome == OUTCOME_DROPPED;
+        pass->dismissed += outcome == OUTCOME_DONE || outcome == OUTCOME_PARKED;
         if (outcome == OUTCOME_WAITS) gc_queue_push(s, &queue->waiting, number);
         if (outcome == OUTCOME_WAITS) stripe_serialize(s, number);
         REQUIRE(outcome != OUTCOME_PARKED || pass->marks.contact_ms > 0); /* or nothing would unpark it */
@@ -240,7 +241,7 @@ enum err keyspace_collect(struct keyspace *k, struct gc_pass *pass)
     REQUIRE(!k->proposal.is_open);
     enum err err = ERR_OK;
     uint32_t stripes = 0; /* finished */
-    pass->dropped = pass->written = pass->until_ms = 0;
+    pass->dropped = pass->dismissed = pass->written = pass->until_ms = 0;
     atomic_store_explicit(&k->has_garbage, false, memory_order_relaxed);
     while (err == ERR_OK && stripes < k->count && pass->cells_max > 0) {
         struct stripe *s = &k->stripes[k->gc_stripe];

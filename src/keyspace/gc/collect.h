@@ -16,10 +16,11 @@ struct gc_pass {
     uint32_t cells_max; /* to visit in this call */
     bool may_drop;      /* false: own entries are rewritten, but no tombstone is dropped */
     /* Results */
-    uint64_t dropped;  /* counters */
-    uint64_t written;  /* own entries */
-    uint64_t until_ms; /* some counter waits for marks.delivered_ms to reach this; 0: none does */
-    bool more;         /* some counters were not visited */
+    uint64_t dropped;   /* counters */
+    uint64_t dismissed; /* counters that stay, but have left the queue */
+    uint64_t written;   /* own entries */
+    uint64_t until_ms;  /* some counter waits for marks.delivered_ms to reach this; 0: none does */
+    bool more;          /* some counters were not visited */
 };
 
 /* Rewritten entries wait for the next commit like any other change. ERR_NOMEM: call it again. */

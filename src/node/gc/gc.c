@@ -102,7 +102,7 @@ static void collect(struct node *n)
     REQUIRE(pass.may_drop || pass.dropped == 0);
     watermarks_await(n, pass.until_ms);
     note_rewrites(n, (uint32_t)pass.written);
-    const bool is_futile = 16 * (pass.dropped + pass.written) < cells;
+    const bool is_futile = 16 * (pass.dropped + pass.dismissed + pass.written) < cells;
     const uint64_t pause_ms = (uint64_t)n->links_count * replicas_count(n->replicas) / DIGEST_ENTRIES_PER_MS;
     if (is_futile) bulk_forgive(n, DEBTOR_GC);
     gc->has_more = pass.more;
