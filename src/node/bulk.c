@@ -6,7 +6,7 @@
 
 #define DEBT_CELLS_PER_ENTRY 8u /* GC visits an entry several times before it is freed */
 #define REPAYMENT_DIVISOR 8u
-#define REPAYMENT_SLICES_MAX 32u
+#define REPAYMENT_SLICES_MAX 8u
 #define BACKLOG_SLICES 12u
 
 struct debt {
