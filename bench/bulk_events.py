@@ -191,7 +191,7 @@ class Cluster:
     def scan_all_keys(self) -> None:
         """Redis stops looking for expired keys once they are a small share. It frees those that a scan meets."""
         with redis.Redis(HOST, self.first.port, socket_timeout=TIMEOUT_S) as client:
-            for _ in client.scan_iter(count=FILL_BATCH):
+            for _ in client.scan_iter(match="quota:*", count=20 * FILL_BATCH):
                 pass
 
     def load(self) -> None:
