@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A counter that is rewritten continuously while its node has a long backlog. Each block omits it, because its entry
  * has moved to a later seq. A peer at some version therefore need not have the write made at that seq. */
+#include "keyspace/gc/collect.h"
 #include "test/unit/node/sim_fixture.h"
 
 /* For its private state. */
@@ -364,10 +365,31 @@ static void test_removed_member_leaves_no_endless_gc_work(void **state)
     sim_free(s);
 }
 
+/* A restart queues all counters that have a TTL. Tombstones wait behind them. */
+static void test_gc_passes_over_live_counters_without_pausing(void **state)
+{
+    (void)state;
+    struct sim *s = cluster(2);
+    char name[24];
+    for (uint32_t i = 0; i < 60000; i++) {
+        snprintf(name, sizeof name, "%u", i);
+        assert_ok(sim_add(s, 1, name, 1));
+        change(s, 1, name, &(struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 86400000 });
+    }
+    sim_run_ms(s, 20000);
+    sim_kill(s, 0);
+    sim_start(s, 0);
+    assert_true(keyspace_has_garbage(node_keyspace(sim_node(s, 0))));
+    sim_run_ms(s, 700);
+    assert_false(keyspace_has_garbage(node_keyspace(sim_node(s, 0))));
+    sim_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_removed_member_leaves_no_endless_gc_work),
+        cmocka_unit_test(test_gc_passes_over_live_counters_without_pausing),
         cmocka_unit_test(test_a_deleted_value_stays_gone_while_a_node_catches_up),
         cmocka_unit_test(test_persist_holds_while_a_node_catches_up),
         cmocka_unit_test(test_removed_node_keeps_its_entries_when_it_returns),
