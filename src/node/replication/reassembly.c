@@ -28,13 +28,15 @@ static struct partial_delta *find_delta(const struct reassembly *r, uint32_t rep
 }
 
 /* NULL if the node has failed. */
-static struct partial_delta *add_delta(struct node *n, struct reassembly *r, const struct received_block *block)
+static struct partial_delta *add_delta(struct node *n, struct reassembly *r, const struct received_block *block,
+                                       uint64_t arrived_ms, uint64_t held_ms)
 {
     struct partial_delta *items = node_grow(n, r->items, r->count, &r->cap, sizeof *items);
     if (!items) return NULL;
     r->items = items;
-    items[r->count] =
-        (struct partial_delta){ .replica = block->replica, .to = block->header.from, .arrived_ms = n->now_ms };
+    items[r->count] = (struct partial_delta){
+        .replica = block->replica, .to = block->header.from, .arrived_ms = arrived_ms, .held_ms = held_ms
+    };
     return &items[r->count++];
 }
 
@@ -76,11 +78,15 @@ bool reassembly_take(struct node *n, struct peer_link *l, const struct received_
     if (header->to <= accepted) return false;
     reassembly_prune(n, l);
     struct partial_delta *delta = find_delta(r, block->replica);
+    uint64_t arrived_ms = n->now_ms, held_ms = 0;
     if (delta && !delta->is_catching_up && header->from != delta->to) { /* the sender has started again */
+        arrived_ms = delta->arrived_ms;
+        held_ms = delta->held_ms;
         remove_delta(r, delta);
         delta = NULL;
     }
-    if (!delta && header->from <= accepted && header->to < block->boundary) delta = add_delta(n, r, block);
+    if (!delta && header->from <= accepted && header->to < block->boundary)
+        delta = add_delta(n, r, block, arrived_ms, held_ms);
     if (!delta) return false;
     if (block->boundary > delta->boundary) delta->boundary = block->boundary;
     if (delta->is_catching_up) return false;

@@ -9,7 +9,8 @@
  *  (2) At the boundary they become one block for each incarnation, and thus one journal record and one merge.
  *  (3) A link holds about config.held_bytes_max at most, and blocks that have been arriving for config.held_ms_max.
  *      Beyond either the node is catching up: it accepts the blocks as they arrive, until the boundary. So a transfer
- *      that is interrupted again and again makes progress. One pause of the sender does not exceed the time. */
+ *      that is interrupted again and again makes progress. One pause of the sender does not exceed the time. The time
+ *      runs on if the sender starts again, as it does for each repeated request. */
 #ifndef QUIPU_NODE_REPLICATION_REASSEMBLY_H
 #define QUIPU_NODE_REPLICATION_REASSEMBLY_H
 
