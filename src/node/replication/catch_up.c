@@ -97,13 +97,18 @@ static bool awaits_relay_of(struct node *n, uint32_t replica, uint32_t limit_ms)
     const bool is_foreign =
         region_is_foreign_replica(n, replica) || !region_includes(&n->members.members[relay->member]);
     if (is_new) w->to = digest_lookup(&relay->digest, replica).known;
+    if (is_new) w->began_ms = n->now_ms;
     if (is_new || (w->accepted != sync_progress(sync) && !is_foreign)) w->since_ms = n->now_ms;
     w->accepted = sync_progress(sync);
     const bool is_backlog = w->to > known + bulk_backlog(n);
     const uint64_t waited_ms = n->now_ms - w->since_ms;
     if (waited_ms >= (is_foreign ? limit_ms : NO_PROGRESS_MS)) return false;
     if (!is_foreign && (is_backlog || waited_ms >= n->config.barrier_timeout_ms / 2)) catch_up_fall_behind(n);
-    /* A request repeats the blocks that are on their way. */
+    /* A request repeats the blocks that are on their way, which on a slow link take long. So requests back off. */
+    const uint64_t age_ms = n->now_ms - w->began_ms;
+    if (age_ms >= n->config.barrier_timeout_ms && sync->request.link == relay->id &&
+        n->now_ms - sync->request.at_ms < age_ms / 2)
+        return true;
     const bool is_arriving = is_backlog && !is_new && waited_ms < n->config.barrier_timeout_ms;
     if (sync->accepted < w->to && !is_arriving) sync_request_missing(n, relay, replica);
     return true;
