@@ -106,11 +106,12 @@ static bool awaits_relay_of(struct node *n, uint32_t replica, uint32_t limit_ms)
     if (!is_foreign && (is_backlog || waited_ms >= n->config.barrier_timeout_ms / 2)) catch_up_fall_behind(n);
     /* A request repeats the blocks that are on their way, which on a slow link take long. So requests back off. */
     const uint64_t age_ms = n->now_ms - w->began_ms;
-    if (age_ms >= n->config.barrier_timeout_ms && sync->request.link == relay->id &&
-        n->now_ms - sync->request.at_ms < age_ms / 2)
-        return true;
+    if (age_ms >= n->config.barrier_timeout_ms && n->now_ms - w->asked_ms < age_ms / 2) return true;
     const bool is_arriving = is_backlog && !is_new && waited_ms < n->config.barrier_timeout_ms;
-    if (sync->accepted < w->to && !is_arriving) sync_request_missing(n, relay, replica);
+    if (sync->accepted < w->to && !is_arriving) {
+        w->asked_ms = n->now_ms;
+        sync_request_missing(n, relay, replica);
+    }
     return true;
 }
 

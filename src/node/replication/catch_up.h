@@ -26,7 +26,7 @@ enum catch_up_state {
 
 /* Per replica, for rule (3): what clients wait for a peer other than the owner to send. */
 struct relay_wait {
-    uint64_t began_ms; /* the first request for `to` */
+    uint64_t began_ms, asked_ms; /* the first and the latest request for `to` */
     uint64_t to, accepted;
     uint64_t since_ms; /* the request, or the last progress */
 };
