@@ -58,11 +58,11 @@ void oracle_barrier_stepped(struct sim *s, uint32_t node)
     if (!barrier_has_ended(rounds, check->round)) {
         if (atomic_load(&rounds->started) < check->round) return;
         if (check->deadline_ms == 0) check->deadline_ms = sim_node_ms(s, node) + BARRIER_TIMEOUT_MS_DEFAULT;
-        const uint64_t after_script_ms = sim_node_ms(s, node) + m->node->config.barrier_period_ms;
+        /* The timeout leaves out the time for which a script runs on the client's node. */
+        if (check->script_ms > 0) check->deadline_ms += sim_node_ms(s, node) - check->script_ms;
         const bool has_script =
             keyspace_merge_gate(m->node->keyspace)->state != GATE_OPEN || m->node->commits.awaits_writers;
-        if (has_script && check->deadline_ms < after_script_ms)
-            check->deadline_ms = after_script_ms; /* a client waits for a long script on its node */
+        check->script_ms = has_script ? sim_node_ms(s, node) : 0;
         if (node_wake_at_ms(m->node) > check->deadline_ms)
             oracle_fail(s, node, "BARRIER", "round %llu outlasts its timeout", (unsigned long long)check->round);
         return;

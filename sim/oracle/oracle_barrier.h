@@ -12,6 +12,7 @@
 struct barrier_check {
     uint64_t round; /* 0: it has ended */
     uint64_t deadline_ms;
+    uint64_t script_ms; /* the node's latest step, if a script was running then; else 0 */
     uint32_t incarnation;
     struct {
         uint32_t origin, incarnation;

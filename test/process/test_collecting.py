@@ -9,6 +9,7 @@ from typing import NamedTuple
 import pytest
 
 from cluster import wait_digests, wait_mesh
+from power import PoweredNode
 from raw_resp import Raw
 from support.levels import PATIENT, level, wait_exact
 from waiting import eventually, pass_time
@@ -151,6 +152,26 @@ def test_a_peer_is_not_blamed_for_a_long_script(cluster, wanted, command):
     assert b"exceeded the time limit" in script.read()
     assert fallbacks == [a.metric(name) for name in ("quipu_barrier_timeouts_total", "quipu_lock_fallbacks_total")]
     assert level(b) == "exact"
+
+
+def test_a_long_script_does_not_use_up_the_timeout_of_a_fresh_read(cluster):
+    """The script holds up the append of the peer's write, which then takes over a fifth of the timeout."""
+    flags = ("--script-timeout-ms", 3000, "--barrier-timeout-ms", 2500)
+    [b] = cluster.start(1, *flags)
+    machine = PoweredNode(cluster, *flags, peers=[b])
+    a = machine.node.start()
+    wait_mesh([a, b])
+    wait_exact([a, b])
+    script = start_endless_script(a, "INCRBY k 0")
+    with ThreadPoolExecutor() as pool:
+        with machine.stuck():
+            b.increment(7)
+            reading = pool.submit(a.new_http(60).get, "/count?consistency=fresh")
+            eventually(lambda: "script aborted" in a.log_text(), 30, "the script has ended")
+            pass_time(0.6)
+        answer = reading.result()
+    assert (answer.json["count"], answer.headers["Quipu-Consistency"]) == (7, "fresh")
+    assert b"exceeded the time limit" in script.read()
 
 
 def test_overlapping_scripts_do_not_starve_replication(cluster):

@@ -6,6 +6,7 @@
 
 struct read_barrier {
     uint64_t deadline_ms; /* of the running round; 0: none is running */
+    uint64_t paused_ms;   /* the previous step, if a peer's entries were waiting for a script then; else 0 */
 };
 
 static void step_link(struct node *n, struct peer_link *l)
@@ -32,13 +33,16 @@ static bool awaits_member(struct node *n, struct member *m)
     region_check_distance(n, l);
     l->barrier.is_lagging = peer_wait_judge(n, m, BARRIER_READ) != PEER_IN_TIME;
     stats_add(n->stats, STAT_barrier_timeouts, l->barrier.is_lagging);
-    if (n->now_ms >= b->deadline_ms && barrier_awaits_merge(n, l, BARRIER_READ))
-        b->deadline_ms = n->now_ms + n->config.barrier_period_ms;
+    if (barrier_awaits_merge(n, l, BARRIER_READ)) b->paused_ms = n->now_ms;
     return !l->barrier.is_lagging && m->state == MEMBER_ALIVE && n->now_ms < b->deadline_ms;
 }
 
+/* A script's time does not count, since the entries that it holds up have yet to be written and merged. */
 static bool round_waits(struct node *n)
 {
+    struct read_barrier *b = n->read_barrier;
+    if (b->paused_ms > 0) b->deadline_ms += n->now_ms - b->paused_ms;
+    b->paused_ms = 0;
     bool waits = false;
     FOR_EACH_MEMBER (n, m) waits |= awaits_member(n, m);
     return waits;
@@ -50,7 +54,7 @@ static void end_round(struct node *n)
     const uint64_t round = atomic_load(&rounds->started);
     if (barrier_round_is_complete(n, round)) atomic_store(&rounds->completed, round);
     atomic_store(&rounds->ended, round);
-    n->read_barrier->deadline_ms = 0;
+    *n->read_barrier = (struct read_barrier){ 0 };
 }
 
 static bool start_round(struct node *n)
