@@ -95,12 +95,12 @@ static bool fits_under_cap(const struct memory_usage *usage, uint64_t bytes)
 
 bool keyspace_may_grow(const struct keyspace *k, uint64_t bytes)
 {
-    static _Thread_local uint64_t grown_bytes; /* since the last probe that found room */
     if (!keyspace_is_capped(k)) return true;
-    grown_bytes += cost_of_members(1, 0, bytes).working;
-    if (grown_bytes < SMALL_WRITE_WORKING_BYTES) return true;
+    const uint64_t more = cost_of_members(1, 0, bytes).working;
+    const uint64_t before = atomic_fetch_add_explicit(&k->usage->grown_bytes, more, memory_order_relaxed);
+    if (before + more < SMALL_WRITE_WORKING_BYTES) return true;
     if (!fits_under_cap(k->usage, SMALL_WRITE_WORKING_BYTES)) return false;
-    grown_bytes = 0;
+    atomic_store_explicit(&k->usage->grown_bytes, 0, memory_order_relaxed);
     return true;
 }
 

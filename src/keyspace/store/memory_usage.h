@@ -12,6 +12,7 @@ struct memory_usage {
     _Atomic(uint64_t) bytes, bytes_max; /* max 0: no limit */
     _Atomic(uint64_t) job_bytes;        /* the final stored size of the running jobs */
     _Atomic(memory_probe *) probe;      /* NULL: the process has no cap */
+    _Atomic(uint64_t) grown_bytes;      /* by small writes of all threads, since the last probe that found room */
     struct spinlock lock;               /* for the next three; may be taken inside a stripe's */
     uint64_t writing_bytes;             /* working memory of the writes that are being applied */
     struct {

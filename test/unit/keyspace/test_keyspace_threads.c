@@ -4,10 +4,12 @@
  * too. */
 #include "test/unit/keyspace/keyspace_fixture.h"
 
+#include "base/alloc_guard.h"
 #include "base/random.h"
 #include "keyspace/change.h"
 #include "keyspace/replica.h"
 #include "keyspace/store/stripe.h"
+#include "keyspace/write_cost.h"
 
 #include <pthread.h>
 #include <sched.h>
@@ -335,12 +337,43 @@ static void test_refusing_writes_waits_for_a_write_in_progress(void **state)
     fixture_release(&f);
 }
 
+static bool has_no_room(uint64_t bytes)
+{
+    (void)bytes;
+    return false;
+}
+
+/* Returns the keyspace if it may grow, and NULL otherwise. */
+static void *try_to_grow(void *keyspace)
+{
+    return keyspace_may_grow(keyspace, 0) ? keyspace : NULL;
+}
+
+/* A client's requests change threads when the standby takes over a worker's loop. */
+static void test_a_capped_keyspace_is_full_for_all_threads(void **state)
+{
+    (void)state;
+    struct fixture f;
+    assert_int_equal(fixture_new(4, &f), ERR_OK);
+    keyspace_cap_memory(f.keyspace, has_no_room);
+    for (uint32_t i = 0; i < 1000 && try_to_grow(f.keyspace); i++) continue;
+    assert_null(try_to_grow(f.keyspace));
+    pthread_t thread;
+    void *result;
+    assert_int_equal(pthread_create(&thread, NULL, try_to_grow, f.keyspace), 0);
+    assert_int_equal(pthread_join(thread, &result), 0);
+    assert_null(result);
+    alloc_guard_install(NULL, NULL);
+    fixture_release(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_workers_add_while_the_node_thread_commits),
         cmocka_unit_test(test_a_change_reads_the_clock_once),
         cmocka_unit_test(test_refusing_writes_waits_for_a_write_in_progress),
+        cmocka_unit_test(test_a_capped_keyspace_is_full_for_all_threads),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
