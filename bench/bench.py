@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Measures Quipu beside Redis in alternating runs, and prints the median and range as Markdown."""
+"""Measures Quipu beside Redis or PostgreSQL in alternating runs, and prints the median and range as Markdown."""
 import argparse
 import contextlib
 import fnmatch
@@ -99,6 +99,20 @@ def print_header(rows: list[Workload], products: list[Product], size: Size) -> N
     print_cells(["---", "---"] + ["---:"] * len(columns))
 
 
+def print_table(rows: list[Workload], products: list[Product], size: Size) -> list[str]:
+    """Returns the names of the rows that could not be measured."""
+    failed = []
+    print_header(rows, products, size)
+    for row in rows:
+        try:
+            print_row(row, measure(row, products, size))
+        except (BenchError, OSError, redis.RedisError, subprocess.TimeoutExpired) as error:
+            print(f"bench: {row.name}: {error}", file=sys.stderr)
+            failed.append(row.name)
+    print()
+    return failed
+
+
 def rival(text: str) -> Product:
     name, _, command = text.partition("=")
     if not name or not command.strip():
@@ -147,13 +161,11 @@ def main() -> None:
     products += arguments.rival + ([Product("baseline", [arguments.baseline], True)] if arguments.baseline else [])
     size, failed = Size(arguments.counters, arguments.runs, arguments.seconds), []
     tempfile.tempdir = str(arguments.dir.resolve())
-    print_header(rows, products, size)
+    tables: dict[tuple[str, ...], list[Workload]] = {}
     for row in rows:
-        try:
-            print_row(row, measure(row, products, size))
-        except (BenchError, OSError, redis.RedisError, subprocess.TimeoutExpired) as error:
-            print(f"bench: {row.name}: {error}", file=sys.stderr)
-            failed.append(row.name)
+        tables.setdefault(tuple(product.name for product in row.columns(products)), []).append(row)
+    for table in tables.values():
+        failed += print_table(table, table[0].columns(products), size)
     if failed:
         raise BenchError(f"not measured: {', '.join(failed)}")
 

@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The rows of ./dev bench cloud: the limiter script, with the sync and network latency of a cloud region."""
+"""The rows of ./dev bench cloud: a limiter script and budgets, with a cloud region's sync and network latency."""
 import contextlib
 import dataclasses
 from dataclasses import dataclass
 
+from budget_ledger import Ledger
 from servers import Config, Product, Server, running, writable
 from steady import LIMITER, Load, Run, run, run_groups
 from workloads import P99, RATE, Results, Size, Workload, with_script
@@ -89,4 +90,7 @@ CLOUD_ROWS: list[Workload] = [
     Cloud("cloud-strict", "`cloud-exact` under `strict` (Redis: with WAITAOF 1 1)", cloud("strict")),
     SlowDisk("cloud-strict-slow", "`cloud-strict` on the other nodes, while one syncs in 100 ms", cloud("strict")),
     MixedLevels("cloud-mixed", "`local` clients beside those of `cloud-strict`", cloud("local")),
+    Ledger("cloud-budgets", "reserve and settle on 10,000 budgets, as `cloud-strict`; targets: rate at least 0.75, CPU "
+           "at most 0.65", cloud("strict"), budgets=10_000),
+    Ledger("cloud-budget-busy", "`cloud-budgets` on one budget", cloud("strict")),
 ]

@@ -36,7 +36,7 @@ def helper(name: str) -> str:
 
 @dataclass(frozen=True)
 class Product:
-    """One column of the table: a Quipu binary, or a server that takes redis-server's options."""
+    """One column of the table: a Quipu binary, PostgreSQL, or a server that takes redis-server's options."""
     name: str
     command: list[str]
     is_quipu: bool
@@ -71,15 +71,52 @@ class LinkDelay:
         self.process.wait()
 
 
-class Server:
+def reserve_port() -> socket.socket:
+    """Bound but not listening: a server can bind the port too, and the kernel gives it to no other socket."""
+    reservation = socket.socket()
+    reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    reservation.bind((HOST, 0))
+    return reservation
+
+
+def process_seconds(pid: int) -> float:
+    """User and system time of all threads, without child processes."""
+    return time.clock_gettime(~pid << 3 | CPUCLOCK_SCHED)
+
+
+class Process:
+    """What all servers have in common, whatever their protocol."""
+    product: Product
+    log: Path
+    process: subprocess.Popen[bytes]
+
+    def failure(self, what: str) -> BenchError:
+        return BenchError(f"{self.product.name} {what}; its log ends:\n{self.log.read_text(errors='replace')[-600:]}")
+
+    def run_for(self, seconds: float) -> None:
+        """Waits, and fails if the server exits meanwhile."""
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            raise self.failure(f"exited with status {self.process.wait(seconds)}")
+
+    def wait_for(self, what: str, condition: Callable[[], bool], period_s: float = 0.005) -> None:
+        deadline = time.monotonic() + TIMEOUT_S
+        while time.monotonic() < deadline:
+            with contextlib.suppress(redis.ConnectionError):  # not listening yet, or LOADING
+                if condition():
+                    return
+            self.run_for(period_s)
+        raise self.failure(f"timed out before {what}")
+
+    def cpu_seconds(self) -> float:
+        return process_seconds(self.process.pid)
+
+
+class Server(Process):
     def __init__(self, product: Product, config: Config, folder: Path, primary: Optional["Server"]):
         self.environment = {name: value for name, value in os.environ.items() if not name.startswith("QUIPU_")}
         if config.sync_ms:
             self.environment.update(LD_PRELOAD=helper("libslow_sync.so"), SLOW_SYNC_US=f"{config.sync_ms * 1000:.0f}")
-        # Bound but not listening: the server can bind the port too, and the kernel gives it to no other socket.
-        self.reservation = socket.socket()
-        self.reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        self.reservation.bind((HOST, 0))
+        self.reservation = reserve_port()
         self.port = self.reservation.getsockname()[1]
         self.delay = LinkDelay(self.port, config.round_trip_ms) if config.round_trip_ms else None
         self.peer_port: int = self.delay.port if self.delay else self.port
@@ -120,29 +157,8 @@ class Server:
         if self.delay:
             self.delay.close()
 
-    def failure(self, what: str) -> BenchError:
-        return BenchError(f"{self.product.name} {what}; its log ends:\n{self.log.read_text(errors='replace')[-600:]}")
-
-    def run_for(self, seconds: float) -> None:
-        """Waits, and fails if the server exits meanwhile."""
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            raise self.failure(f"exited with status {self.process.wait(seconds)}")
-
-    def wait_for(self, what: str, condition: Callable[[], bool], period_s: float = 0.005) -> None:
-        deadline = time.monotonic() + TIMEOUT_S
-        while time.monotonic() < deadline:
-            with contextlib.suppress(redis.ConnectionError):  # not listening yet, or LOADING
-                if condition():
-                    return
-            self.run_for(period_s)
-        raise self.failure(f"timed out before {what}")
-
     def wait_for_keys(self, count: int) -> None:
         self.wait_for(f"it had {count} keys", lambda: self.call("DBSIZE") == count)
-
-    def cpu_seconds(self) -> float:
-        """User and system time of all threads, without child processes."""
-        return time.clock_gettime(~self.process.pid << 3 | CPUCLOCK_SCHED)
 
     def resident_bytes(self) -> int:
         return int(Path(f"/proc/{self.process.pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")

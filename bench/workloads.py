@@ -31,6 +31,10 @@ class Workload:
     config: Config = Config()
     setup: str = INCR  # creates key number {n}; see load.send_batch
 
+    def columns(self, products: list[Product]) -> list[Product]:
+        """The products to measure, given those of the command line. Rows with the same ones share a table."""
+        return products
+
     def start(self, product: Product, size: Size, stack: contextlib.ExitStack) -> Results:
         """By default, all runs use the same servers, which the stack stops."""
         return self.measure(stack.enter_context(running(product, self.config)), size)

@@ -1,17 +1,25 @@
 # SPDX-License-Identifier: Apache-2.0
 """./dev bench at a tiny size: the shape of its table, not its figures."""
+import contextlib
+import importlib
 import os
 import re
 import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from cluster import QUIPU, ROOT
 from test_partition import network  # noqa: F401 (fixture)
 
+HELPERS = str(Path(QUIPU).resolve().parents[1] / "bench")
+needs_postgresql = pytest.mark.skipif(not any(Path("/usr/lib/postgresql").glob("*/bin/postgres")),
+                                      reason="only ./dev bench installs PostgreSQL")
+
 
 def bench(*arguments):
-    environment = {**os.environ, "BENCH_HELPERS": str(Path(QUIPU).resolve().parents[1] / "bench")}
+    environment = {**os.environ, "BENCH_HELPERS": HELPERS}
     return subprocess.run([sys.executable, ROOT / "bench" / "bench.py", "--program", QUIPU, "--counters", "500",
                            "--runs", "2", "--seconds", "0.01", *arguments], capture_output=True, text=True, timeout=120,
                           env=environment)
@@ -45,6 +53,67 @@ def test_cloud_rows_delay_the_syncs_of_both_servers():
     ours, theirs = re.search(r"`cloud-exact`:.*\| p50 ms \| (\S+) \S+ \| (\S+)", result.stdout).groups()
     assert min(float(ms.replace(",", "")) for ms in (ours, theirs)) >= 2  # no machine shortens the delay
     assert re.search(r"\| p50 / healthy \| \d", result.stdout), result.stdout
+
+
+@needs_postgresql
+def test_budget_rows_have_their_own_table_with_postgresql():
+    result = bench("cloud-budget-busy", "cloud-exact", "--runs", "1")
+    assert result.returncode == 0, result.stderr
+    assert re.findall(r"Quipu / (\w+)", result.stdout) == ["Redis", "PostgreSQL"]
+    for unit in "k requests/s", "CPU µs/request":
+        assert re.search(rf"\| {unit} (\| \S+ \S+ ){{2}}\| \d", result.stdout.split("/ PostgreSQL")[1]), result.stdout
+
+
+@pytest.fixture
+def ledgers(monkeypatch):
+    monkeypatch.syspath_prepend(ROOT / "bench")
+    monkeypatch.setenv("BENCH_HELPERS", HELPERS)
+    return importlib.import_module("budget_ledger")
+
+
+@pytest.fixture(params=["Quipu", pytest.param("PostgreSQL", marks=needs_postgresql)])
+def ledger(request, ledgers):
+    """The row, and one side of it with two budgets."""
+    row = ledgers.Ledger("row", "", importlib.import_module("cloud").cloud("strict"), budgets=2)
+    with contextlib.ExitStack() as stack:
+        if request.param == "Quipu":
+            yield row, ledgers.QuipuLedger(ledgers.Product("Quipu", [str(QUIPU)], True), row, stack)
+        else:
+            yield row, ledgers.PostgresLedger(*ledgers.debian_postgres(), row, stack)
+
+
+def test_both_ledgers_count_a_step_once_and_fail_a_wrong_run(ledgers, ledger, monkeypatch):
+    row, side = ledger
+    assert next(row.runs(side, 0))["p50 ms"] >= 6  # two steps, each with a sync and a round trip
+
+    def send(step, expected):
+        side.connections[0].sendall(step)
+        assert side.connections[0].recv(4096) == expected
+        side.catch_up()
+        return side.spent_and_held()
+
+    (reserve, held), (settle, settled) = side.steps(b"budget:000000000000", b"repeated")
+    assert send(reserve, held) == send(reserve, held) == [48 * 2.75, 3.5]
+    assert send(settle, settled) == send(settle, settled) == send(reserve, settled) == [49 * 2.75, 0]
+    with pytest.raises(ledgers.BenchError, match="has spent 266.75 and holds 0.* after 48 requests"):
+        next(row.runs(side, 0))
+    monkeypatch.setattr(ledgers, "AMOUNT", b"%d" % (ledgers.CREDIT + 1))
+    with pytest.raises(ledgers.BenchError, match="answered .*refused"):
+        next(row.runs(side, 0))
+
+
+@needs_postgresql
+def test_cpu_of_postgresql_includes_backends_that_have_exited(ledgers):
+    config = importlib.import_module("cloud").cloud("strict")
+    with ledgers.running_postgres(*ledgers.debian_postgres(), config) as (primary, _, _):
+        before = primary.cpu_seconds()
+        with primary.connect() as connection:
+            pid = int(ledgers.query(connection, "SELECT pg_backend_pid()"))
+            while (used := importlib.import_module("servers").process_seconds(pid)) < 0.2:
+                ledgers.query(connection, "SELECT count(*) FROM generate_series(1, 100000)")
+            assert primary.cpu_seconds() - before >= used
+        primary.wait_for("the backend exited", lambda: not Path(f"/proc/{pid}").exists())
+        assert primary.cpu_seconds() - before >= used - 0.02  # user and system time are each rounded down to a tick
 
 
 def test_shards_row_compares_with_an_unsharded_node():
