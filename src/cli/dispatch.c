@@ -59,7 +59,9 @@ static const struct subcommand subcommands[] = {
       "  quipu set plan:ann premium --types string\n"
       "  quipu set quota:ann 5 60s\n" },
     { "del", "NAME...", subcommand_del, 1, INT_MAX, ON_KEYS | TAKES_HASH | TAKES_TYPES, "delete counters",
-      "With --types all, a key may have any type.", "  quipu del hits stock\n" },
+      "With --types all, a key may have any type. Several keys are checked first, and none is deleted if one is "
+      "refused.",
+      "  quipu del hits stock\n" },
     { "record", "NAME [AMOUNT]", subcommand_record, 0, 2, ON_KEYS | TAKES_ID,
       "add AMOUNT (default: 1) to a meter, or load a file of events",
       "AMOUNT is an integer or a decimal. TIME is in RFC 3339 or Unix milliseconds; without an offset, it is "

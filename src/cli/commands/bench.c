@@ -49,6 +49,7 @@ static bool read_words(struct bench *b)
             return output_refuse(b->out, "unknown protocol", *word, "http, resp");
         b->load.protocol = strcmp(*word, "http") == 0 ? LOAD_HTTP : LOAD_RESP;
     }
+    if (b->o->words_count > 1) output_error(b->out, "warning: only the last protocol is measured");
     const struct option_flags *flags = &b->o->flags;
     uint32_t counters = 1000;
     b->load.connections = 50;

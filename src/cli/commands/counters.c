@@ -370,6 +370,28 @@ int subcommand_set(const struct options *given, struct output *out)
     return status;
 }
 
+/* Reads the key by the route that would delete it, which checks its type, the permission and its shard. */
+static bool can_delete(const struct options *o, const struct output *out, const char *name)
+{
+    struct buffer path = { 0 };
+    bool passes = false;
+    const struct question q = { .db = o->db,
+                                .key = name,
+                                .path =
+                                    counter_path(o, name, strcmp(noun_of(o), "counter") == 0 ? "" : "?limit=1", &path),
+                                .type_hint = o->types ? NULL : TYPES_HINT,
+                                .missing = &passes,
+                                .not_integer = &passes };
+    json_t *key = ask(o, out, &q);
+    passes |= key != NULL;
+    char shown[NAME_SHOWN_BYTES];
+    text_show(bytes_of_text(name), shown, sizeof shown);
+    if (!passes) output_error(out, "cannot delete \"%s\", so nothing was deleted", shown);
+    json_decref(key);
+    buffer_release(&path);
+    return passes;
+}
+
 int subcommand_del(const struct options *o, struct output *out)
 {
     int status = EXIT_OK;
@@ -379,6 +401,9 @@ int subcommand_del(const struct options *o, struct output *out)
     }
     for (int i = 0; i < o->words_count; i++) {
         if (!name_is_valid(out, o->words[i])) return EXIT_USAGE;
+    }
+    for (int i = 0; o->words_count > 1 && !o->hash && i < o->words_count; i++) {
+        if (!can_delete(o, out, o->words[i])) return EXIT_FAILED;
     }
     for (int i = 0; i < o->words_count; i++) {
         struct buffer path = { 0 };
