@@ -74,6 +74,8 @@ const struct option_row option_table[] = {
       "the file's encoding if not UTF-8 or UTF-16, such as windows-1252" },
     { "import", "--skip", "N", FIELD(flags.skip), ONLY_ONCE | NEEDS_FILE,
       "omit the rows in the first N lines, to resume an import" },
+    { "import", "--tag-budgets", "N", FIELD(flags.tag_budgets), ONLY_ONCE | NEEDS_FILE,
+      "for shards, put braces around the first N parts of budgets' names; 1 turns acme:2027 into {acme}:2027" },
     { "import", "--single-shard", NULL, FIELD(flags.single_shard), NEEDS_URL,
       "of a Redis Cluster, copy only the primary in the URL" },
     { "import", "--source-password-file", "FILE", FIELD(flags.source_password_file), ONLY_ONCE | NEEDS_URL,

@@ -26,6 +26,7 @@ struct option_flags {
     const char *at, *file, *zone, *date_order, *decimal, *amount, *source, *format, *encoding, *skip, *timeout;
     const char *from, *to, *month, *last, *by, *round, *match, *source_password_file, *source_tls_ca;
     const char *saved_data; /* export --from */
+    const char *tag_budgets;
     bool merge, allow_overlap;
     const char *name, *amount_column, *time_column, *id_column;
     bool dry_run, growing, complete, set, single_shard;

@@ -4,6 +4,7 @@
 #include "cli/dispatch.h"
 #include "cli/shard_set.h"
 #include "cli/transfer/arguments.h"
+#include "cli/transfer/budget_set.h"
 #include "cli/transfer/redis_status.h"
 #include "cli/transfer/row_writer.h"
 #include "cli/transfer/saved_data.h"
@@ -20,12 +21,20 @@ struct exporter {
     struct options shard; /* that the scanner is connected to */
     const struct options *options;
     struct scanner *scanner;
+    struct budget_set budgets;
     bool has_header;
 };
 
+static void omit_key(void *context, struct bytes key)
+{
+    struct exporter *e = context;
+    budget_set_omit(&e->budgets, e->scanner->db, key);
+}
+
 static bool write_row(void *context, const struct row *row)
 {
-    const struct exporter *e = context;
+    struct exporter *e = context;
+    budget_set_add(&e->budgets, row, true);
     row_write(&e->out->text, e->layout, row);
     if (e->out->text.len < FLUSH_BYTES) return true;
     if (e->out->table) output_progress(NULL);
@@ -115,6 +124,7 @@ int subcommand_export(const struct options *o, struct output *out)
                           .layout = { arguments.format == FILE_DETECT ? FILE_JSONL : arguments.format, o->types != 0 },
                           .options = o };
     struct scanner s = { .consume = write_row,
+                         .omit = omit_key,
                          .context = &e,
                          .match = arguments.match,
                          .types = o->types,
@@ -123,6 +133,8 @@ int subcommand_export(const struct options *o, struct output *out)
                          .progress = { .action = "scanned", .unit = "keys", .began_ms = clock_ms() } };
     e.scanner = &s;
     bool ok = o->flags.saved_data ? saved_data_read(out, o->flags.saved_data, export_saved, &e) : export_cluster(&e);
+    ok = ok && budget_set_complete(&e.budgets, out);
+    budget_set_release(&e.budgets);
     for (size_t i = 0; i < s.skipped_count; i++) {
         const struct skipped *skipped = &s.skipped[i];
         if (strcmp(skipped->reason, SKIP_GONE) == 0) continue;

@@ -35,6 +35,9 @@ struct import {
     struct input input;
     struct row_history history;
     struct file_meters meters;
+    struct budget_set budgets;
+    struct budget_set untagged; /* for --tag-budgets, from a pass of its own */
+    struct buffer tagged[2];
     struct loader loader;
 };
 
@@ -45,13 +48,28 @@ static void warn(void *context, uint64_t line, const char *text)
                  text);
 }
 
+static bool finds_budgets(const struct import *import)
+{
+    return import->arguments.tag_parts > 0 && !import->untagged.is_complete;
+}
+
 static bool take_row(void *context, const struct row *parsed)
 {
     struct import *import = context;
     struct row row = *parsed;
-    if (import->arguments.match && !glob_match_exactly(bytes_of_text(import->arguments.match), row.name)) return true;
-    if (import->options->types && !data_types_have(import->options->types, row.type)) {
-        import->unselected++;
+    const bool matches =
+        !import->arguments.match || glob_match_exactly(bytes_of_text(import->arguments.match), row.name);
+    const bool is_selected = matches && (!import->options->types || data_types_have(import->options->types, row.type));
+    if (finds_budgets(import)) {
+        if (matches) budget_set_add(&import->untagged, &row, true);
+        return true;
+    }
+    if (!budget_set_tag(&import->untagged, (uint64_t)import->arguments.tag_parts, &import->input, &row, import->tagged))
+        return false;
+    if (!is_selected) {
+        if (import->options->has_db) row.db = import->options->db;
+        budget_set_add(&import->budgets, &row, false);
+        import->unselected += matches;
         return true;
     }
     if (import->input.is_list && row.value == 0 && !import->arguments.sets) { /* as in release 0.2.0 */
@@ -109,7 +127,7 @@ static bool read_pass(struct import *import)
 {
     struct row_reader reader;
     import->input = (struct input){ .consume = take_row,
-                                    .warn = import->is_validated ? NULL : warn,
+                                    .warn = import->is_validated || finds_budgets(import) ? NULL : warn,
                                     .context = import,
                                     .format = import->arguments.format,
                                     .skip = import->arguments.skip,
@@ -132,6 +150,7 @@ static struct loader loader_of(struct import *import, enum loader_mode mode)
                             .out = import->out,
                             .mode = mode,
                             .sets = import->arguments.sets,
+                            .budgets = &import->budgets,
                             .file_meters = import->is_validated ? NULL : &import->meters };
 }
 
@@ -175,12 +194,24 @@ static bool merge_meters(struct import *import)
     return ok;
 }
 
+/* NAME:spent may precede the rows that show NAME to be a budget. */
+static bool find_budgets(struct import *import, off_t start)
+{
+    if (start < 0 || import->budgets.is_partial) {
+        output_error(import->out, "--tag-budgets needs whole budgets: a regular file, --types all and no --skip");
+        return false;
+    }
+    import->untagged.is_complete = read_pass(import);
+    return import->untagged.is_complete && (lseek(import->fd, start, SEEK_SET) >= 0 || fail_io(import));
+}
+
 static bool import_file(struct import *import)
 {
     struct stat about;
     if (import->fd < 0 || fstat(import->fd, &about) != 0) return fail_io(import);
     const off_t start = S_ISREG(about.st_mode) ? lseek(import->fd, 0, SEEK_CUR) : -1;
     if (start >= 0 && about.st_size > start) import->size = (uint64_t)(about.st_size - start);
+    if (finds_budgets(import) && !find_budgets(import, start)) return false;
     if (import->arguments.is_dry_run) return check_pass(import, LOADER_DRY_RUN);
     if (import->options->flags.merge) return merge_meters(import);
     if (start >= 0) {
@@ -258,7 +289,12 @@ int subcommand_import(const struct options *o, struct output *out)
     }
     import.loader = loader_of(&import, LOADER_WRITE);
     import.history = (struct row_history){ .seed = entropy_u64(), .sets = import.arguments.sets };
+    import.budgets.is_partial = import.arguments.skip > 0 || (o->types & BUDGET_TYPES) != BUDGET_TYPES;
     const bool ok = import_file(&import);
+    budget_set_release(&import.budgets);
+    budget_set_release(&import.untagged);
+    buffer_release(&import.tagged[0]);
+    buffer_release(&import.tagged[1]);
     file_meters_release(&import.meters);
     if (!is_stdin && import.fd >= 0) (void)close(import.fd); /* it was only read */
     if (ok)

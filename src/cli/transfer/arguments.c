@@ -32,5 +32,8 @@ bool transfer_arguments_parse(const struct options *o, const struct output *out,
                                       .is_single_shard = flags->single_shard };
     const char *misplaced = options_find_given(o, a->is_redis ? NEEDS_FILE : NEEDS_URL);
     if (misplaced) output_error(out, "%s does not apply to %s", misplaced, a->is_redis ? "a Redis URL" : "a file");
+    if (flags->tag_budgets &&
+        (bytes_to_int64(bytes_of_text(flags->tag_budgets), &a->tag_parts) != ERR_OK || a->tag_parts < 1))
+        return output_refuse(out, "--tag-budgets", flags->tag_budgets, "a number of parts, at least 1");
     return !misplaced && transfer_arguments_read_layout(out, flags->format, flags->skip, a);
 }

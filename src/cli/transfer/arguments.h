@@ -12,6 +12,7 @@ struct transfer_arguments {
     const char *source, *match, *encoding, *password_file, *tls_ca;
     enum file_format format;
     uint64_t skip;
+    int64_t tag_parts; /* --tag-budgets; 0: not given */
     bool sets, is_dry_run, is_redis, is_single_shard;
 };
 

@@ -33,6 +33,7 @@ enum input_warning {
     WARN_TAB,
     WARN_NOT_UTF8,
     WARN_TOTAL,
+    WARN_SHARED_REQUEST,
     WARN_DELIMITER,
     WARN_NULL,
     WARN_REPEATED,

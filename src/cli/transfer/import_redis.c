@@ -36,6 +36,7 @@ struct migration {
     uint64_t drainable; /* counters that have a value and no TTL */
     struct scanner scanner;
     struct loader loader;
+    struct budget_set budgets;
     struct redis_cluster cluster; /* no primaries: only the URL's server is read */
     struct options source, shard; /* for a sharded Quipu cluster: all of it, and the shard that is open */
     struct shard_set shards;
@@ -254,6 +255,12 @@ static bool copy_row(void *context, const struct row *row)
     return loader_add(&m->loader, &moved);
 }
 
+static void omit_key(void *context, struct bytes key)
+{
+    struct migration *m = context;
+    budget_set_omit(&m->budgets, m->target_db, key);
+}
+
 /* TTLs are relative, so rows must not wait long for a full batch when few keys match. */
 static bool flush_if_due(void *context)
 {
@@ -368,6 +375,7 @@ static bool migrate(struct migration *m)
     ok = loader_close(&m->loader, ok);
     tls_keys_drop(m->caller.tls);
     if (ok) (m->out->json ? report_json : report_text)(m, &m->out->text);
+    budget_set_release(&m->budgets);
     redis_cluster_release(&m->cluster);
     shard_set_release(&m->shards);
     secret_release(&m->authorization);
@@ -383,8 +391,10 @@ int import_redis(const struct options *o, const struct transfer_arguments *argum
         .arguments = arguments,
         .out = out,
         .source.shards = &m.shards,
+        .budgets.is_partial = (o->types & BUDGET_TYPES) != BUDGET_TYPES,
         .scanner = { .consume = copy_row,
                      .after_page = flush_if_due,
+                     .omit = omit_key,
                      .context = &m,
                      .match = arguments->match,
                      .types = o->types,
@@ -393,7 +403,8 @@ int import_redis(const struct options *o, const struct transfer_arguments *argum
         .loader = { .options = o,
                     .out = out,
                     .mode = arguments->is_dry_run ? LOADER_DRY_RUN : LOADER_WRITE,
-                    .sets = true },
+                    .sets = true,
+                    .budgets = &m.budgets },
     };
     int status = EXIT_USAGE;
     const char *reason = redis_url_parse(arguments->source, &m.url);

@@ -54,10 +54,10 @@ void lagging_members_warn(struct pipeline *node, const struct output *out)
             text_show(redis_reply_bytes(value_of(m, "node")), name, sizeof name);
             output_error(out,
                          "warning: the member %s is unreachable or behind; until it has caught up, an imported event "
-                         "that is sent to it again counts twice",
+                         "or budget step that is sent to it again counts twice",
                          name);
         }
         freeReplyObject(cluster);
     }
-    if (node->failed) output_error(out, "warning: some members may lack the imported meters: %s", node->failure.text);
+    if (node->failed) output_error(out, "warning: some members may lack the imported keys: %s", node->failure.text);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* lagging_members: after an import of meters, names the members that do not have it. Such a member lacks the ids, so it
- * counts a resent event again, and nothing corrects that. */
+/* lagging_members: after an import of meters or budgets, names the members that do not have it. Such a member lacks the
+ * ids, so it counts a resent event again, and nothing corrects that. */
 #ifndef QUIPU_CLI_TRANSFER_LAGGING_MEMBERS_H
 #define QUIPU_CLI_TRANSFER_LAGGING_MEMBERS_H
 

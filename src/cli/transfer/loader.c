@@ -285,6 +285,24 @@ static bool compare_meters(struct loader *l)
     return l->refused == refused;
 }
 
+static bool prune_budgets(struct loader *l)
+{
+    uint64_t count = 0;
+    if (l->is_offline) return true; /* it has seen no row */
+    if (!budget_set_complete(l->budgets, l->out)) return false;
+    for (uint32_t db = 0; db < DATABASES && l->mode != LOADER_VALIDATE; db++) {
+        if (!(l->budgets->databases >> db & 1)) continue;
+        if (!prepare(l, db)) return false;
+        if (budget_set_prune(l->budgets, &l->node, db, l->mode == LOADER_WRITE, &count)) continue;
+        output_error(l->out, "%s", l->node.failure.text);
+        return false;
+    }
+    if (count > 0)
+        output_error(l->out, "%s %" PRIu64 " key%s that the imported budgets do not have",
+                     l->mode == LOADER_WRITE ? "deleted" : "would delete", count, output_plural(count));
+    return true;
+}
+
 /* HTTP */
 
 static json_t *increments_of(const struct row_batch *batch)
@@ -420,6 +438,7 @@ bool loader_add(struct loader *l, const struct row *row)
     struct row *copy = &batch->rows[batch->count++];
     *copy = *row;
     l->has_items = row->is_item;
+    if (l->sets) budget_set_load(l->budgets, copy, &l->node, l->mode == LOADER_WRITE, l->out);
     copy->name = keep(batch, row->name);
     copy->field = keep(batch, row->field);
     copy->text = keep(batch, row->text);
@@ -453,16 +472,20 @@ bool loader_close(struct loader *l, bool is_complete)
     is_complete = complete_sent(l) && is_complete;
     if (is_complete) meter_check_finish(&l->meters, (struct row_rejecter){ refuse_after_check, l });
     report_refusal(l);
-    is_complete = is_complete && l->refused == 0 && compare_meters(l);
+    is_complete = is_complete && l->refused == 0 && compare_meters(l) && prune_budgets(l);
     if (is_complete && l->overlap.replaced > 0)
         output_error(l->out, "warning: the file replaces the amounts of %" PRIu64 " meter bucket%s",
                      l->overlap.replaced, output_plural(l->overlap.replaced));
-    if (is_complete && l->has_meters && l->mode != LOADER_VALIDATE) lagging_members_warn(&l->node, l->out);
+    if (is_complete && (l->has_meters || l->budgets->databases) && l->mode != LOADER_VALIDATE)
+        lagging_members_warn(&l->node, l->out);
     const uint64_t old_buckets = l->mode == LOADER_DRY_RUN || l->meters.merges ? l->meters.expired : l->old_buckets;
     if (old_buckets > 0)
         output_error(l->out, "warning: %s %" PRIu64 " meter bucket%s beyond the node's retention",
                      l->mode == LOADER_DRY_RUN ? "would drop" : "dropped", old_buckets, output_plural(old_buckets));
-    if (!is_complete && l->acknowledged_line > 0) report_resumption(l);
+    if (!is_complete && l->acknowledged_line > 0 && l->budgets->has_budgets)
+        output_error(l->out, "the budgets are incomplete; repeat the whole import, without --skip");
+    else if (!is_complete && l->acknowledged_line > 0)
+        report_resumption(l);
     pipeline_close(&l->node);
     row_table_release(&l->refused_meters);
     row_table_release(&l->overlap.receipts);

@@ -15,6 +15,7 @@
 
 #include "cli/options.h"
 #include "cli/output.h"
+#include "cli/transfer/budget_set.h"
 #include "cli/transfer/meter_check.h"
 #include "cli/transfer/meter_overlap.h"
 #include "cli/transfer/pipeline.h"
@@ -41,6 +42,7 @@ struct loader {
     bool sets;
     size_t batch_rows;               /* 0: the default */
     struct file_meters *file_meters; /* collects the meters to compare; NULL: they are not compared */
+    struct budget_set *budgets;      /* shared by the passes over a file */
 
     struct pipeline node;
     bool uses_http, failed;

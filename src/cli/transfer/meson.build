@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 cli_sources += files(
   'arguments.c',
+  'budget_set.c',
   'cell.c',
   'cluster_pipeline.c',
   'collection_reader.c',

@@ -41,6 +41,7 @@ struct key_page {
 static void count_skipped(struct scanner *s, struct bytes name, const char *reason, bool is_optional)
 {
     size_t at = 0;
+    if (strcmp(reason, SKIP_GONE) != 0) s->omit(s->context, name);
     while (at < s->skipped_count && strcmp(s->skipped[at].reason, reason) != 0 && at < SKIP_REASONS_MAX - 1) at++;
     struct skipped *entry = &s->skipped[at];
     if (entry->keys++ > 0) return;
@@ -300,8 +301,9 @@ static bool request_page(struct scanner *s, struct key_page *page)
     if (!page->keys) return pipeline_fail(&s->pages, "%s", err_text(ERR_NOMEM));
     for (size_t i = 0; i < names->elements; i++) {
         struct scanned_key key = { .name = redis_reply_bytes(names->element[i]) };
-        if (s->match && !glob_match_exactly(bytes_of_text(s->match), key.name)) continue;
-        if (key.name.len == 0 || key.name.len > NAME_BYTES_MAX)
+        if (s->match && !glob_match_exactly(bytes_of_text(s->match), key.name))
+            s->omit(s->context, key.name);
+        else if (key.name.len == 0 || key.name.len > NAME_BYTES_MAX)
             skip(s, &key, "name that is empty or over 1024 bytes");
         else
             page->keys[page->count++] = key;

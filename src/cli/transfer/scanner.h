@@ -22,7 +22,8 @@ struct skipped {
 
 struct scanner {
     row_consumer *consume;
-    bool (*after_page)(void *context); /* may be NULL; false stops the scan */
+    bool (*after_page)(void *context);             /* may be NULL; false stops the scan */
+    void (*omit)(void *context, struct bytes key); /* gets each key that is left out */
     void *context;
     const char *match;   /* a glob pattern, or NULL */
     bool reads_absolute; /* rows get expires_at_ms instead of ttl_ms */
