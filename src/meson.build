@@ -76,7 +76,8 @@ node = static_library('node', node_sources, include_directories: root, dependenc
 crypt = meson.get_compiler('c').find_library('crypt') # yescrypt; it comes with libc6-dev
 access = static_library('access', access_sources, include_directories: root, dependencies: [crypt, gnutls],
   link_with: node)
-command = static_library('command', command_sources, include_directories: root, link_with: access)
+command = static_library('command', command_sources, include_directories: root, dependencies: gnutls,
+  link_with: access)
 openapi = custom_target('openapi', input: ['../tools/embed.py', 'http/routes/openapi.json'], output: 'openapi.c',
   command: [find_program('python3'), '@INPUT0@', 'http/routes/pages.h', 'page_openapi', '@INPUT1@', '@OUTPUT@'])
 dashboard = custom_target('dashboard', input: ['../tools/embed_page.py', 'http/routes/dashboard.html'],
@@ -85,9 +86,7 @@ dashboard = custom_target('dashboard', input: ['../tools/embed_page.py', 'http/r
     '@OUTPUT@'], depend_files: '../tools/embed.py')
 http = static_library('http', http_sources, openapi, dashboard, include_directories: root,
   dependencies: [jansson, llhttp], link_with: command)
-holds = custom_target('holds', input: ['../tools/embed.py', '../packaging/scripts/holds.lua'], output: 'holds.c',
-  command: [find_program('python3'), '@INPUT0@', 'resp/commands/budgets.h', 'holds_script', '@INPUT1@', '@OUTPUT@'])
-resp = static_library('resp', resp_sources, holds, include_directories: root, c_args: allocator_args,
+resp = static_library('resp', resp_sources, include_directories: root, c_args: allocator_args,
   dependencies: [lua, gnutls], link_with: command)
 shell_args = ['-D_GNU_SOURCE', '-DQUIPU_VERSION="@0@"'.format(meson.project_version())]
 os = static_library('os', os_sources, include_directories: root, c_args: shell_args, dependencies: libuv,

@@ -1,6 +1,7 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Holds: reserve an amount on budgets, do the work, and settle its real cost. See docs/internals/BUDGETS.md.
--- The server embeds this file, and runs it for QUIPU.BUDGET.
+-- New programs should use QUIPU.BUDGET. This script can share its budgets, unless they have had an allowance or an
+-- expiring top-up; it then only ends or renews holds.
 --
 -- KEYS: the request's key, whose name is its id, and then three keys for each budget: NAME:spent, NAME:entries and
 -- NAME:sums. `status` and `balance` take only the budgets' keys. Every step of one id names the same budgets, in the
@@ -146,7 +147,7 @@ end
 
 -- Only reads, so that a key of the wrong type fails the step before its first write.
 local function open_budget(spent, entries, sums)
-  local stored = redis.call('HMGET', sums, 'version', 'cache', 'credits', 'cap')
+  local stored = redis.call('HMGET', sums, 'version', 'cache', 'credits', 'cap', 'terms')
   return {
     spent = spent, entries = entries, sums = sums,
     cost = parse_stored(redis.call('GET', spent) or '0', spent),
@@ -155,6 +156,7 @@ local function open_budget(spent, entries, sums)
     cache = stored[2] or '',
     credit_cache = stored[3] or '0 0 0',
     cap = stored[4] or '0',
+    has_terms = stored[5],
   }
 end
 
@@ -182,6 +184,7 @@ local function has_refunds(budget)
 end
 
 local function load_sums(budget)
+  if budget.has_terms then fail('ERR %s has an allowance or an expiring top-up; use QUIPU.BUDGET', budget.sums) end
   local version, count, summed_ms, holds, cached_credit = budget.cache:match('^(%d+) (%d+) (%d+) (%S+) (%S+)$')
   local is_current = tonumber(version) == budget.version and tonumber(count) == budget.count
   budget.credits = redis.call('ZCOUNT', budget.entries, 'inf', 'inf')
@@ -430,13 +433,19 @@ local function topup(budgets, request)
   return {'credited'}
 end
 
+-- The id may be that of a request, which limits the refund to its cost, or one of the refund's own.
 local function refund(budgets)
   local amount, id = read_amount(2, 'amount'), KEYS[1]
+  local steps = redis.pcall('HMGET', id, 'settle', 'reserve', 'release') -- an id of its own may name any key
+  local cost = steps[1] and parse_stored(steps[1]:match('^%S* ?(%S*)'), id) or (steps[2] or steps[3]) and ZERO
   for number, budget in ipairs(budgets) do
     load_sums(budget)
     local spent = subtract(budget.cost, budget.refunds)
-    if not check_credit(budget, 'refund', amount, id) and is_negative(subtract(spent, amount)) then
+    local is_new = not check_credit(budget, 'refund', amount, id)
+    if is_new and is_negative(subtract(spent, amount)) then
       fail('ERR cannot refund %s, since budget %d has spent only %s', format(amount), number, format(spent))
+    elseif is_new and cost and is_negative(subtract(cost, amount)) then
+      fail('ERR cannot refund %s, since the request with this id was charged %s', format(amount), format(cost))
     end
   end
   for _, budget in ipairs(budgets) do add_credit(budget, 'refund', amount, id) end

@@ -20,7 +20,8 @@
     X(METER_MINUTES, "meter-minute-retention") /* these four are in ms, and the core reads them */                     \
     X(METER_HOURS, "meter-hour-retention")                                                                             \
     X(METER_DAYS, "meter-day-retention")                                                                               \
-    X(METER_IDS, "meter-id-retention")
+    X(METER_IDS, "meter-id-retention")                                                                                 \
+    X(BUDGET_IDS, "budget-id-retention")
 
 #define X(name, text) SHARED_##name,
 enum shared_setting { SHARED_SETTING_LIST(X) SHARED_SETTING_COUNT };

@@ -20,8 +20,8 @@ void command_audit(const struct command_context *c, enum audit_kind kind, const 
     emit(c, c->user, (struct audit_event){ .kind = kind, .command = bytes_of(text, len) });
 }
 
-void command_audit_meter(const struct command_context *c, enum audit_kind kind, uint32_t db, struct bytes key,
-                         struct bytes to)
+void command_audit_key(const struct command_context *c, enum audit_kind kind, uint32_t db, struct bytes key,
+                       struct bytes to)
 {
     emit(c, c->user, (struct audit_event){ .kind = kind, .key = key, .to = to, .db = db });
 }

@@ -26,6 +26,8 @@ enum audit_kind {
     AUDIT_METER_RENAMED,
     AUDIT_METER_TTL,
     AUDIT_METERS_FLUSHED,
+    AUDIT_BUDGET_ALLOWANCE,
+    AUDIT_BUDGET_DELETED,
     AUDIT_KIND_COUNT
 };
 
@@ -33,15 +35,15 @@ struct audit_event {
     enum audit_kind kind;
     const char *user, *address;
     struct bytes command; /* may be empty; the log escapes it */
-    struct bytes key, to; /* a meter, and its new name; likewise */
+    struct bytes key, to; /* a meter or a budget, and its new name or allowance; likewise */
     uint32_t db;          /* of the key */
 };
 
 /* Logs an event of the context's user. The words, which must hold no secrets, are joined by spaces and truncated. */
 void command_audit(const struct command_context *c, enum audit_kind kind, const struct bytes *words, uint32_t count);
-/* Logs what the context's user has done to a meter. `to` is empty unless it was renamed. */
-void command_audit_meter(const struct command_context *c, enum audit_kind kind, uint32_t db, struct bytes key,
-                         struct bytes to);
+/* Logs what the context's user has done to a meter or a budget. `to` may be empty. */
+void command_audit_key(const struct command_context *c, enum audit_kind kind, uint32_t db, struct bytes key,
+                       struct bytes to);
 /* claimed is NULL for an unknown name. Such a name is not logged, because it may be a misplaced password. */
 void command_audit_login_failure(const struct command_context *c, const struct user *claimed);
 /* A write failed. Logs the reasons that the operator must act on. */

@@ -56,7 +56,7 @@ bool command_is_meter(const struct command_context *c, struct key key, uint32_t 
 void command_note_lost_meter(struct command_context *c, enum audit_kind kind, uint32_t db, struct bytes name)
 {
     c->has_replaced_meter = true;
-    command_audit_meter(c, kind, db, name, bytes_of(NULL, 0));
+    command_audit_key(c, kind, db, name, bytes_of(NULL, 0));
 }
 
 /* A new or shorter TTL is a delayed deletion. Extending one is routine. */
@@ -69,7 +69,7 @@ static void note_meter_change(struct command_context *c, struct bytes name, enum
     else if (kind == CHANGE_DELETE || !changed->after.exists)
         command_note_lost_meter(c, AUDIT_METER_DELETED, c->db, name);
     else if (after_ms > 0 && (before_ms == 0 || after_ms < before_ms))
-        command_audit_meter(c, AUDIT_METER_TTL, c->db, name, bytes_of(NULL, 0));
+        command_audit_key(c, AUDIT_METER_TTL, c->db, name, bytes_of(NULL, 0));
 }
 
 enum err command_apply_once(struct command_context *c, struct key key, const struct change *change,
@@ -185,7 +185,7 @@ enum err command_copy(struct command_context *c, const struct copy_request *requ
     c->has_replaced_meter |= from_meter && err == ERR_OK;
     if (err == ERR_OK && to_meter) command_note_lost_meter(c, AUDIT_METER_REPLACED, request->to_db, copy.to.name);
     if (err == ERR_OK && from_meter && request->moves)
-        command_audit_meter(c, AUDIT_METER_RENAMED, c->db, copy.from.name, copy.to.name);
+        command_audit_key(c, AUDIT_METER_RENAMED, c->db, copy.from.name, copy.to.name);
     command_depend_on(c, commit);
     return conclude_write(c, err, job);
 }

@@ -35,4 +35,5 @@ command_sources = files(
   'waits.c',
   'write_group.c',
 )
+subdir('budget')
 subdir('meter')

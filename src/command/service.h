@@ -154,6 +154,7 @@ struct service {
     bool may_be_behind;                  /* as of this feed: the node is catching up, or the input is late */
     uint64_t meter_retention_ms[3];      /* by enum resolution */
     uint64_t meter_id_retention_ms;      /* for the events that have a time; 0: none is remembered */
+    uint64_t budget_id_retention_ms;     /* 0: the default */
     /* --idempotency-key */
     bool ignores_id_header, is_id_header_strict;
     struct stats *stats;

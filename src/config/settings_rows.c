@@ -315,6 +315,9 @@ const struct row settings_rows[ROW_COUNT] = {
                         "how long meters recognize a resent event that has an id and a time; with 0, only "
                         "--id-window-ms applies",
                         NUMBER(meter_ids_ms, 0, 63158400000) },
+    [ROW_BUDGET_IDS] = { "--budget-id-retention", "QUIPU_BUDGET_ID_RETENTION", "MS", "1d", "1s to 731d",
+                         "how long budgets recognize a resent step of a request that has ended",
+                         NUMBER(budget_ids_ms, 1000, 63158400000) },
     [ROW_RECLAIM] = { "--reclaim", "QUIPU_RECLAIM", "HOW", "on", "off, on",
                       "garbage-collect deleted and expired counters once every member has seen the deletion",
                       CHOICE(reclaims) },

@@ -37,7 +37,9 @@ static void probe_root(struct exchange *x)
 
 /* Each command checks the right that it needs. */
 #define REDIS_ROUTE .runs_commands = true, .has_db = true, .needs_body = true, .write_right = RIGHT_READ
-#define BUDGET_STEP .runs_commands = true, .has_db = true, .needs_body = true, .write_right = RIGHT_WRITE
+#define BUDGET_ROUTE                                                                                                   \
+    .needs_data = true, .parses_first = true, .has_db = true, .read_right = RIGHT_READ, .write_right = RIGHT_WRITE
+#define BUDGET_STEP .needs_body = true, BUDGET_ROUTE
 
 static const struct route routes[] = {
     { "/increment", STYLE_BASIC, .post = basic_increment, .parses_first = true, .needs_body = true, .has_acks = true,
@@ -90,14 +92,17 @@ static const struct route routes[] = {
       .write_right = RIGHT_WRITE },
     { "/v1/meters", STYLE_PROBLEM, .get = route_list_meters, .has_db = true, .needs_data = true,
       .query = "match, from, to, step, tz, round, limit, cursor", .read_right = RIGHT_READ },
-    { "/v1/budgets/{}/reserve", STYLE_PROBLEM, .post = route_budget_step, BUDGET_STEP },
-    { "/v1/budgets/{}/settle", STYLE_PROBLEM, .post = route_budget_step, BUDGET_STEP },
-    { "/v1/budgets/{}/renew", STYLE_PROBLEM, .post = route_budget_step, BUDGET_STEP },
-    { "/v1/budgets/{}/release", STYLE_PROBLEM, .post = route_budget_step, BUDGET_STEP },
-    { "/v1/budgets/{}/topup", STYLE_PROBLEM, .post = route_budget_step, BUDGET_STEP },
-    { "/v1/budgets/{}/refund", STYLE_PROBLEM, .post = route_budget_step, BUDGET_STEP },
-    { "/v1/budgets/{}", STYLE_PROBLEM, .get = route_budget_get, .runs_commands = true, .has_db = true, .query = "cap",
-      .read_right = RIGHT_READ },
+    { "/v1/budgets/{}/reserve", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
+    { "/v1/budgets/{}/settle", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
+    { "/v1/budgets/{}/renew", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
+    { "/v1/budgets/{}/release", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
+    { "/v1/budgets/{}/topup", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
+    { "/v1/budgets/{}/refund", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
+    { "/v1/budgets/{}/charge", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
+    { "/v1/budgets/{}/history", STYLE_PROBLEM, .get = route_budget, .query = "limit, cursor", BUDGET_ROUTE },
+    { "/v1/budgets/{}", STYLE_PROBLEM, .get = route_budget, .put = route_budget, .delete = route_budget, .query = "cap",
+      BUDGET_ROUTE },
+    { "/v1/budgets", STYLE_PROBLEM, .get = route_budget, .query = "match, prefix, limit, cursor", BUDGET_ROUTE },
     { "/v1/watch", STYLE_PROBLEM, .get = watch_get, .has_db = true, .needs_data = true, .query = "name, prefix, types",
       .repeats = true, .read_right = RIGHT_READ },
     { "/v1/top", STYLE_PROBLEM, .get = route_top, .parses_first = true, .has_db = true,

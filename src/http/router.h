@@ -5,7 +5,7 @@
 
 #include "http/exchange.h"
 
-#define ROUTES_MAX 56
+#define ROUTES_MAX 64
 
 /* The pattern of the route that router_find noted in an answer; "other" for 0, which means that none matched. */
 const char *router_path(uint32_t route);

@@ -326,7 +326,7 @@ static void session_execute(struct http_session *s, struct feed_state *f)
         session_begin_call(s, &x, f);
         return;
     }
-    if (s->context.jobs) {
+    if (s->context.jobs && !x.finish) { /* a handler that continues runs its jobs itself */
         s->level = x.level;
         session_run_jobs(s, f);
         return;

@@ -41,6 +41,7 @@ struct strict_gate {
     atomic_uint_fast64_t ended, failed; /* the latest turn that has ended, and the latest that ended unconfirmed */
     struct turn_queue others;
     atomic_bool is_closed;
+    atomic_bool has_voters; /* the region has chosen its first configuration */
 };
 
 struct node;

@@ -51,7 +51,7 @@ bool claims_defer_request(struct resp_session *s, const struct request *q, const
 
 void claims_end_dispatch(struct resp_session *s, const struct request *q, const struct command *c)
 {
-    if (s->incremental.slice)
+    if (s->incremental.slice && !s->incremental.own_level)
         command_hold_keys(&s->context, claimant_list_keys, &(struct claimant){ q, c, c->flags & COMMAND_WRITE });
     else if (s->context.claim.state == CLAIM_WOKEN)
         command_release_keys(&s->context);

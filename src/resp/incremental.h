@@ -5,6 +5,7 @@
 #define QUIPU_RESP_INCREMENTAL_H
 
 #include "base/bytes.h"
+#include "base/consistency.h"
 #include "command/listing.h"
 #include "resp/glob_filter.h"
 
@@ -34,6 +35,7 @@ struct incremental {
     enum scored_layout layout;
     void *state; /* command-specific; may be NULL */
     void (*free_state)(void *state);
+    const enum consistency *own_level;   /* of a command that ignores its connection's, and claims no keys; or NULL */
     bool must_finish;                    /* even if the client disconnects */
     uint64_t members;                    /* in `reply` */
     struct slowlog_entry *slowlog_entry; /* logged if the slices take long; NULL: not timed */

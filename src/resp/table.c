@@ -43,16 +43,26 @@
 #define STORES(more) .flags = COMMAND_WRITE | COMMAND_DENYOOM | (more), .traits = TRAIT_STORES_RESULT
 #define CHILDREN(list) .children = (list), .children_count = sizeof(list) / sizeof(list)[0]
 
-/* A step is a script with its own consistency level, so it cannot be part of another script or of a transaction. */
+/* A step has its own consistency level, so it cannot be part of a script or a transaction. */
 #define BUDGET_STEP(access)                                                                                            \
     .flags = (access) | COMMAND_NOSCRIPT | COMMAND_NO_MULTI, .key_first = 2, .key_last = 2, .key_step = 1,             \
-    .handler = quipu_budget
+    .traits = TRAIT_NAMES_BUDGET, .handler = quipu_budget
 
 static const struct command budget_children[] = {
+    { NAME("charge"), NEEDS(WRITE), .arity = -5, BUDGET_STEP(COMMAND_WRITE | COMMAND_DENYOOM),
+      ABOUT("0.7.0", "budget", "Spends an amount if it is available.") },
+    { NAME("delete"), NEEDS(WRITE), .arity = -3, BUDGET_STEP(COMMAND_WRITE),
+      ABOUT("0.7.0", "budget", "Deletes a budget with its history and its requests.") },
     { NAME("get"), NEEDS(READ), .arity = -3, BUDGET_STEP(COMMAND_READONLY),
       ABOUT("0.6.0", "budget", "Returns what is spent, held and available, and the cap.") },
     { NAME("help"), NEEDS(READ), .arity = 2, .flags = ANYTIME, .handler = command_help,
       ABOUT("0.6.0", "budget", "Lists the subcommands.") },
+    { NAME("history"), NEEDS(READ), .arity = -3, BUDGET_STEP(COMMAND_READONLY),
+      ABOUT("0.7.0", "budget", "Returns a page of holds, top-ups, refunds and past periods.") },
+    { NAME("info"), NEEDS(READ), .arity = -3, BUDGET_STEP(COMMAND_READONLY),
+      ABOUT("0.7.0", "budget", "Returns the balance and the allowance as a map.") },
+    { NAME("list"), NEEDS(READ), .arity = -2, .flags = COMMAND_READONLY | COMMAND_NOSCRIPT | COMMAND_NO_MULTI,
+      .handler = quipu_budget, ABOUT("0.7.0", "budget", "Returns a page of budgets, ordered by name.") },
     { NAME("refund"), NEEDS(WRITE), .arity = -5, BUDGET_STEP(COMMAND_WRITE | COMMAND_DENYOOM),
       ABOUT("0.6.0", "budget", "Takes back a cost.") },
     { NAME("release"), NEEDS(WRITE), .arity = -4, BUDGET_STEP(COMMAND_WRITE),
@@ -61,6 +71,8 @@ static const struct command budget_children[] = {
       ABOUT("0.6.0", "budget", "Extends a hold.") },
     { NAME("reserve"), NEEDS(WRITE), .arity = -6, BUDGET_STEP(COMMAND_WRITE | COMMAND_DENYOOM),
       ABOUT("0.6.0", "budget", "Holds an amount if it is available.") },
+    { NAME("set"), NEEDS(WRITE), .arity = -5, BUDGET_STEP(COMMAND_WRITE | COMMAND_DENYOOM),
+      ABOUT("0.7.0", "budget", "Sets an allowance that renews each hour, day, week or month.") },
     { NAME("settle"), NEEDS(WRITE), .arity = -5, BUDGET_STEP(COMMAND_WRITE),
       ABOUT("0.6.0", "budget", "Ends a hold and counts the cost.") },
     { NAME("topup"), NEEDS(WRITE), .arity = -5, BUDGET_STEP(COMMAND_WRITE | COMMAND_DENYOOM),

@@ -85,6 +85,7 @@ enum command_trait {
     TRAIT_STORES_RESULT = 1 << 14,    /* replaces its first key with a result that it reads from the others */
     TRAIT_RECORDS_EVENT = 1 << 15,    /* with a time and an id, it depends on the ids that its meter has */
     TRAIT_NEEDS_CONNECTION = 1 << 16, /* uses, changes or closes the connection, so HTTP does not offer it */
+    TRAIT_NAMES_BUDGET = 1 << 17,     /* its key is a budget's name, with which the actual keys start */
 };
 
 struct command {

@@ -100,6 +100,7 @@ static void fingerprint_settings(const struct server *server, uint64_t ret_setti
     ret_settings[SHARED_METER_HOURS] = s->meter_hours_ms;
     ret_settings[SHARED_METER_DAYS] = s->meter_days_ms;
     ret_settings[SHARED_METER_IDS] = s->meter_ids_ms > 0 ? s->meter_ids_ms : 1;
+    ret_settings[SHARED_BUDGET_IDS] = s->budget_ids_ms;
     ret_settings[SHARED_USERS] = (server->access.users ? users_fingerprint(server->access.users) : 0) | 1;
 }
 

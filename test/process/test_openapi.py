@@ -46,7 +46,9 @@ BUDGET_STEPS = {
     "release": {"id": "r"},
     "settle": {"id": "r", "amount": 1},
     "refund": {"id": "back", "amount": 1},
+    "charge": {"id": "c", "amount": 1},
 }
+ALLOWANCE = {"allowance": 10, "period": "month", "start": "2026-01-31"}
 
 # Orders between a node's last commit and its end; test_an_order_answers_with_what_came_of_it plays them.
 UNSEEN = {("DELETE", "/v1/cluster/members/{node}", 503), ("POST", "/v1/cluster/leave", 503)}
@@ -136,17 +138,27 @@ def ask_budget_steps(http: Http, query: str, **headers: str) -> list[int]:
     return [http.post(f"/v1/budgets/b/{step}?{query}", body, **headers).status for step, body in BUDGET_STEPS.items()]
 
 
+def ask_about_a_budget(http: Http, query: str, headers: dict[str, str] | None = None) -> list[int]:
+    requests = ("PUT", "b", ALLOWANCE), ("GET", "b", None), ("GET", "b/history", None), ("DELETE", "b", None)
+    return [http(method, f"/v1/budgets/{path}?{query}", body, headers).status for method, path, body in requests]
+
+
 def ask_about_budgets(http: Http) -> None:
-    assert ask_budget_steps(http, "db=9") == [200] * 6
-    assert ask_budget_steps(http, "db=16") == [400] * 6
-    assert ask_budget_steps(http, "db=9", If_Match="*") == [412] * 6
+    assert ask_budget_steps(http, "db=9") == [200] * 7
+    assert ask_budget_steps(http, "db=16") == [400] * 7
+    assert ask_budget_steps(http, "db=9", If_Match="*") == [412] * 7
     assert http("PUT", "/v1/keys/b:sums?db=10", {"value": 1}).status == 200
-    assert ask_budget_steps(http, "db=10") == [409] * 6
-    assert [http.get(f"/v1/budgets/b?db={db}").status for db in (9, 10, 16)] == [200, 409, 400]
+    assert ask_budget_steps(http, "db=10") == [409] * 7
     for step, body in BUDGET_STEPS.items():
         other = {"amount": 0} if "amount" in body else {"budgets": [{"name": "c"}]}
         assert http.post(f"/v1/budgets/b/{step}?db=9", {**body, **other}).status == 422
-    assert http.post("/v1/budgets/empty/reserve", BUDGET_STEPS["reserve"]).status == 402
+    for step in "reserve", "charge":
+        assert http.post(f"/v1/budgets/empty/{step}", BUDGET_STEPS[step]).status == 402
+    assert [http.get(f"/v1/budgets?db={db}").status for db in (9, 16)] == [200, 400]
+    assert ask_about_a_budget(http, "db=9", {"If-Match": "*"}) == [412, 200, 200, 412]
+    for db, status in (9, 200), (10, 409), (16, 400):
+        assert ask_about_a_budget(http, f"db={db}") == [status] * 4
+    assert http("DELETE", "/v1/budgets/b?db=9").status == 404
 
 
 def ask_what_is_there(node: Node, http: Http) -> None:
@@ -217,7 +229,8 @@ def ask_without_room(cluster: Cluster, contract: Contract) -> None:
     wait_mesh([node, gone])
     gone.kill()
     eventually(lambda: node.members()[gone.id]["state"] == "down", 10)
-    assert ask_budget_steps(http, "") + [http.get("/v1/budgets/b").status] == [503] * 7
+    assert ask_budget_steps(http, "") + ask_about_a_budget(http, "") == [503] * 11
+    assert http.get("/v1/budgets").status == 503
     for step in "topup", "reserve":
         assert http.post(f"/v1/budgets/b/{step}?consistency=local", BUDGET_STEPS[step]).status == 200
     assert http.post("/v1/budgets/b/settle?consistency=local", {"id": "cost", "amount": 1}).status == 200
@@ -226,7 +239,8 @@ def ask_without_room(cluster: Cluster, contract: Contract) -> None:
         waiting = pool.submit(node.new_http(30).post, "/increment", {})
         eventually(lambda: node.log_lines("writes are refused"), 5)
         ask_all(http, 507)
-        assert ask_budget_steps(http, "consistency=local") == [507] * 6
+        assert ask_budget_steps(http, "consistency=local") == [507] * 7
+        assert http("DELETE", "/v1/budgets/b?consistency=local").status == 507
         ask_redis_writes(http, 507)
         assert http("DELETE", f"/v1/cluster/members/{gone.id}").status == 507
         powered.mend()

@@ -1,223 +1,252 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The routes under /v1/budgets. Each runs one QUIPU.BUDGET command, which authorizes, routes and admits it. */
+/* The routes under /v1/budgets, which parse and answer the steps of command/budget/. */
 #include "base/alloc.h"
+#include "command/budget/call.h"
+#include "command/budget/words.h"
 #include "http/query.h"
-#include "http/redis_error.h"
 #include "http/routes/key_body.h"
 
-#define FURTHER_BUDGETS_MAX 15u
+#include <stdio.h>
 
-static const struct step {
-    const char *name;
-    const char *operands[3]; /* the required fields, in the command's order */
-    const char *fields;      /* all that are allowed */
-    bool has_caps;
-    bool grants; /* it succeeds only if the amount is held afterwards */
-} steps[] = {
-    { "reserve", { "id", "amount", "ttl_ms" }, "id, amount, ttl_ms, cap, budgets", .has_caps = true, .grants = true },
-    { "renew", { "id", "ttl_ms" }, "id, ttl_ms, budgets", .grants = true },
-    { "release", { "id" }, .fields = "id, budgets" },
-    { "settle", { "id", "amount" }, .fields = "id, amount, budgets" },
-    { "topup", { "id", "amount" }, .fields = "id, amount, budgets" },
-    { "refund", { "id", "amount" }, .fields = "id, amount, budgets" },
-};
-
-/* What the response needs from the request. */
-struct budget_task {
-    const struct step *step; /* NULL for a read */
-    struct buffer names;     /* of the budgets, as strings */
-};
+#define PARAMETERS_MAX 4u /* of one step */
 
 /* --- Responses --- */
-
-/* False: the exchange was answered. */
-static bool take_array(struct exchange *x, struct bytes *reply)
-{
-    const struct redis_value value = redis_value_take(reply);
-    if (value.kind == REDIS_ERROR && bytes_starts_with(value.text, "WRONGTYPE "))
-        answer_fail(x->answer, FAULT_WRONG_TYPE, "one of the budget's keys holds another type");
-    else if (value.kind == REDIS_ERROR)
-        redis_error_answer(x, value.text);
-    return value.kind != REDIS_ERROR;
-}
-
-/* `number` counts from 1. */
-static struct bytes budget_name(const struct budget_task *task, int64_t number)
-{
-    struct reader names = reader_of(buffer_view(&task->names));
-    while (--number > 0) (void)reader_string(&names, SIZE_MAX);
-    return reader_string(&names, SIZE_MAX);
-}
 
 /* Adds a member to the object that the body holds. */
 static void extend_body(struct exchange *x, const char *member, struct bytes value)
 {
     struct buffer *body = &x->answer->body;
     if (body->failed) return;
-    body->ptr[body->len - 1] = ','; /* the closing brace */
+    body->len--; /* the closing brace */
+    if (body->ptr[body->len - 1] != '{') buffer_u8(body, ',');
     json_write_member(body, member, value);
     buffer_u8(body, '}');
 }
 
-static void answer_object(struct exchange *x, const char *member, struct bytes value)
+static void add_available(struct exchange *x, const struct named_budget *budget)
 {
-    buffer_u8(&x->answer->body, '{');
-    json_write_member(&x->answer->body, member, value);
-    buffer_u8(&x->answer->body, '}');
+    extend_body(x, "available", bytes_of_text(word_of_amount(budget->available).text));
 }
 
-static void finish_read(struct exchange *x)
+static void answer_refused(struct exchange *x, const struct named_budget *budget)
 {
-    static const char *const members[] = { "spent", "held", "available", "cap" };
-    struct bytes reply = buffer_view(&x->call->replies);
-    if (!take_array(x, &reply)) return;
-    answer_object(x, "name", budget_name(x->task->state, 1));
-    for (size_t i = 0; i < sizeof members / sizeof *members; i++)
-        extend_body(x, members[i], redis_value_take(&reply).text);
+    char detail[BUDGET_DETAIL_BYTES];
+    snprintf(detail, sizeof detail, "the budget %.*s has only %s available", (int)budget->name.len,
+             (const char *)budget->name.ptr, word_of_amount(budget->available).text);
+    answer_fail(x->answer, FAULT_NO_CREDIT, detail);
+    extend_body(x, "budget", budget->name);
+    add_available(x, budget);
 }
 
-static void finish_step(struct exchange *x)
+static void answer_state(struct exchange *x, const struct budget_call *call)
 {
-    const struct budget_task *task = x->task->state;
-    struct bytes reply = buffer_view(&x->call->replies);
-    if (!take_array(x, &reply)) return;
-    const struct bytes state = redis_value_take(&reply).text;
-    if (bytes_equal(state, bytes_of_text("refused"))) {
-        const struct bytes name = budget_name(task, redis_value_take(&reply).number);
-        const struct bytes available = redis_value_take(&reply).text;
-        char detail[NAME_BYTES_MAX + 96];
-        snprintf(detail, sizeof detail, "the budget %.*s has only %.*s available", (int)name.len,
-                 (const char *)name.ptr, (int)available.len, (const char *)available.ptr);
-        answer_fail(x->answer, FAULT_NO_CREDIT, detail);
-        extend_body(x, "budget", name);
-        extend_body(x, "available", available);
-    } else if (task->step->grants && !bytes_equal(state, bytes_of_text("held"))) {
+    struct buffer *body = &x->answer->body;
+    const enum budget_action action = budget_action_of(call->step);
+    if ((action == BUDGET_RESERVE || action == BUDGET_RENEW) && call->state != BUDGET_IS_HELD)
         answer_fail(x->answer, FAULT_NOT_HELD, "nothing is held: the request was settled or released, or has expired");
-        extend_body(x, "state", state);
-    } else {
-        answer_object(x, "state", state);
+    else
+        buffer_text(body, "{}");
+    extend_body(x, "state", bytes_of_text(budget_state_name(call->state)));
+    if (action != BUDGET_DELETE) add_available(x, call->budgets);
+    if (call->count == 1 || body->failed) return;
+    body->len--;
+    for (uint32_t i = 1; i < call->count; i++) {
+        buffer_text(body, i == 1 ? ",\"budgets\":[{}" : ",{}");
+        extend_body(x, "name", call->budgets[i].name);
+        add_available(x, &call->budgets[i]);
     }
+    buffer_text(body, "]}");
 }
 
-/* --- Requests. A function that returns false has answered the exchange. --- */
-
-static void task_free(void *state)
+static void answer_rows(struct exchange *x, const struct budget_call *call)
 {
-    struct budget_task *task = state;
-    buffer_release(&task->names);
-    mem_free(task);
+    struct buffer *body = &x->answer->body;
+    const bool is_page = call->step->result == RESULT_PAGE, is_list = call->step->names == NAMES_NONE;
+    if (is_page) buffer_text(body, is_list ? "{\"budgets\":[" : "{\"history\":[");
+    struct reader rows = reader_of(buffer_view(&call->rows));
+    for (struct budget_row row; budget_row_next(&rows, &row);) {
+        buffer_text(body, "{}");
+        for (uint32_t i = 0; i < row.count; i++) extend_body(x, row.fields[i].name, row.fields[i].value);
+        if (reader_left(&rows) > 0) buffer_u8(body, ',');
+    }
+    if (!is_page) return;
+    buffer_u8(body, ']');
+    if (is_list) exchange_write_shard(x);
+    buffer_u8(body, '}');
+    if (call->cursor.len > 0) extend_body(x, "cursor", buffer_view(&call->cursor));
 }
 
-static bool add_name(struct exchange *x, struct bytes name)
+static void answer_call(struct exchange *x, const struct budget_call *call, enum err err)
 {
-    struct budget_task *task = x->task->state;
-    redis_call_add(x->call, name);
-    buffer_string(&task->names, name);
-    return exchange_succeeded(x, buffer_end(&task->names));
+    static const enum fault faults[] = { [REFUSAL_INVALID] = FAULT_INVALID,
+                                         [REFUSAL_ID_REUSED] = FAULT_ID_REUSED,
+                                         [REFUSAL_CROSS_SLOT] = FAULT_CROSS_SHARD,
+                                         [REFUSAL_NOT_UPGRADED] = FAULT_CONFLICT };
+    if (err == ERR_INVALID)
+        answer_fail(x->answer, faults[call->refusal], call->detail);
+    else if (err == ERR_WRONG_TYPE)
+        answer_fail(x->answer, FAULT_WRONG_TYPE, "one of the budget's keys holds another type");
+    else if (err == ERR_DENIED)
+        answer_fail(x->answer, FAULT_FORBIDDEN, "a budget is outside the user's allowed prefixes");
+    else if (err != ERR_OK)
+        (void)exchange_succeeded(x, err);
+    else if (call->step->result != RESULT_STATE)
+        answer_rows(x, call);
+    else if (call->state == BUDGET_IS_REFUSED)
+        answer_refused(x, &call->budgets[call->refused_by]);
+    else if (call->state == BUDGET_IS_ABSENT)
+        answer_fail(x->answer, FAULT_NOT_FOUND, "there is no such budget");
+    else
+        answer_state(x, call);
 }
 
-static bool begin_command(struct exchange *x, const struct step *step)
+/* --- Running --- */
+
+static void call_free(void *call)
 {
-    struct name name;
-    x->is_observer = true; /* the command counts the request, and claims the budget's keys */
-    x->names_key = false;
-    if (!exchange_counter(x, x->segment, false, &name)) return false;
-    struct budget_task *task = mem_alloc_zero(1, sizeof *task);
-    if (!task) return exchange_succeeded(x, ERR_NOMEM);
-    task->step = step;
-    *x->task = (struct task){ task, task_free };
-    redis_call_add_text(x->call, "QUIPU.BUDGET");
-    redis_call_add_text(x->call, step ? step->name : "get");
-    return add_name(x, bytes_of(name.ptr, name.len));
+    budget_call_release(call);
+    mem_free(call);
 }
 
-static void run_command(struct exchange *x, handler *finish)
+/* If a strict turn has failed, the session answers. */
+static void run_slice(struct exchange *x)
+{
+    struct budget_call *call = x->task->state;
+    const enum request_verdict verdict = command_admit_slice(x->context, call->level, call->step->writes);
+    if (verdict == ADMIT_WAIT) x->finish = run_slice;
+    if (verdict != ADMIT_RUN) return;
+    const enum err err = budget_call_run(x->context, call);
+    if (err == ERR_PARTIAL)
+        exchange_yield(x, run_slice);
+    else
+        answer_call(x, call, err);
+}
+
+/* Routes and admits the call. False: the exchange was answered or deferred. */
+static bool admit_call(struct exchange *x, struct budget_call *call)
 {
     uint32_t times;
     (void)query_find(x->request->query, bytes_of_text("consistency"), &times);
     if (times == 0) x->level = CONSISTENCY_STRICT;
-    redis_call_add_text(x->call, "CONSISTENCY");
-    redis_call_add_text(x->call, consistency_name(x->level));
-    redis_call_end_command(x->call);
-    exchange_call(x, finish);
+    call->level = x->level;
+    if (call->count > 0 && x->service->shard_table)
+        key_route_add(&x->keys, x->service->shard_table, call->budgets[0].name);
+    if (!exchange_owns_keys(x) || !exchange_admit(x, true)) return false;
+    if (call->count > 0) command_record_request(x->context, call->budgets[0].name);
+    return true;
 }
 
-static bool add_field(struct key_body *b, const json_t *object, const char *field)
+static void run_call(struct exchange *x, struct budget_call *call)
+{
+    enum err err = budget_call_check(x->context, call);
+    if (err == ERR_OK && !admit_call(x, call)) return;
+    if (err == ERR_OK) err = budget_call_run(x->context, call);
+    struct budget_call *moved = err == ERR_PARTIAL ? mem_alloc(sizeof *moved) : NULL;
+    if (moved) {
+        *moved = *call;
+        *x->task = (struct task){ moved, call_free };
+        exchange_yield(x, run_slice);
+        return;
+    }
+    x->is_deferred = err == ERR_LOCKED;
+    if (!x->is_deferred) answer_call(x, call, err == ERR_PARTIAL ? ERR_NOMEM : err);
+    budget_call_release(call);
+}
+
+/* --- Requests. A function that returns false has answered the exchange. --- */
+
+static bool read_scalar(struct key_body *b, const json_t *object, const char *field, struct bytes *text)
 {
     const json_t *scalar = json_object_get(object, field);
-    struct bytes text = { 0 };
-    char digits[INT128_TEXT_BYTES];
-    if (!scalar) return key_body_fail(b, "%s is missing", field);
-    if (strcmp(field, "ttl_ms") == 0)
-        text = bytes_of_text(int128_text(b->options.ttl_ms, digits));
-    else if (!key_body_scalar(b, scalar, field, &text))
+    return !scalar || key_body_scalar(b, scalar, field, text);
+}
+
+/* Only a step with caps uses the cap. The other steps accept it, so that a client can send them the same list. */
+static bool read_further_budget(struct key_body *b, json_t *item, struct budget_call *call)
+{
+    struct named_budget *budget = &call->budgets[call->count++];
+    if (!key_body_check_fields(b, item, "name, name_base64, cap") || !key_body_bytes(b, item, "name", &budget->name))
         return false;
-    redis_call_add(b->exchange->call, text);
-    return true;
+    if (!budget->name.ptr) return key_body_fail(b, "each item of budgets must be an object with a name");
+    return !call->step->has_caps || read_scalar(b, item, "cap", &budget->cap);
 }
 
-static bool add_cap(struct key_body *b, const json_t *object)
+static bool read_body(struct exchange *x, struct key_body *b, struct budget_call *call)
 {
-    if (!json_object_get(object, "cap")) return true;
-    redis_call_add_text(b->exchange->call, "CAP");
-    return add_field(b, object, "cap");
-}
-
-/* Only a reservation uses the cap. The other steps accept it, so that a client can send them the same list. */
-static bool add_further_budget(struct key_body *b, const struct step *step, json_t *budget)
-{
-    struct bytes name;
-    if (!key_body_check_fields(b, budget, "name, name_base64, cap") || !key_body_bytes(b, budget, "name", &name))
-        return false;
-    if (!name.ptr) return key_body_fail(b, "each item of budgets must be an object with a name");
-    redis_call_add_text(b->exchange->call, "BUDGET");
-    return add_name(b->exchange, name) && (!step->has_caps || add_cap(b, budget));
-}
-
-static bool add_body(struct key_body *b, const struct step *step)
-{
-    for (size_t i = 0; i < sizeof step->operands / sizeof *step->operands && step->operands[i]; i++) {
-        if (!add_field(b, b->root, step->operands[i])) return false;
+    const struct budget_step *step = call->step;
+    char fields[96];
+    size_t len = 0;
+    for (enum budget_argument i = 0; i < ARGUMENT_COUNT; i++) {
+        if (budget_step_takes(step, i))
+            len +=
+                (size_t)snprintf(fields + len, sizeof fields - len, "%s%s", len ? ", " : "", budget_argument_names[i]);
     }
-    if (!add_cap(b, b->root)) return false;
+    snprintf(fields + len, sizeof fields - len, "%s%s", step->has_caps ? ", cap" : "",
+             step->names == NAMES_SEVERAL ? ", budgets" : "");
+    if (!key_body_read(x, fields, b) || !read_scalar(b, b->root, "cap", &call->budgets[0].cap)) return false;
+    for (enum budget_argument i = 0; i < ARGUMENT_COUNT; i++) {
+        if (!read_scalar(b, b->root, budget_argument_names[i], &call->arguments[i])) return false;
+    }
     const json_t *budgets = json_object_get(b->root, "budgets");
-    if (budgets && (!json_is_array(budgets) || json_array_size(budgets) > FURTHER_BUDGETS_MAX))
-        return key_body_fail(b, "budgets must be an array of at most %u objects", FURTHER_BUDGETS_MAX);
+    if (budgets && (!json_is_array(budgets) || json_array_size(budgets) >= BUDGETS_MAX))
+        return key_body_fail(b, "budgets must be an array of at most %u objects", BUDGETS_MAX - 1);
     for (size_t i = 0; i < json_array_size(budgets); i++) {
-        if (!add_further_budget(b, step, json_array_get(budgets, i))) return false;
+        if (!read_further_budget(b, json_array_get(budgets, i), call)) return false;
     }
     return true;
 }
 
-/* The router has matched the last segment of the path. */
-static const struct step *step_of(struct bytes path)
-{
-    size_t start = path.len;
-    while (path.ptr[start - 1] != '/') start--;
-    const struct step *step = steps;
-    while (!bytes_equal(bytes_after(path, start), bytes_of_text(step->name)))
-        REQUIRE(++step < steps + sizeof steps / sizeof *steps);
-    return step;
-}
-
-void route_budget_step(struct exchange *x)
-{
-    const struct step *step = step_of(x->request->path);
-    struct key_body body;
-    if (!begin_command(x, step)) return;
-    if (key_body_read(x, step->fields, &body) && add_body(&body, step)) run_command(x, finish_step);
-    key_body_release(&body);
-}
-
-void route_budget_get(struct exchange *x)
+/* An empty parameter counts as absent. */
+static bool read_parameter(struct exchange *x, const char *name, struct name *room, struct bytes *value)
 {
     uint32_t times;
-    struct name cap = { .len = 0 };
-    const struct bytes encoded_cap = query_find(x->request->query, bytes_of_text("cap"), &times);
-    if (!begin_command(x, NULL) || (encoded_cap.len > 0 && !exchange_decode(x, encoded_cap, false, &cap))) return;
-    if (times > 0) {
-        redis_call_add_text(x->call, "CAP");
-        redis_call_add(x->call, bytes_of(cap.ptr, cap.len));
+    const struct bytes encoded = query_find(x->request->query, bytes_of_text(name), &times);
+    if (encoded.len == 0) return true;
+    if (!exchange_decode(x, encoded, strcmp(name, "cap") != 0, room)) return false;
+    *value = bytes_of(room->ptr, room->len);
+    return true;
+}
+
+static bool read_query(struct exchange *x, struct name rooms[PARAMETERS_MAX], struct budget_call *call)
+{
+    uint32_t times;
+    const struct bytes cap = query_find(x->request->query, bytes_of_text("cap"), &times);
+    if (times > 0) call->budgets[0].cap = bytes_of_text("");
+    if (cap.len > 0 && !read_parameter(x, "cap", rooms++, &call->budgets[0].cap)) return false;
+    for (enum budget_argument i = 0; i < ARGUMENT_COUNT; i++) {
+        if (budget_step_takes(call->step, i) &&
+            !read_parameter(x, budget_argument_names[i], rooms++, &call->arguments[i]))
+            return false;
     }
-    run_command(x, finish_read);
+    return true;
+}
+
+/* The step is the last segment of the path, or else follows from the method. */
+static const struct budget_step *step_of(const struct exchange *x)
+{
+    const struct bytes path = x->request->path;
+    if (x->segment.len == 0) return &budget_steps[BUDGET_LIST];
+    const size_t name_end = (size_t)(x->segment.ptr - path.ptr) + x->segment.len;
+    if (name_end < path.len) return budget_step_find(bytes_after(path, name_end + 1));
+    const enum method method = x->request->method;
+    return &budget_steps[method == METHOD_PUT ? BUDGET_SET : method == METHOD_DELETE ? BUDGET_DELETE : BUDGET_GET];
+}
+
+void route_budget(struct exchange *x)
+{
+    struct budget_call call = { .step = step_of(x) };
+    struct name name, rooms[PARAMETERS_MAX];
+    struct key_body body = { 0 };
+    char ttl_ms[INT128_TEXT_BYTES];
+    x->names_key = false; /* the call authorizes and claims the budget's keys */
+    if (call.step->names != NAMES_NONE) {
+        if (!exchange_decode(x, x->segment, false, &name)) return;
+        call.budgets[call.count++].name = bytes_of(name.ptr, name.len);
+    }
+    if (call.step->required ? read_body(x, &body, &call) : read_query(x, rooms, &call)) {
+        if (call.arguments[ARGUMENT_TTL].ptr) /* it may have been written as 6e4 */
+            call.arguments[ARGUMENT_TTL] = bytes_of_text(int128_text(body.options.ttl_ms, ttl_ms));
+        run_call(x, &call);
+    }
+    key_body_release(&body);
 }

@@ -35,6 +35,7 @@ void strict_status_step(struct node *n, bool timed)
     n->view_version += status.refusal != s->shown.refusal || status.voters != s->shown.voters ||
                        status.reachable != s->shown.reachable || status.spare != s->shown.spare;
     s->shown = status;
+    turns_show_voters(n);
     s->version = view_version_of(n) + announcer_version(n);
 }
 

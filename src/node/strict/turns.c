@@ -94,9 +94,16 @@ static void open_gate(struct node *n)
 
 /* --- Admission --- */
 
-static void begin_turn(struct turns *t, enum strict_refusal refusal)
+void turns_show_voters(struct node *n)
 {
+    atomic_store(&n->turns->gate.has_voters, electorate_voters(n) != NULL);
+}
+
+static void begin_turn(struct node *n, enum strict_refusal refusal)
+{
+    struct turns *t = n->turns;
     struct strict_gate *g = &t->gate;
+    turns_show_voters(n);
     REQUIRE(atomic_load(&g->turns.holders) == 0);
     t->deadline_ms = 0;
     g->refusal = refusal;
@@ -148,7 +155,7 @@ static void refuse_waiters(struct node *n)
         if (region_includes(m) && m->link == 0) region_redial(n, m);
     }
     const enum strict_refusal obstacle = find_obstacle(n);
-    begin_turn(n->turns, obstacle == STRICT_ADMITTED ? STRICT_NO_MAJORITY : obstacle);
+    begin_turn(n, obstacle == STRICT_ADMITTED ? STRICT_NO_MAJORITY : obstacle);
 }
 
 static bool has_waiters(const struct node *n)
@@ -192,7 +199,7 @@ static bool request_lock(struct node *n)
         announcer_step(n, false); /* before the request for the lock, so that no peer goes on without it */
     }
     if (!must_probe && is_unstable(n)) {
-        begin_turn(t, STRICT_UNSTABLE);
+        begin_turn(n, STRICT_UNSTABLE);
         return false;
     }
     const enum strict_refusal obstacle = must_probe ? STRICT_ADMITTED : find_obstacle(n);
@@ -225,7 +232,7 @@ static bool give_up(struct node *n, enum strict_refusal refusal)
     if (refusal == STRICT_NO_MAJORITY)
         refuse_waiters(n);
     else
-        begin_turn(n->turns, refusal);
+        begin_turn(n, refusal);
     return leave_lock(n);
 }
 
@@ -234,7 +241,7 @@ static void run_commands(struct node *n, bool is_proposal)
     proposer_open(n);
     if (is_proposal) commit_begin_proposal(n);
     n->turns->stage = TURN_RUNNING;
-    begin_turn(n->turns, STRICT_ADMITTED);
+    begin_turn(n, STRICT_ADMITTED);
 }
 
 static bool is_quiet(const struct node *n)

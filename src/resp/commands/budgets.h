@@ -1,12 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* budgets: QUIPU.BUDGET, which turns a budget's name and an id into the keys of packaging/scripts/holds.lua, and runs
- * that script. The script has all the rules, and checks the amounts. */
+/* budgets: QUIPU.BUDGET, which parses and answers the steps of command/budget/. */
 #ifndef QUIPU_RESP_COMMANDS_BUDGETS_H
 #define QUIPU_RESP_COMMANDS_BUDGETS_H
 
 #include "resp/handler.h"
-
-extern const struct bytes holds_script;
 
 /* The handler of every subcommand but HELP. */
 command_handler quipu_budget;

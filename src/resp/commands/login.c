@@ -3,6 +3,7 @@
 #include "resp/commands/login.h"
 
 #include "access/password.h"
+#include "command/budget/call.h"
 #include "resp/commands/counter.h"
 #include "resp/locking.h"
 #include "resp/shared.h"
@@ -56,7 +57,9 @@ bool login_permits_keys(const struct resp_session *s, const struct request *q, c
     if (s->context.is_unrestricted) return true;
     const struct key_range keys = request_keys(q, c);
     for (uint32_t i = keys.first; i < keys.end; i = key_range_next(keys, i)) {
-        if (!command_authorize_key(&s->context, request_arg(q, i))) return false;
+        const struct bytes key = request_arg(q, i);
+        if (!(c->traits & TRAIT_NAMES_BUDGET ? budget_is_permitted : command_authorize_key)(&s->context, key))
+            return false;
     }
     return true;
 }

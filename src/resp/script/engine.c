@@ -55,8 +55,7 @@ static int describe_error(lua_State *lua)
         lua_pushliteral(lua, "ERR unknown error");
     }
     lua_Debug frame;
-    for (int level = 1; !run->is_builtin && lua_getstack(lua, level, &frame) && lua_getinfo(lua, "Sl", &frame);
-         level++) {
+    for (int level = 1; lua_getstack(lua, level, &frame) && lua_getinfo(lua, "Sl", &frame); level++) {
         if (frame.currentline < 0) continue;
         lua_pushliteral(lua, " script: ");
         lua_pushlstring(lua, run->id.hex, sizeof run->id.hex);
@@ -110,8 +109,7 @@ static const struct compiled *compile(lua_State *lua, struct engine *e, struct b
     lua_insert(lua, -2);
     lua_rawset(lua, LUA_REGISTRYINDEX);
     vm_defer_aborts();
-    const bool is_new = e->source && !e->run.is_builtin;
-    if (is_new && script_cache_put(&e->service->resp->scripting.cache, &e->run.id, source, false) == ERR_NOMEM)
+    if (e->source && script_cache_put(&e->service->resp->scripting.cache, &e->run.id, source, false) == ERR_NOMEM)
         vm_abort(VM_OUT_OF_MEMORY);
     vm_allow_aborts();
     return script;
@@ -237,7 +235,7 @@ static void report_abort(const struct script_run *run, enum vm_outcome outcome)
 
 /* q is NULL to compile only. */
 static enum lookup enter(struct resp_session *s, const struct request *q, const struct script_id *id,
-                         const struct bytes *source, bool is_builtin)
+                         const struct bytes *source)
 {
     const struct scripting *scripting = &s->service->resp->scripting;
     struct engine *e = engine_of(s->service);
@@ -253,7 +251,6 @@ static enum lookup enter(struct resp_session *s, const struct request *q, const 
     e->run.session = s;
     e->run.request = q;
     e->run.id = *id;
-    e->run.is_builtin = is_builtin;
     e->run.has_written = e->run.was_fenced = e->run.is_error_counted = false;
     const size_t reply_start = s->reply.out->len;
     const enum vm_outcome outcome = vm_run(e->vm, scripting->timeout_ms, compile_and_call);
@@ -271,31 +268,19 @@ static enum lookup enter(struct resp_session *s, const struct request *q, const 
 
 bool engine_compile(struct resp_session *s, const struct script_id *id, struct bytes source)
 {
-    return enter(s, NULL, id, &source, false) == LOOKUP_COMPILED;
-}
-
-static bool run_and_reply(struct resp_session *s, const struct request *q, const struct script_id *id,
-                          const struct bytes *source, bool is_builtin)
-{
-    const bool is_in_transaction = s->context.is_atomic;
-    const uint32_t db = s->context.db;
-    const size_t reply_start = s->reply.out->len;
-    const enum lookup lookup = enter(s, q, id, source, is_builtin);
-    s->context.db = db; /* SELECT lasts until the script ends */
-    if (!is_in_transaction) command_atomic_end(&s->context);
-    if (lookup == LOOKUP_FENCED && consistency_retries_fenced(s)) s->reply.out->len = reply_start;
-    return lookup != LOOKUP_MISSING;
+    return enter(s, NULL, id, &source) == LOOKUP_COMPILED;
 }
 
 bool engine_run(struct resp_session *s, const struct request *q, const struct script_id *id, const struct bytes *source)
 {
-    return run_and_reply(s, q, id, source, false);
-}
-
-void engine_run_builtin(struct resp_session *s, const struct request *q, const struct script_id *id,
-                        struct bytes source)
-{
-    REQUIRE(run_and_reply(s, q, id, &source, true));
+    const bool is_in_transaction = s->context.is_atomic;
+    const uint32_t db = s->context.db;
+    const size_t reply_start = s->reply.out->len;
+    const enum lookup lookup = enter(s, q, id, source);
+    s->context.db = db; /* SELECT lasts until the script ends */
+    if (!is_in_transaction) command_atomic_end(&s->context);
+    if (lookup == LOOKUP_FENCED && consistency_retries_fenced(s)) s->reply.out->len = reply_start;
+    return lookup != LOOKUP_MISSING;
 }
 
 enum err scripting_kill(struct scripting *scripting)

@@ -32,9 +32,5 @@ bool engine_compile(struct resp_session *s, const struct script_id *id, struct b
  * is not there, it returns false without a reply. */
 bool engine_run(struct resp_session *s, const struct request *q, const struct script_id *id,
                 const struct bytes *source);
-/* The same for a script that is part of the server. It stays out of the cache, and its errors name no source line.
- * The id must contain a capital A to F, which EVALSHA cannot name. */
-void engine_run_builtin(struct resp_session *s, const struct request *q, const struct script_id *id,
-                        struct bytes source);
 
 #endif

@@ -44,6 +44,8 @@ static struct audit_channel {
     [AUDIT_METER_RENAMED] = { LOG_INFO, "meter_renamed", "meter renamed", { .place = "renamed meters" } },
     [AUDIT_METER_TTL] = { LOG_INFO, "meter_ttl", "meter set to expire", { .place = "meters' TTLs" } },
     [AUDIT_METERS_FLUSHED] = { LOG_INFO, "meters_flushed", "meters deleted by a flush", { .place = "flushed meters" } },
+    [AUDIT_BUDGET_ALLOWANCE] = { LOG_INFO, "budget_allowance", "allowance changed", { .place = "allowances" } },
+    [AUDIT_BUDGET_DELETED] = { LOG_INFO, "budget_deleted", "budget deleted", { .place = "deleted budgets" } },
 };
 
 void audit_log(const struct audit_event *event)

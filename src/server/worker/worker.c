@@ -421,6 +421,7 @@ static enum err connections_open(struct worker *w)
                      .meter_retention_ms = { server->settings->meter_minutes_ms, server->settings->meter_hours_ms,
                                              server->settings->meter_days_ms },
                      .meter_id_retention_ms = server->settings->meter_ids_ms,
+                     .budget_id_retention_ms = server->settings->budget_ids_ms,
                      .site = &server->site,
                      .stats = &w->stats,
                      .responses = &w->responses,

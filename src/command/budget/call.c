@@ -1,0 +1,198 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/budget/call.h"
+
+#include "command/budget/report.h"
+#include "command/budget/spending.h"
+#include "command/budget/survey.h"
+#include "command/meter/calendar.h"
+#include "command/meter/usage_range.h"
+#include "command/shard_table.h"
+
+#define AMOUNT_LIMIT decimal_make(INT64_C(1000000000000000), 0)
+#define TTL_MS_MAX INT64_C(999999999999)
+#define START_MS_MIN INT64_C(31536000000) /* 1971; an earlier time was given in seconds */
+#define PAGE_ROWS_DEFAULT 100
+#define PAGE_ROWS_MAX 1000
+
+const char *budget_state_name(enum budget_state state)
+{
+#define X(name, text) text,
+    static const char *const names[] = { BUDGET_STATE_LIST(X) };
+#undef X
+    return names[state];
+}
+
+/* --- Checking --- */
+
+static void check_names(struct budget_run *r)
+{
+    const struct budget_call *call = r->call;
+    const struct bytes id = call->arguments[ARGUMENT_ID];
+    for (uint32_t i = 0; i < call->count; i++) {
+        const struct bytes name = call->budgets[i].name;
+        if (name.len == 0 || name.len > BUDGET_NAME_BYTES_MAX)
+            (void)run_refuse(r, REFUSAL_INVALID, "a budget's name has 1 to %u bytes", BUDGET_NAME_BYTES_MAX);
+        for (uint32_t earlier = 0; earlier < i; earlier++) {
+            if (bytes_equal(name, call->budgets[earlier].name))
+                (void)run_refuse(r, REFUSAL_INVALID, "the budget %.*s is given twice", SHOWN(name, 245));
+        }
+    }
+    if (id.ptr && id.len == 0) (void)run_refuse(r, REFUSAL_INVALID, "the id must not be empty");
+    if (call->budgets[0].name.len + id.len > BUDGET_NAME_BYTES_MAX + 1)
+        (void)run_refuse(r, REFUSAL_INVALID, "the budget's name and the id have at most %u bytes together",
+                         BUDGET_NAME_BYTES_MAX + 1);
+}
+
+static void check_keys(struct budget_run *r, const struct command_context *c)
+{
+    const struct shard_table *table = c->service->shard_table;
+    struct key_route route = { 0 };
+    struct key_room room;
+    for (uint32_t i = 0; i < r->call->count && r->err == ERR_OK; i++) {
+        const struct bytes name = r->call->budgets[i].name;
+        if (!budget_is_permitted(c, name)) (void)run_note(r, ERR_DENIED);
+        for (enum budget_part part = 0; table && part <= PART_SUMS; part++)
+            key_route_add(&route, table, name_join(name, part_suffixes[part], &room));
+    }
+    if (route.spread > SPREAD_ONE_SLOT)
+        (void)run_refuse(r, REFUSAL_CROSS_SLOT,
+                         "with shards, a budget's name needs a {hash tag}, the same for all in a call");
+}
+
+/* These two leave the result as it is if the argument is missing. */
+
+static void read_amount(struct budget_run *r, struct bytes text, const char *label, bool may_be_negative,
+                        decimal *amount)
+{
+    if (!text.ptr) return;
+    if (text.len == 0) (void)run_refuse(r, REFUSAL_INVALID, "the %s must not be empty", label);
+    if (decimal_parse(text, amount) != ERR_OK || *amount >= AMOUNT_LIMIT || *amount <= -AMOUNT_LIMIT)
+        (void)run_refuse(r, REFUSAL_INVALID, "the %s must be a decimal number below 10^15, not \"%.*s\"", label,
+                         SHOWN(text, 40));
+    if (*amount < 0 && !may_be_negative)
+        (void)run_refuse(r, REFUSAL_INVALID, "the %s must not be negative: %.*s", label, SHOWN(text, 40));
+}
+
+static void read_integer(struct budget_run *r, struct bytes text, const char *label, int64_t max, int64_t *integer)
+{
+    if (text.ptr && (bytes_to_int64(text, integer) != ERR_OK || *integer < 1 || *integer > max))
+        (void)run_refuse(r, REFUSAL_INVALID, "the %s from 1 to %lld, not \"%.*s\"", label, (long long)max,
+                         SHOWN(text, 40));
+}
+
+enum err budget_call_check(const struct command_context *c, struct budget_call *call)
+{
+    struct budget_run r = { .call = call };
+    const struct bytes *arguments = call->arguments;
+    const enum budget_action action = budget_action_of(call->step);
+    for (enum budget_argument i = 0; i < ARGUMENT_COUNT; i++) {
+        if (call->step->required >> i & 1 && !arguments[i].ptr)
+            (void)run_refuse(&r, REFUSAL_INVALID, "%s is missing", budget_argument_names[i]);
+    }
+    check_names(&r);
+    check_keys(&r, c);
+    read_amount(&r, arguments[ARGUMENT_AMOUNT], action == BUDGET_SETTLE ? "cost" : "amount",
+                action == BUDGET_TOPUP && !arguments[ARGUMENT_TTL].ptr, &call->amount);
+    read_amount(&r, arguments[ARGUMENT_ALLOWANCE], "allowance", false, &call->amount);
+    for (uint32_t i = 0; i < call->count; i++)
+        read_amount(&r, call->budgets[i].cap, "cap", false, &call->budgets[i].cap_amount);
+    read_integer(&r, arguments[ARGUMENT_TTL], "TTL must be a whole number of milliseconds", TTL_MS_MAX, &call->ttl_ms);
+    call->limit = PAGE_ROWS_DEFAULT;
+    read_integer(&r, arguments[ARGUMENT_LIMIT], "limit must be a whole number", PAGE_ROWS_MAX, &call->limit);
+    if (arguments[ARGUMENT_MATCH].len > NAME_BYTES_MAX)
+        (void)run_refuse(&r, REFUSAL_INVALID, "the pattern has more than %u bytes", NAME_BYTES_MAX);
+    return r.err;
+}
+
+/* --- Allowances --- */
+
+/* False unless the text can be stored as one word. */
+static bool copy_word(struct bytes text, char ret_word[ALLOWANCE_WORD_BYTES])
+{
+    if (text.len == 0 || text.len >= ALLOWANCE_WORD_BYTES || memchr(text.ptr, ' ', text.len) ||
+        memchr(text.ptr, 0, text.len))
+        return false;
+    memcpy(ret_word, text.ptr, text.len);
+    return true;
+}
+
+static void read_allowance(struct budget_run *r, struct allowance *ret_allowance)
+{
+    const struct bytes *arguments = r->call->arguments;
+    const struct bytes period = arguments[ARGUMENT_PERIOD], start = arguments[ARGUMENT_START];
+    const struct bytes zone = arguments[ARGUMENT_ZONE].ptr ? arguments[ARGUMENT_ZONE] : bytes_of_text("UTC");
+    struct parsed_time time;
+    *ret_allowance = (struct allowance){ .amount = r->call->amount, .period = budget_period_find(period) };
+    if (ret_allowance->period == PERIOD_NONE)
+        (void)run_refuse(r, REFUSAL_INVALID, "the period must be hour, day, week or month, not \"%.*s\"",
+                         SHOWN(period, 40));
+    if (!copy_word(zone, ret_allowance->zone))
+        (void)run_refuse(r, REFUSAL_INVALID, "the time zone must be a name such as Europe/Berlin, not \"%.*s\"",
+                         SHOWN(zone, 70));
+    if (start.ptr &&
+        !(copy_word(start, ret_allowance->start) && calendar_parse(start, &time) && time.ms >= START_MS_MIN))
+        (void)run_refuse(r, REFUSAL_INVALID, "the start must be " TIME_ALLOWED ", after 1970, not \"%.*s\"",
+                         SHOWN(start, 70));
+}
+
+static void describe_allowance(const struct allowance *a, struct buffer *out)
+{
+    buffer_printf(out, "%s per %s in %s%s%s", word_of_amount(a->amount).text, budget_period_names[a->period], a->zone,
+                  a->start[0] ? " from " : "", a->start);
+}
+
+/* An application may set the same allowance at each login, so only a change is logged. */
+static void set_allowance(struct budget_run *r, struct ledger *l)
+{
+    struct allowance a;
+    const struct allowance old = l->credits.allowance;
+    read_allowance(r, &a);
+    spending_require_terms(r);
+    if (!l->has_terms) run_require_memory(r);
+    if (r->err == ERR_OK) ledger_set_allowance(l, &a);
+    if (r->err != ERR_OK ||
+        (a.amount == old.amount && a.period == old.period && !strcmp(a.zone, old.zone) && !strcmp(a.start, old.start)))
+        return;
+    describe_allowance(&a, run_text(r));
+    if (run_note(r, buffer_end(&r->text)))
+        command_audit_key(r->context, AUDIT_BUDGET_ALLOWANCE, r->context->db, l->name, buffer_view(&r->text));
+}
+
+/* --- Running --- */
+
+static enum err run_on_one(struct budget_run *r)
+{
+    const struct named_budget *b = r->call->budgets;
+    const enum budget_action action = budget_action_of(r->call->step);
+    run_begin(r, parts_locks(r->context, b->name, PART_ENDED), r->call->step->writes);
+    if (action == BUDGET_HISTORY) {
+        report_history(r, b->name);
+        return run_end(r);
+    }
+    struct ledger l;
+    ledger_open(&l, r, b->name);
+    if (action == BUDGET_SET) set_allowance(r, &l);
+    report_budget(&l, b->cap.ptr ? b->cap_amount : l.cap);
+    ledger_close(&l);
+    return run_end(r);
+}
+
+enum err budget_call_run(struct command_context *c, struct budget_call *call)
+{
+    struct budget_run r = { .context = c, .call = call };
+    const enum budget_action action = budget_action_of(call->step);
+    const enum err err = action == BUDGET_LIST                ? survey_list(&r)
+                         : action == BUDGET_DELETE            ? survey_delete(&r)
+                         : call->step->names == NAMES_SEVERAL ? spending_run(&r)
+                                                              : run_on_one(&r);
+    if (err != ERR_OK) return err;
+    return call->cursor.failed ? ERR_NOMEM : buffer_end(&call->rows);
+}
+
+void budget_call_release(struct budget_call *call)
+{
+    survey_free(call->survey);
+    buffer_release(&call->rows);
+    buffer_release(&call->cursor);
+    call->survey = NULL;
+}

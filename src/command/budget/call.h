@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* budget call: one step on budgets, for any protocol (docs/internals/BUDGETS.md).
+ *
+ * The caller fills in the request, has it checked, routes it by the first name, admits it at its level, and runs it.
+ *
+ *  (1) A step that fails changes no balance, unless an allocation has failed.
+ *  (2) One commit takes all writes of a step, except for the deletion of a large budget.
+ *  (3) Under `strict`, a hold or a charge never exceeds what its budgets have available. */
+#ifndef QUIPU_COMMAND_BUDGET_CALL_H
+#define QUIPU_COMMAND_BUDGET_CALL_H
+
+#include "command/budget/steps.h"
+#include "command/context.h"
+
+#define BUDGET_RETENTION_MS_DEFAULT 86400000u
+#define BUDGET_DETAIL_BYTES 512u
+
+#define BUDGET_STATE_LIST(X)                                                                                           \
+    X(HELD, "held")                                                                                                    \
+    X(REFUSED, "refused")                                                                                              \
+    X(EXPIRED, "expired")                                                                                              \
+    X(RELEASED, "released")                                                                                            \
+    X(SETTLED, "settled")                                                                                              \
+    X(CHARGED, "charged")                                                                                              \
+    X(CREDITED, "credited")                                                                                            \
+    X(REFUNDED, "refunded")                                                                                            \
+    X(DELETED, "deleted")                                                                                              \
+    X(ABSENT, "absent")
+
+#define X(name, text) BUDGET_IS_##name,
+enum budget_state { BUDGET_STATE_LIST(X) };
+#undef X
+const char *budget_state_name(enum budget_state state);
+
+enum budget_refusal { REFUSAL_INVALID, REFUSAL_ID_REUSED, REFUSAL_CROSS_SLOT, REFUSAL_NOT_UPGRADED };
+
+struct named_budget {
+    struct bytes name, cap; /* cap.ptr is NULL if there is none */
+    decimal cap_amount;     /* set by budget_call_check */
+    decimal available;      /* a result of the steps with an id */
+};
+
+/* Starts as zeroes. It may be moved, and its views are not used after the first budget_call_run. */
+struct budget_call {
+    /* The request. */
+    const struct budget_step *step;
+    enum consistency level;
+    struct bytes arguments[ARGUMENT_COUNT]; /* ptr is NULL for one that is missing */
+    struct named_budget budgets[BUDGETS_MAX];
+    uint32_t count;
+
+    /* Set by budget_call_check. */
+    decimal amount; /* or the allowance */
+    int64_t ttl_ms, limit;
+
+    /* The result. */
+    enum budget_state state;
+    uint32_t refused_by; /* the index of the budget, with BUDGET_IS_REFUSED */
+    struct buffer rows;  /* for budget_row_next */
+    uint32_t rows_count;
+    struct buffer cursor;        /* of the next page; empty after the last */
+    enum budget_refusal refusal; /* these two explain ERR_INVALID */
+    char detail[BUDGET_DETAIL_BYTES];
+
+    struct survey *survey; /* private to survey.c */
+};
+
+/* Whether the user's prefixes cover the keys of this budget. */
+bool budget_is_permitted(const struct command_context *c, struct bytes name);
+/* ERR_INVALID, ERR_DENIED. */
+MUST_USE enum err budget_call_check(const struct command_context *c, struct budget_call *call);
+/* ERR_LOCKED: the client waits for another command's keys; dispatch the request again when it wakes.
+ * ERR_PARTIAL: call it again after command_admit_slice. It may have left jobs, which it runs itself.
+ * ERR_INVALID, and the errors of the keyspace. */
+MUST_USE enum err budget_call_run(struct command_context *c, struct budget_call *call);
+void budget_call_release(struct budget_call *call);
+
+#define BUDGET_ROW_FIELDS_MAX 16u
+
+/* A budget, or an item of its history. That of a budget starts with its name, spent, held, available and cap. */
+struct budget_row {
+    uint32_t count;
+    struct {
+        const char *name;
+        struct bytes value;
+    } fields[BUDGET_ROW_FIELDS_MAX];
+};
+/* Reads call->rows. False after the last. */
+bool budget_row_next(struct reader *rows, struct budget_row *ret_row);
+
+#endif

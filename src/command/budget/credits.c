@@ -1,0 +1,260 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/budget/credits.h"
+
+#include "base/alloc.h"
+#include "command/budget/words.h"
+#include "command/meter/calendar.h"
+
+#define USED_UP_GRANTS_MAX 32u /* that stay until their end, so that a refund can go back to them */
+#define FIRST_MONDAY_MS (4 * (int64_t)DAY_MS)
+#define NO_WORD "-"
+
+const char *const budget_period_names[PERIOD_COUNT] = { NO_WORD, "hour", "day", "week", "month" };
+
+enum budget_period budget_period_find(struct bytes name)
+{
+    enum budget_period period = PERIOD_COUNT - 1;
+    while (period > PERIOD_NONE && !bytes_equal_folded(name, budget_period_names[period])) period--;
+    return period;
+}
+
+/* --- Periods. A local time is the Unix time at which a clock in UTC shows the same. --- */
+
+struct span_ms {
+    int64_t start_ms, end_ms;
+};
+
+static int64_t to_local_ms(const struct time_zone *zone, int64_t ms)
+{
+    return ms + INT64_C(1000) * time_zone_offset_s(zone, ms);
+}
+
+/* The start of the nth period after the one that starts at the anchor. A short month renews on its last day. */
+static int64_t nth_start_ms(enum budget_period period, const struct time_zone *zone, int64_t anchor_ms, int64_t n)
+{
+    const int64_t day_ms = (int64_t)DAY_MS;
+    if (period != PERIOD_MONTH)
+        return time_zone_to_utc_ms(zone, anchor_ms + n * (period == PERIOD_WEEK ? 7 : 1) * day_ms);
+    const struct date_parts date = calendar_date(anchor_ms / day_ms);
+    const int64_t day = calendar_days((struct date_parts){ date.year, date.month + (int)n, date.day });
+    const int64_t last_day = calendar_days((struct date_parts){ date.year, date.month + (int)n + 1, 1 }) - 1;
+    return time_zone_to_utc_ms(zone, (day < last_day ? day : last_day) * day_ms + anchor_ms % day_ms);
+}
+
+/* The period that contains this time. The time before the allowance's start is a period from 0. */
+static struct span_ms period_at(const struct allowance *a, const struct time_zone *zone, int64_t ms)
+{
+    static const int64_t longest_days[PERIOD_COUNT] = { [PERIOD_DAY] = 1, [PERIOD_WEEK] = 7, [PERIOD_MONTH] = 31 };
+    struct parsed_time start = { a->period == PERIOD_WEEK ? FIRST_MONDAY_MS : 0, .is_local = true };
+    if (a->start[0]) REQUIRE(calendar_parse(bytes_of_text(a->start), &start));
+    const int64_t anchor_ms = start.is_local ? start.ms : to_local_ms(zone, start.ms);
+    const int64_t first_ms = time_zone_to_utc_ms(zone, anchor_ms);
+    if (ms < first_ms) return (struct span_ms){ 0, first_ms };
+    if (a->period == PERIOD_HOUR) { /* an hour that the clocks repeat counts twice */
+        const int64_t hour_ms = (int64_t)HOUR_MS;
+        const int64_t start_ms = ms - ((to_local_ms(zone, ms) - anchor_ms) % hour_ms + hour_ms) % hour_ms;
+        return (struct span_ms){ start_ms, start_ms + hour_ms };
+    }
+    int64_t n = (ms - first_ms) / (longest_days[a->period] * (int64_t)DAY_MS) - 1;
+    while (nth_start_ms(a->period, zone, anchor_ms, n + 1) <= ms) n++;
+    return (struct span_ms){ nth_start_ms(a->period, zone, anchor_ms, n),
+                             nth_start_ms(a->period, zone, anchor_ms, n + 1) };
+}
+
+/* --- The grants --- */
+
+/* There is room for it. */
+static void insert_grant(struct credits *t, struct grant g)
+{
+    REQUIRE(t->count < t->cap);
+    uint32_t at = t->count++;
+    for (; at > 0 && t->grants[at - 1].end_ms > g.end_ms; at--) t->grants[at] = t->grants[at - 1];
+    t->grants[at] = g;
+}
+
+static struct grant remove_grant(struct credits *t, struct grant *g)
+{
+    const struct grant removed = *g;
+    memmove(g, g + 1, (size_t)(t->grants + --t->count - g) * sizeof *g);
+    return removed;
+}
+
+static enum err reserve_grant(struct credits *t)
+{
+    return mem_reserve(&t->grants, &t->cap, t->count + 1, sizeof *t->grants);
+}
+
+struct grant *credits_current_period(const struct credits *t)
+{
+    for (uint32_t i = 0; i < t->count; i++) {
+        if (t->grants[i].renews) return &t->grants[i];
+    }
+    return NULL;
+}
+
+decimal credits_balance(const struct credits *t, decimal lasting)
+{
+    decimal balance = lasting + t->covered - t->spent;
+    for (uint32_t i = 0; i < t->count; i++) balance += grant_left(&t->grants[i]);
+    return balance;
+}
+
+void credits_release(struct credits *t)
+{
+    mem_free(t->grants);
+    *t = (struct credits){ 0 };
+}
+
+/* --- Dividing --- */
+
+/* Takes as much as `limit` allows out of *amount, and returns it. */
+static decimal take(decimal *amount, decimal limit)
+{
+    const decimal least = *amount < limit ? *amount : limit, taken = least > 0 ? least : 0;
+    *amount -= taken;
+    return taken;
+}
+
+/* Rule (1). Returns what the grants have paid. */
+static decimal pay(struct credits *t, decimal amount)
+{
+    decimal rest = amount;
+    for (uint32_t i = 0; i < t->count; i++) t->grants[i].used += take(&rest, grant_left(&t->grants[i]));
+    t->covered += amount - rest;
+    return amount - rest;
+}
+
+/* Rule (3). */
+static void refund(struct credits *t, decimal amount)
+{
+    const decimal paid_earlier = t->spent - t->covered - t->recent;
+    t->recent -= take(&amount, t->recent);
+    t->covered -= amount;
+    for (uint32_t i = t->count; i-- > 0;) t->grants[i].used -= take(&amount, t->grants[i].used);
+    t->covered += take(&amount, paid_earlier);
+}
+
+void credits_divide(struct credits *t, decimal spent, decimal lasting)
+{
+    const decimal growth = spent - t->spent;
+    if (growth < 0)
+        refund(t, -growth);
+    else
+        t->recent += growth - pay(t, growth);
+    t->spent = spent;
+    if (t->period_base > spent) t->period_base = spent;
+    (void)take(&t->recent, pay(t, spent - t->covered - lasting)); /* rule (2) */
+}
+
+/* --- Beginning and ending --- */
+
+static void insert_period(struct credits *t, struct span_ms period, decimal used)
+{
+    insert_grant(t, (struct grant){ period.end_ms, period.start_ms > 0 ? t->allowance.amount : 0, used, true });
+}
+
+struct past_period credits_advance(struct credits *t, int64_t now_ms, const struct time_zone *zone, decimal lasting)
+{
+    struct past_period past = { 0 };
+    while (t->count > 0 && t->grants[0].end_ms <= now_ms) {
+        const struct grant ended = remove_grant(t, t->grants);
+        if (!ended.renews) continue;
+        if (t->spent > t->period_base && t->period_start_ms > 0)
+            past = (struct past_period){ t->period_start_ms, ended.end_ms, ended.amount, t->spent - t->period_base };
+        /* A period without a step changes nothing, unless it pays a debt. */
+        const bool pays_debt = t->allowance.amount > 0 && t->spent - t->covered > lasting;
+        const struct span_ms period = period_at(&t->allowance, zone, pays_debt ? ended.end_ms : now_ms);
+        t->period_start_ms = period.start_ms;
+        t->period_base = t->spent;
+        t->recent = 0;
+        insert_period(t, period, 0);
+        credits_divide(t, t->spent, lasting);
+    }
+    return past;
+}
+
+bool credits_make_room(struct credits *t)
+{
+    for (uint32_t i = t->count, used_up = 0; i-- > 0;) {
+        struct grant *g = &t->grants[i];
+        if (!g->renews && grant_left(g) == 0 && ++used_up > USED_UP_GRANTS_MAX) (void)remove_grant(t, g);
+    }
+    return t->count < GRANTS_MAX + (t->allowance.period != PERIOD_NONE);
+}
+
+enum err credits_add_grant(struct credits *t, decimal amount, int64_t end_ms)
+{
+    if (reserve_grant(t) != ERR_OK) return ERR_NOMEM;
+    insert_grant(t, (struct grant){ .end_ms = end_ms, .amount = amount });
+    t->recent = 0;
+    return ERR_OK;
+}
+
+enum err credits_set_allowance(struct credits *t, const struct allowance *a, int64_t now_ms,
+                               const struct time_zone *zone)
+{
+    if (reserve_grant(t) != ERR_OK) return ERR_NOMEM;
+    struct grant *current = credits_current_period(t);
+    const struct span_ms period = period_at(a, zone, now_ms);
+    const decimal used = current ? remove_grant(t, current).used : 0;
+    if (!current) t->period_base = t->spent;
+    if (!current) t->recent = 0;
+    if (t->period_start_ms == 0) t->period_start_ms = period.start_ms;
+    t->allowance = *a;
+    insert_period(t, period, used);
+    return ERR_OK;
+}
+
+/* --- Storage (docs/internals/BUDGETS.md) --- */
+
+void credits_encode(const struct credits *t, struct buffer *out)
+{
+    const struct allowance *a = &t->allowance;
+    const decimal amounts[] = { t->spent, t->covered, t->recent, t->period_base, a->amount };
+    for (size_t i = 0; i < sizeof amounts / sizeof *amounts; i++) word_add_amount(out, amounts[i]);
+    word_add_integer(out, t->period_start_ms);
+    word_add(out, bytes_of_text(budget_period_names[a->period]));
+    word_add(out, bytes_of_text(a->zone[0] ? a->zone : NO_WORD));
+    word_add(out, bytes_of_text(a->start[0] ? a->start : NO_WORD));
+    for (uint32_t i = 0; i < t->count; i++) {
+        word_add(out, bytes_of_text(t->grants[i].renews ? "allowance" : "topup"));
+        word_add_integer(out, t->grants[i].end_ms);
+        word_add_amount(out, t->grants[i].amount);
+        word_add_amount(out, t->grants[i].used);
+    }
+}
+
+static bool take_text(struct bytes *text, char ret_word[ALLOWANCE_WORD_BYTES])
+{
+    const struct bytes word = word_take(text);
+    if (word.len == 0 || word.len >= ALLOWANCE_WORD_BYTES || memchr(word.ptr, 0, word.len)) return false;
+    if (!bytes_equal(word, bytes_of_text(NO_WORD))) memcpy(ret_word, word.ptr, word.len);
+    return true;
+}
+
+static bool take_time(struct bytes *text, int64_t *ret_ms)
+{
+    return word_take_integer(text, ret_ms) && *ret_ms >= 0 && (uint64_t)*ret_ms < METER_TIME_MAX;
+}
+
+enum err credits_decode(struct bytes text, struct credits *t)
+{
+    *t = (struct credits){ 0 };
+    struct allowance *a = &t->allowance;
+    bool is_valid = word_take_amount(&text, &t->spent) && word_take_amount(&text, &t->covered) &&
+                    word_take_amount(&text, &t->recent) && word_take_amount(&text, &t->period_base) &&
+                    word_take_amount(&text, &a->amount) && take_time(&text, &t->period_start_ms);
+    a->period = budget_period_find(word_take(&text));
+    is_valid = is_valid && take_text(&text, a->zone) && take_text(&text, a->start) &&
+               (!a->start[0] || calendar_parse(bytes_of_text(a->start), &(struct parsed_time){ 0 }));
+    uint32_t renewing = 0;
+    while (is_valid && text.len > 0) {
+        struct grant g = { .renews = bytes_equal(word_take(&text), bytes_of_text("allowance")) };
+        is_valid =
+            take_time(&text, &g.end_ms) && word_take_amount(&text, &g.amount) && word_take_amount(&text, &g.used);
+        if (reserve_grant(t) != ERR_OK) return ERR_NOMEM;
+        insert_grant(t, g);
+        renewing += g.renews;
+    }
+    return is_valid && renewing == (a->period != PERIOD_NONE) ? ERR_OK : ERR_CORRUPT;
+}

@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* credits: which credit pays for a budget's spending. It is arithmetic on times and amounts, and uses no keys.
+ *
+ * Lasting credit is the cap and the top-ups without a TTL. A grant is credit that ends: a top-up with a TTL, or the
+ * allowance of the current period. A settlement only raises `spent`. Its growth is divided among the credits later,
+ * with the same result, as long as that happens before any credit begins or ends.
+ *
+ *  (1) The grant that ends soonest pays first, and lasting credit pays the rest.
+ *  (2) What lasting credit cannot pay is a debt, which the next credit pays.
+ *  (3) A refund goes back in the reverse order: to lasting credit for what it has paid since a grant last began, to the
+ *      grants that have not ended, and to lasting credit for its earlier payments. The rest was paid by grants that
+ *      have ended, and lapses.
+ *  (4) The grants are ordered by their end, and exactly one of them renews if the budget has an allowance. */
+#ifndef QUIPU_COMMAND_BUDGET_CREDITS_H
+#define QUIPU_COMMAND_BUDGET_CREDITS_H
+
+#include "command/meter/time_zone.h"
+#include "node/counters.h"
+
+#define GRANTS_MAX 1000u
+#define ALLOWANCE_WORD_BYTES 65u
+
+enum budget_period { PERIOD_NONE, PERIOD_HOUR, PERIOD_DAY, PERIOD_WEEK, PERIOD_MONTH, PERIOD_COUNT };
+extern const char *const budget_period_names[PERIOD_COUNT];
+/* Case-insensitive. PERIOD_NONE for an unknown name. */
+enum budget_period budget_period_find(struct bytes name);
+
+struct allowance {
+    decimal amount;
+    enum budget_period period;
+    char zone[ALLOWANCE_WORD_BYTES];
+    char start[ALLOWANCE_WORD_BYTES]; /* as the client wrote it, for calendar_parse; empty: there is none */
+};
+
+struct grant {
+    int64_t end_ms;
+    decimal amount, used; /* `used` is the larger one after an allowance was lowered */
+    bool renews;
+};
+
+/* Zero-initialized, a budget has only lasting credit. */
+struct credits {
+    decimal spent;   /* as of the latest division */
+    decimal covered; /* all that grants have paid */
+    decimal recent;  /* what lasting credit has paid since a grant last began */
+    struct allowance allowance;
+    int64_t period_start_ms; /* 0 before the allowance's start */
+    decimal period_base;     /* `spent` when the period began */
+    struct grant *grants;
+    uint32_t count, cap;
+};
+
+struct past_period {
+    int64_t start_ms, end_ms; /* end_ms 0: there is none */
+    decimal allowance, spent;
+};
+
+void credits_release(struct credits *t);
+/* ERR_CORRUPT, ERR_NOMEM. Release *t in any case. */
+MUST_USE enum err credits_decode(struct bytes text, struct credits *t);
+void credits_encode(const struct credits *t, struct buffer *out);
+
+/* Call it whenever `spent` or the lasting credit has changed, and before each of the other changes. */
+void credits_divide(struct credits *t, decimal spent, decimal lasting);
+/* Ends the grants that are due, and renews the allowance, for which it needs the zone. Returns the period that has
+ * ended, if anything was spent in it. */
+struct past_period credits_advance(struct credits *t, int64_t now_ms, const struct time_zone *zone, decimal lasting);
+/* Drops all but the latest of the top-ups that are used up. False if GRANTS_MAX remain. */
+bool credits_make_room(struct credits *t);
+/* ERR_NOMEM. */
+MUST_USE enum err credits_add_grant(struct credits *t, decimal amount, int64_t end_ms);
+/* The current period keeps its spending, and ends as the new allowance says. ERR_NOMEM. */
+MUST_USE enum err credits_set_allowance(struct credits *t, const struct allowance *a, int64_t now_ms,
+                                        const struct time_zone *zone);
+
+/* The credit that is left, of all kinds. It is negative with a debt. */
+decimal credits_balance(const struct credits *t, decimal lasting);
+/* NULL without an allowance. */
+struct grant *credits_current_period(const struct credits *t);
+
+static inline decimal grant_left(const struct grant *g)
+{
+    return g->amount > g->used ? g->amount - g->used : 0;
+}
+
+#endif

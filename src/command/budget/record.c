@@ -1,0 +1,281 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/budget/record.h"
+
+#include <gnutls/crypto.h>
+#include <stdio.h>
+
+#define ENDED_FIELD_BYTES 16u /* the step's initial, and 90 bits of the id's hash */
+#define ENDING_STEPS RECORDED_RESERVE
+#define NO_AMOUNT "-"
+
+const char *const recorded_step_names[RECORDED_STEPS] = { "settle", "release", "topup", "reserve" };
+
+static int64_t retention_ms(const struct record *q)
+{
+    const uint64_t ms = q->run->context->service->budget_id_retention_ms;
+    return ms > 0 ? (int64_t)ms : BUDGET_RETENTION_MS_DEFAULT;
+}
+
+void record_init(struct record *q, struct budget_run *r)
+{
+    const struct bytes id = r->call->arguments[ARGUMENT_ID];
+    *q = (struct record){ .run = r, .budget = r->call->budgets[0].name };
+    const struct bytes prefix = name_join(q->budget, REQUEST_INFIX, &q->room);
+    REQUIRE(prefix.len + id.len <= ID_BYTES_MAX);
+    memcpy(q->room.bytes + prefix.len, id.ptr, id.len);
+    q->key = command_key(r->context, bytes_of(q->room.bytes, prefix.len + id.len));
+}
+
+lock_set record_locks(const struct record *q)
+{
+    return command_lock_of(q->run->context, q->key.hash) | parts_locks(q->run->context, q->budget, PARTS);
+}
+
+void record_close(struct record *q)
+{
+    buffer_release(&q->others);
+}
+
+bool record_exists(const struct record *q)
+{
+    bool exists = false;
+    for (enum recorded_step step = 0; step < RECORDED_STEPS; step++) exists |= q->steps[step].exists;
+    return exists;
+}
+
+/* --- The budgets of a request --- */
+
+struct digest {
+    char text[DIGEST_BYTES + 1];
+};
+
+/* Of the keys of the call's first `count` budgets, as the script computes it. */
+static struct digest digest_of(const struct record *q, uint32_t count)
+{
+    struct key_room room;
+    struct buffer *keys = run_text(q->run);
+    for (uint32_t i = 0; i < 3 * count; i++) {
+        if (i > 0) buffer_u8(keys, '\n');
+        buffer_bytes(keys, name_join(q->run->call->budgets[i / 3].name, part_suffixes[i % 3], &room));
+    }
+    uint8_t sha1[20] = { 0 };
+    struct digest digest = { 0 };
+    if (run_note(q->run, buffer_end(keys))) REQUIRE(gnutls_hash_fast(GNUTLS_DIG_SHA1, keys->ptr, keys->len, sha1) == 0);
+    for (size_t i = 0; i < DIGEST_BYTES; i++) digest.text[i] = "0123456789abcdef"[sha1[i / 2] >> (i % 2 ? 0 : 4) & 15];
+    return digest;
+}
+
+bool record_has_budgets(const struct record *q)
+{
+    const uint32_t count = q->run->call->count;
+    if (!q->digest[0]) return count == 1 || !record_exists(q);
+    return strcmp(q->digest, digest_of(q, count).text) == 0;
+}
+
+/* The keys of the further budgets as a JSON array, with `parts` keys for each. */
+static void add_others(const struct record *q, enum budget_part parts, struct buffer *out)
+{
+    const struct budget_call *call = q->run->call;
+    struct key_room room;
+    for (uint32_t i = parts; i < parts * call->count; i++) {
+        buffer_text(out, i == parts ? " [\"" : ",\"");
+        const struct bytes key = name_join(call->budgets[i / parts].name, part_suffixes[i % parts], &room);
+        for (const uint8_t *at = key.ptr; at < key.ptr + key.len; at++) {
+            if (*at < ' ' || *at == '"' || *at == '\\')
+                buffer_printf(out, "\\u%04x", *at);
+            else
+                buffer_u8(out, *at);
+        }
+        buffer_u8(out, '"');
+    }
+    buffer_u8(out, ']');
+}
+
+/* After a backslash. -1: the escape is not one that Lua's cjson writes. */
+static int take_escape(struct reader *r)
+{
+    static const char letters[] = "btnfr\"\\/", bytes[] = "\b\t\n\f\r\"\\/";
+    const uint8_t letter = reader_u8(r);
+    const char *known = letter ? strchr(letters, letter) : NULL;
+    if (known) return bytes[known - letters];
+    const uint8_t *hex = letter == 'u' ? reader_take(r, 4) : NULL;
+    if (!hex || hex[0] != '0' || hex[1] != '0' || hex_digit_value(hex[2]) < 0 || hex_digit_value(hex[3]) < 0) return -1;
+    return hex_digit_value(hex[2]) * 16 + hex_digit_value(hex[3]);
+}
+
+/* Names need not be UTF-8, which JSON libraries demand. */
+bool others_decode(struct bytes json, struct buffer *names)
+{
+    const struct bytes suffix = bytes_of_text(part_suffixes[PART_SPENT]);
+    struct reader r = reader_of(json);
+    uint8_t mark = reader_u8(&r);
+    for (uint32_t count = 1; (mark == '[' || mark == ',') && reader_u8(&r) == '"'; mark = reader_u8(&r)) {
+        struct key_room key;
+        size_t len = 0;
+        for (int byte; (byte = reader_u8(&r)) != '"'; key.bytes[len++] = (uint8_t)byte) {
+            if (byte == '\\') byte = take_escape(&r);
+            if (byte < 0 || r.failed || len == sizeof key.bytes) return false;
+        }
+        if (len <= suffix.len || !bytes_equal(bytes_of(key.bytes + len - suffix.len, suffix.len), suffix)) continue;
+        if (len - suffix.len > BUDGET_NAME_BYTES_MAX || ++count > BUDGETS_MAX) return false;
+        buffer_string(names, bytes_of(key.bytes, len - suffix.len));
+    }
+    return mark == ']' && reader_end(&r) == ERR_OK;
+}
+
+/* --- Reading. The functions that take words return false if they are malformed. --- */
+
+static bool take_digest(struct record *q, struct bytes *text)
+{
+    const struct bytes digest = word_take(text);
+    if (digest.len == DIGEST_BYTES) memcpy(q->digest, digest.ptr, DIGEST_BYTES);
+    return digest.len == DIGEST_BYTES;
+}
+
+static bool take_others(struct record *q, struct bytes json)
+{
+    buffer_clear(&q->others);
+    return others_decode(json, &q->others);
+}
+
+/* A step is "DIGEST [AMOUNT [TIME]]", and `others` is "DIGEST KEYS". */
+static bool load_hash(struct record *q, struct buffer *room)
+{
+    struct field fields[RECORDED_STEPS + 1] = { [RECORDED_STEPS] = FIELD("others") };
+    for (size_t i = 0; i < RECORDED_STEPS; i++) fields[i].name = bytes_of_text(recorded_step_names[i]);
+    q->hash = run_read_fields(q->run, q->key, fields, RECORDED_STEPS + 1, room);
+    for (size_t i = 0; i <= RECORDED_STEPS; i++) {
+        struct bytes text = fields[i].text;
+        if (!text.ptr) continue;
+        if (!take_digest(q, &text)) return false;
+        if (i == RECORDED_STEPS) return take_others(q, text);
+        if (i != RECORDED_RELEASE && !word_take_amount(&text, &q->steps[i].amount)) return false;
+        q->steps[i].exists = true;
+    }
+    return true;
+}
+
+static struct bytes ended_field(const struct record *q, enum recorded_step step, uint8_t room[ENDED_FIELD_BYTES])
+{
+    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    const struct request_id id = request_id_of(q->run->call->arguments[ARGUMENT_ID]);
+    uint128 bits = (uint128)id.high << 64 | id.low;
+    room[0] = (uint8_t)recorded_step_names[step][0];
+    for (size_t i = 1; i < ENDED_FIELD_BYTES; i++, bits >>= 6) room[i] = (uint8_t)digits[bits & 63];
+    return bytes_of(room, ENDED_FIELD_BYTES);
+}
+
+/* "AMOUNT [RESERVED [DIGEST [KEYS]]]" */
+static bool take_ended(struct record *q, enum recorded_step step, struct bytes text)
+{
+    q->steps[step].exists = true;
+    if (!word_take_amount(&text, &q->steps[step].amount)) return false;
+    q->steps[RECORDED_RESERVE].exists |= word_take_amount(&text, &q->steps[RECORDED_RESERVE].amount);
+    return text.len == 0 || (take_digest(q, &text) && (text.len == 0 || take_others(q, text)));
+}
+
+void record_load(struct record *q)
+{
+    struct budget_run *r = q->run;
+    struct buffer text = { 0 };
+    struct key_room room;
+    uint8_t names[ENDING_STEPS][ENDED_FIELD_BYTES];
+    struct field fields[ENDING_STEPS];
+    for (enum recorded_step step = 0; step < ENDING_STEPS; step++)
+        fields[step].name = ended_field(q, step, names[step]);
+    bool is_valid = load_hash(q, &text);
+    for (uint32_t i = 0; i < ENDED_KEYS; i++) {
+        q->ended[i] =
+            run_read_fields(r, part_key(r->context, q->budget, PART_ENDED + i, &room), fields, ENDING_STEPS, &text);
+        for (enum recorded_step step = 0; step < ENDING_STEPS; step++)
+            is_valid = is_valid && (!fields[step].text.ptr || take_ended(q, step, fields[step].text));
+    }
+    buffer_release(&text);
+    if (run_note(r, buffer_end(&q->others)) && !is_valid)
+        (void)run_refuse(r, REFUSAL_INVALID, "the record of %.*s is malformed", SHOWN(q->key.name, 255));
+}
+
+/* --- Writing --- */
+
+/* The TTL to give a key so that it lasts this long; 0 if it does already. */
+static int64_t ttl_to_last(const struct record *q, const struct read_result *key, int64_t ms)
+{
+    return (int64_t)key->expires_ms < q->run->now_ms + ms ? ms : 0;
+}
+
+void record_retain(struct record *q, int64_t ttl_ms)
+{
+    struct budget_run *r = q->run;
+    const struct change change = { CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .any_type = true,
+                                   .at_ms = (uint64_t)ttl_to_last(q, &q->hash, ttl_ms + retention_ms(q)) };
+    if (r->err == ERR_OK && change.at_ms > 0)
+        (void)run_note(r, command_apply(r->context, q->key, &change, &(struct changed){ 0 }));
+}
+
+/* Starts the value of a field of the hash. */
+static struct buffer *begin_field(struct record *q)
+{
+    const struct digest digest = digest_of(q, q->run->call->count);
+    buffer_text(run_text(q->run), digest.text);
+    return &q->run->text;
+}
+
+static void write_step(struct record *q, enum recorded_step step, decimal amount, int64_t ttl_ms)
+{
+    struct buffer *text = begin_field(q);
+    if (step != RECORDED_RELEASE) word_add_amount(text, amount);
+    if (step == RECORDED_SETTLE) word_add_integer(text, q->run->now_ms);
+    run_write_field(q->run, q->key, bytes_of_text(recorded_step_names[step]),
+                    ttl_to_last(q, &q->hash, ttl_ms + retention_ms(q)));
+}
+
+void record_add_reservation(struct record *q, decimal amount, int64_t ttl_ms)
+{
+    if (q->steps[RECORDED_RESERVE].exists) {
+        record_retain(q, ttl_ms);
+        return;
+    }
+    write_step(q, RECORDED_RESERVE, amount, ttl_ms);
+    if (q->run->call->count == 1) return;
+    add_others(q, PART_SUMS + 1, begin_field(q));
+    run_write_field(q->run, q->key, bytes_of_text("others"), 0);
+}
+
+/* Rule (2): the key that lasts longest, or a new one if that would end too soon. */
+static uint32_t choose_ended_key(const struct record *q)
+{
+    uint32_t longest = 0;
+    for (uint32_t i = 1; i < ENDED_KEYS; i++) {
+        if (q->ended[i].expires_ms > q->ended[longest].expires_ms) longest = i;
+    }
+    for (uint32_t i = 0; i < ENDED_KEYS && ttl_to_last(q, &q->ended[longest], retention_ms(q)) > 0; i++) {
+        if (!q->ended[i].exists) return i;
+    }
+    return longest;
+}
+
+void record_end(struct record *q, enum recorded_step step, decimal amount)
+{
+    struct budget_run *r = q->run;
+    REQUIRE(step < ENDING_STEPS);
+    if (q->steps[step].exists) return;
+    if (!run_is_upgraded(r)) {
+        write_step(q, step, amount, 0);
+        return;
+    }
+    const bool has_others = r->call->count > 1, was_reserved = q->steps[RECORDED_RESERVE].exists;
+    const struct digest digest = has_others ? digest_of(q, r->call->count) : (struct digest){ 0 };
+    struct buffer *text = run_text(r);
+    word_add_amount(text, amount);
+    if (was_reserved) word_add_amount(text, q->steps[RECORDED_RESERVE].amount);
+    if (has_others) buffer_printf(text, "%s %s", was_reserved ? "" : " " NO_AMOUNT, digest.text);
+    if (has_others && was_reserved && step == RECORDED_RELEASE)
+        add_others(q, PART_SPENT + 1, text); /* for a late cost */
+    const uint32_t index = choose_ended_key(q);
+    const int64_t retention = retention_ms(q), open_ms = retention / (ENDED_KEYS - 1) + 1;
+    struct key_room room;
+    uint8_t field[ENDED_FIELD_BYTES];
+    run_write_field(r, part_key(r->context, q->budget, PART_ENDED + index, &room), ended_field(q, step, field),
+                    ttl_to_last(q, &q->ended[index], retention) > 0 ? retention + open_ms : 0);
+    if (q->hash.exists) (void)run_delete_key(r, q->key);
+}

@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/budget/run.h"
+
+#include "command/atomic.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+const char *const part_suffixes[PARTS] = { ":spent",           ":entries",         ":sums",
+                                           ":entries:history", ":entries:ended:0", ":entries:ended:1",
+                                           ":entries:ended:2", ":entries:ended:3", ":entries:ended:4" };
+
+struct bytes name_join(struct bytes name, const char *suffix, struct key_room *room)
+{
+    const size_t len = strlen(suffix);
+    REQUIRE(name.len > 0 && name.len + len < sizeof room->bytes);
+    memcpy(room->bytes, name.ptr, name.len);
+    memcpy(room->bytes + name.len, suffix, len + 1);
+    return bytes_of(room->bytes, name.len + len);
+}
+
+struct key part_key(const struct command_context *c, struct bytes name, enum budget_part part, struct key_room *room)
+{
+    return command_key(c, name_join(name, part_suffixes[part], room));
+}
+
+lock_set parts_locks(const struct command_context *c, struct bytes name, enum budget_part end)
+{
+    struct key_room room;
+    lock_set locks = 0;
+    for (enum budget_part part = 0; part < end; part++)
+        locks |= command_lock_of(c, part_key(c, name, part, &room).hash);
+    return locks;
+}
+
+/* --- The section --- */
+
+bool run_note(struct budget_run *r, enum err err)
+{
+    if (r->err == ERR_OK) r->err = err;
+    return r->err == ERR_OK;
+}
+
+bool run_refuse(struct budget_run *r, enum budget_refusal refusal, const char *format, ...)
+{
+    if (r->err != ERR_OK) return false;
+    va_list args;
+    va_start(args, format);
+    vsnprintf(r->call->detail, sizeof r->call->detail, format, args);
+    va_end(args);
+    r->call->refusal = refusal;
+    return run_note(r, ERR_INVALID);
+}
+
+static void list_keys(struct command_context *c, const void *request)
+{
+    const struct budget_call *call = request;
+    struct key_room room;
+    for (uint32_t i = 0; i < call->count; i++) {
+        for (enum budget_part part = 0; part <= PART_SUMS; part++)
+            command_claim_key(c, name_join(call->budgets[i].name, part_suffixes[part], &room),
+                              call->step->writes ? CLAIM_EXCLUSIVE : CLAIM_READ);
+    }
+}
+
+/* Holds and periods end by this node's clock. */
+static enum err check_clock(void *context, struct write_limits limits)
+{
+    (void)context;
+    return limits.refuses_ttls ? ERR_SKEWED : ERR_OK;
+}
+
+void run_begin(struct budget_run *r, lock_set locks, bool writes)
+{
+    struct command_context *c = r->context;
+    REQUIRE(command_atomic_begin(c, locks, NULL, NULL) == ERR_OK);
+    r->now_ms = (int64_t)keyspace_clock_ms(c->service->keyspace);
+    r->writes = writes;
+    const bool may_wait = !r->call->survey && key_claims_exist(c->service);
+    const enum err waited = may_wait ? command_await_keys(c, list_keys, r->call) : ERR_OK;
+    if (run_note(r, waited == ERR_PARTIAL ? ERR_LOCKED : waited) && writes)
+        (void)run_note(r, command_atomic_begin_writes(c, check_clock, NULL));
+}
+
+enum err run_end(struct budget_run *r)
+{
+    command_atomic_end(r->context);
+    buffer_release(&r->text);
+    return r->err;
+}
+
+/* A region chooses its voters only when all its members are upgraded, and cannot go back. */
+bool run_is_upgraded(const struct budget_run *r)
+{
+    const struct wait_queue *waits = r->context->service->waits;
+    return !waits || atomic_load(&waits->options.strict->has_voters);
+}
+
+void run_require_memory(struct budget_run *r)
+{
+    if (r->err != ERR_OK || !keyspace_is_full(r->context->service->keyspace)) return;
+    command_audit_refusal(r->context, ERR_NOMEM);
+    r->err = ERR_NOMEM;
+}
+
+/* --- Keys --- */
+
+struct buffer *run_text(struct budget_run *r)
+{
+    buffer_clear(&r->text);
+    return &r->text;
+}
+
+struct read_result run_read_fields(struct budget_run *r, struct key key, struct field *fields, uint32_t count,
+                                   struct buffer *room)
+{
+    struct member_value values[RUN_FIELDS_MAX];
+    struct read_result hash = { 0 };
+    REQUIRE(count <= RUN_FIELDS_MAX);
+    for (uint32_t i = 0; i < count; i++) {
+        values[i] = (struct member_value){ .name = fields[i].name };
+        fields[i].text = bytes_of(NULL, 0);
+    }
+    buffer_clear(room);
+    if (r->err != ERR_OK || !run_note(r, command_fields_read(r->context, key, values, count, room, &hash)))
+        return (struct read_result){ 0 };
+    /* The texts lie in the buffer in order. The integers are printed after them, which may move it. */
+    size_t starts[RUN_FIELDS_MAX], at = 0;
+    for (uint32_t i = 0; i < count; at += values[i++].text.len) {
+        const bool is_integer = values[i].exists && values[i].form == VALUE_INTEGER;
+        starts[i] = is_integer ? room->len : at;
+        if (is_integer) buffer_decimal(room, values[i].value);
+        fields[i].text.len = is_integer ? room->len - starts[i] : values[i].text.len;
+    }
+    const bool is_whole = run_note(r, buffer_end(room));
+    for (uint32_t i = 0; i < count; i++) {
+        const size_t len = is_whole ? fields[i].text.len : 0;
+        fields[i].text = bytes_of(len > 0 ? room->ptr + starts[i] : NULL, len);
+    }
+    return hash;
+}
+
+void run_write_field(struct budget_run *r, struct key key, struct bytes field, int64_t ttl_ms)
+{
+    if (!run_note(r, buffer_end(&r->text))) return;
+    const struct field_write write = { .kind = CHANGE_SET, .ttl_ms = (uint64_t)ttl_ms };
+    struct member_value value = { .name = field };
+    member_value_set(&value, buffer_view(&r->text));
+    (void)run_note(r, command_fields_write(r->context, key, &write, &value, 1, &(struct read_result){ 0 }));
+}
+
+struct scored_member run_write_member(struct budget_run *r, struct key key, struct score_write write, struct bytes name,
+                                      double score)
+{
+    struct scored_member member = { .name = name, .score = score };
+    if (run_note(r, buffer_end(&r->text)))
+        (void)run_note(r, command_scores_write(r->context, key, &write, &member, 1, &(struct read_result){ 0 }));
+    return member;
+}
+
+bool run_delete_key(struct budget_run *r, struct key key)
+{
+    static const struct change deletion = { .kind = CHANGE_DELETE, .any_type = true };
+    struct changed changed = { 0 };
+    return r->err == ERR_OK && run_note(r, command_apply(r->context, key, &deletion, &changed)) && changed.done;
+}
+
+bool budget_is_permitted(const struct command_context *c, struct bytes name)
+{
+    struct key_room room;
+    const bool is_valid = name.len > 0 && name.len <= BUDGET_NAME_BYTES_MAX;
+    return c->is_unrestricted || command_authorize_key(c, is_valid ? name_join(name, ":", &room) : name);
+}

@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* run: a budget's keys, and access to them inside one atomic section. Private to this folder.
+ *
+ * The first error sticks, as in a buffer. After it, reads find nothing and writes do nothing. So a step makes all its
+ * checks, then all its writes, and looks at the error once. */
+#ifndef QUIPU_COMMAND_BUDGET_RUN_H
+#define QUIPU_COMMAND_BUDGET_RUN_H
+
+#include "command/budget/call.h"
+#include "command/budget/words.h"
+#include "command/fields.h"
+#include "command/sorted_sets.h"
+
+#define REQUEST_INFIX ":request:"
+#define BUDGET_NAME_BYTES_MAX                                                                                          \
+    245u /* with REQUEST_INFIX and an id of one byte, it is the longest id of an increment                             \
+          */
+#define ENDED_KEYS 5u
+
+enum budget_part { PART_SPENT, PART_ENTRIES, PART_SUMS, PART_HISTORY, PART_ENDED, PARTS = PART_ENDED + ENDED_KEYS };
+extern const char *const part_suffixes[PARTS];
+
+struct key_room {
+    uint8_t bytes[ID_BYTES_MAX + 32];
+};
+/* The name followed by the suffix, as a view of *room. */
+struct bytes name_join(struct bytes name, const char *suffix, struct key_room *room);
+struct key part_key(const struct command_context *c, struct bytes name, enum budget_part part, struct key_room *room);
+/* The locks of the parts before `end`. */
+lock_set parts_locks(const struct command_context *c, struct bytes name, enum budget_part end);
+
+struct budget_run {
+    struct command_context *context;
+    struct budget_call *call;
+    enum err err;
+    int64_t now_ms;
+    bool writes;
+    struct buffer text; /* the value that is being written; see run_text */
+};
+
+/* Opens the section. Fails with ERR_LOCKED if it has to wait for the keys of the call's budgets. */
+void run_begin(struct budget_run *r, lock_set locks, bool writes);
+/* Returns the run's error. */
+MUST_USE enum err run_end(struct budget_run *r);
+
+/* Records the error, unless there is one already. True if there is none. */
+bool run_note(struct budget_run *r, enum err err);
+/* Fails with ERR_INVALID. Returns false. */
+bool run_refuse(struct budget_run *r, enum budget_refusal refusal, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* For "%.*s". */
+#define SHOWN(text, len_max) (int)lesser((text).len, (len_max)), (text).len > 0 ? (const char *)(text).ptr : ""
+
+/* Whether no member of the region runs release 0.6.0, whose script knows only its own keys and fields. */
+bool run_is_upgraded(const struct budget_run *r);
+/* Fails if the node has reached its memory limit, which the writes of a section ignore. */
+void run_require_memory(struct budget_run *r);
+
+/* Clears r->text. */
+struct buffer *run_text(struct budget_run *r);
+
+struct field {
+    struct bytes name;
+    struct bytes text; /* a view of the buffer; ptr is NULL if the field is missing or empty */
+};
+#define FIELD(text)                                                                                                    \
+    {                                                                                                                  \
+        .name = {(const uint8_t *)(text), sizeof(text) - 1 }                                                           \
+    }
+#define RUN_FIELDS_MAX 5u
+/* Replaces the contents of *room. Returns the hash's state. */
+struct read_result run_read_fields(struct budget_run *r, struct key key, struct field *fields, uint32_t count,
+                                   struct buffer *room);
+/* Sets the field to r->text. A ttl_ms of 0 leaves the hash's TTL as it is. */
+void run_write_field(struct budget_run *r, struct key key, struct bytes field, int64_t ttl_ms);
+/* Returns the member with the results of the write. */
+struct scored_member run_write_member(struct budget_run *r, struct key key, struct score_write write, struct bytes name,
+                                      double score);
+/* Returns whether the key existed. */
+bool run_delete_key(struct budget_run *r, struct key key);
+
+#endif

@@ -1,0 +1,293 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/budget/spending.h"
+
+#include "command/budget/ledger.h"
+#include "command/budget/record.h"
+
+struct spending {
+    struct budget_run *run;
+    struct budget_call *call;
+    struct record record;
+    struct ledger ledgers[BUDGETS_MAX];
+};
+
+#define FOR_EACH_LEDGER(s, l) for (struct ledger *l = (s)->ledgers; l < (s)->ledgers + (s)->call->count; l++)
+
+static bool has_step(const struct spending *s, enum recorded_step step)
+{
+    return s->record.steps[step].exists;
+}
+
+static struct hold hold_of(const struct spending *s)
+{
+    return (struct hold){ s->record.key.name, s->record.steps[RECORDED_RESERVE].amount };
+}
+
+/* --- Checks --- */
+
+void spending_require_terms(struct budget_run *r)
+{
+    if (r->call->level != CONSISTENCY_STRICT)
+        (void)run_refuse(r, REFUSAL_INVALID,
+                         "with an allowance or an expiring top-up, %s needs the level strict, not %s",
+                         r->call->step->name, consistency_name(r->call->level));
+    if (!run_is_upgraded(r))
+        (void)run_refuse(r, REFUSAL_NOT_UPGRADED,
+                         "allowances and expiring top-ups are available once all members of "
+                         "the region are upgraded, and `quipu status` shows its voters");
+}
+
+static void refuse_step(struct spending *s, enum recorded_step step)
+{
+    if (has_step(s, step))
+        (void)run_refuse(s->run, REFUSAL_ID_REUSED, "%.*s was used to %s", SHOWN(s->record.key.name, 255),
+                         recorded_step_names[step]);
+}
+
+static void check_same_amount(struct spending *s, enum recorded_step step)
+{
+    const decimal earlier = s->record.steps[step].amount;
+    if (has_step(s, step) && earlier != s->call->amount)
+        (void)run_refuse(s->run, REFUSAL_ID_REUSED, "%.*s was used to %s %s, not %s", SHOWN(s->record.key.name, 255),
+                         recorded_step_names[step], word_of_amount(earlier).text, word_of_amount(s->call->amount).text);
+}
+
+/* Whether the step continues a reservation. It may then name only the first budget. */
+static bool follows_reservation(const struct budget_call *call)
+{
+    const enum budget_action action = budget_action_of(call->step);
+    return action == BUDGET_RENEW || action == BUDGET_RELEASE || action == BUDGET_SETTLE;
+}
+
+/* The record of a settled reservation does not name its further budgets, since no step changes them any more. */
+static void check_record(struct spending *s)
+{
+    const bool may_omit_others = follows_reservation(s->call) && s->call->count == 1 && has_step(s, RECORDED_RESERVE) &&
+                                 has_step(s, RECORDED_SETTLE);
+    if (!may_omit_others && !record_has_budgets(&s->record))
+        (void)run_refuse(s->run, REFUSAL_ID_REUSED, "%.*s was used with other budgets", SHOWN(s->record.key.name, 255));
+    const bool is_topup = budget_action_of(s->call->step) == BUDGET_TOPUP;
+    for (enum recorded_step step = RECORDED_STEPS; step-- > 0;) {
+        if ((step == RECORDED_TOPUP) != is_topup) refuse_step(s, step);
+    }
+}
+
+/* A node that is out of memory refuses new requests, and exceeds its limits to end those that it has granted. */
+static void admit_cost(struct spending *s)
+{
+    run_require_memory(s->run);
+    ledger_require_id(s->ledgers, s->record.key.name);
+}
+
+/* False if a budget refuses the amount. A step without a cap may use none of it, but a step of 0 only asks whether the
+ * budget is overdrawn, as a read shows it. */
+static bool check_available(struct spending *s)
+{
+    struct budget_call *call = s->call;
+    for (uint32_t i = 0; i < call->count; i++) {
+        struct ledger *l = &s->ledgers[i];
+        struct named_budget *b = &call->budgets[i];
+        if (b->cap.ptr) ledger_set_cap(l, b->cap_amount);
+        b->available = ledger_available(l, b->cap.ptr || call->amount == 0 ? l->cap : 0);
+        if (b->available >= call->amount || (has_step(s, RECORDED_RESERVE) && ledger_is_held(l, hold_of(s)))) continue;
+        call->refused_by = i;
+        return false;
+    }
+    return true;
+}
+
+/* --- Holds and costs --- */
+
+static bool has_ended(const struct spending *s)
+{
+    return has_step(s, RECORDED_SETTLE) || has_step(s, RECORDED_RELEASE);
+}
+
+static enum budget_state ended_state(const struct spending *s)
+{
+    return has_step(s, RECORDED_SETTLE) ? BUDGET_IS_SETTLED : BUDGET_IS_RELEASED;
+}
+
+static enum budget_state reserve(struct spending *s)
+{
+    const struct budget_call *call = s->call;
+    const struct hold hold = { s->record.key.name, call->amount };
+    check_same_amount(s, RECORDED_RESERVE);
+    if (has_ended(s)) return ended_state(s);
+    if (!has_step(s, RECORDED_RESERVE) || !ledger_is_held(s->ledgers, hold)) admit_cost(s);
+    if (!check_available(s)) return BUDGET_IS_REFUSED;
+    record_add_reservation(&s->record, call->amount, call->ttl_ms);
+    FOR_EACH_LEDGER(s, l) ledger_hold(l, hold, s->run->now_ms + call->ttl_ms);
+    return BUDGET_IS_HELD;
+}
+
+static enum budget_state renew(struct spending *s)
+{
+    if (has_ended(s)) return ended_state(s);
+    FOR_EACH_LEDGER(s, l)
+    {
+        if (!has_step(s, RECORDED_RESERVE) || !ledger_is_held(l, hold_of(s))) return BUDGET_IS_EXPIRED;
+    }
+    record_retain(&s->record, s->call->ttl_ms);
+    FOR_EACH_LEDGER(s, l) ledger_hold(l, hold_of(s), s->run->now_ms + s->call->ttl_ms);
+    return BUDGET_IS_HELD;
+}
+
+/* A retry does this too, since the first attempt may have run on a node that lacked the hold. */
+static void end_holds(struct spending *s)
+{
+    if (!has_step(s, RECORDED_RESERVE)) return;
+    FOR_EACH_LEDGER(s, l) ledger_end_hold(l, hold_of(s));
+}
+
+static enum budget_state release(struct spending *s)
+{
+    if (has_step(s, RECORDED_SETTLE)) return BUDGET_IS_SETTLED;
+    if (!record_exists(&s->record)) run_require_memory(s->run);
+    record_end(&s->record, RECORDED_RELEASE, 0);
+    end_holds(s);
+    return BUDGET_IS_RELEASED;
+}
+
+static void add_cost(struct spending *s)
+{
+    const decimal cost = s->call->amount, cost_max = decimal_make(INT64_MAX, 0);
+    FOR_EACH_LEDGER(s, l)(void) run_note(s->run, l->cost > cost_max - cost ? ERR_RANGE : ERR_OK);
+    FOR_EACH_LEDGER(s, l) ledger_add_cost(l, s->record.key.name, cost);
+    record_end(&s->record, RECORDED_SETTLE, cost);
+}
+
+/* The work has been done, so its cost counts even if the hold was released, has expired or never reached this node. */
+static enum budget_state settle(struct spending *s)
+{
+    check_same_amount(s, RECORDED_SETTLE);
+    if (!has_step(s, RECORDED_SETTLE) && !has_step(s, RECORDED_RESERVE)) admit_cost(s);
+    if (!has_step(s, RECORDED_SETTLE)) add_cost(s);
+    end_holds(s);
+    return BUDGET_IS_SETTLED;
+}
+
+static enum budget_state charge(struct spending *s)
+{
+    refuse_step(s, RECORDED_RESERVE);
+    refuse_step(s, RECORDED_RELEASE);
+    check_same_amount(s, RECORDED_SETTLE);
+    if (has_step(s, RECORDED_SETTLE)) return BUDGET_IS_CHARGED;
+    admit_cost(s);
+    if (!check_available(s)) return BUDGET_IS_REFUSED;
+    add_cost(s);
+    return BUDGET_IS_CHARGED;
+}
+
+/* --- Credits --- */
+
+static void add_credit(struct spending *s, const struct credit *credit)
+{
+    FOR_EACH_LEDGER(s, l)
+    {
+        if (!ledger_has_credit(l, credit)) ledger_add_credit(l, credit);
+    }
+}
+
+static enum budget_state topup(struct spending *s)
+{
+    struct budget_run *r = s->run;
+    const int64_t ttl_ms = s->call->ttl_ms;
+    const struct credit credit = { "topup", s->record.key.name, s->call->amount, ttl_ms > 0 ? r->now_ms + ttl_ms : 0 };
+    check_same_amount(s, RECORDED_TOPUP);
+    if (ttl_ms > 0) spending_require_terms(r);
+    FOR_EACH_LEDGER(s, l)
+    {
+        if (ledger_has_credit(l, &credit)) continue;
+        run_require_memory(r);
+        if (ttl_ms > 0 && !credits_make_room(&l->credits))
+            (void)run_refuse(r, REFUSAL_INVALID, "the budget %.*s has %u expiring top-ups, which is the limit",
+                             SHOWN(l->name, 245), GRANTS_MAX);
+    }
+    record_end(&s->record, RECORDED_TOPUP, credit.amount);
+    add_credit(s, &credit);
+    return BUDGET_IS_CREDITED;
+}
+
+/* The id may be that of a request, which limits the refund to its cost, or one of the refund's own. */
+static enum budget_state refund(struct spending *s)
+{
+    const struct credit credit = { "refund", s->record.key.name, .amount = s->call->amount };
+    const bool is_of_request = has_step(s, RECORDED_RESERVE) || has_ended(s);
+    const decimal cost = s->record.steps[RECORDED_SETTLE].amount;
+    FOR_EACH_LEDGER(s, l)
+    {
+        if (ledger_has_credit(l, &credit)) continue;
+        if (credit.amount > l->cost - l->refunds)
+            (void)run_refuse(s->run, REFUSAL_INVALID, "cannot refund %s, since budget %d has spent only %s",
+                             word_of_amount(credit.amount).text, (int)(l - s->ledgers) + 1,
+                             word_of_amount(l->cost - l->refunds).text);
+        if (is_of_request && credit.amount > cost)
+            (void)run_refuse(s->run, REFUSAL_INVALID, "cannot refund %s, since the request with this id was charged %s",
+                             word_of_amount(credit.amount).text, word_of_amount(cost).text);
+        run_require_memory(s->run);
+    }
+    add_credit(s, &credit);
+    return BUDGET_IS_REFUNDED;
+}
+
+/* --- A step --- */
+
+/* Adds the further budgets of the reservation to a call that has left them out. Their names are views of *names. */
+static bool add_others(struct spending *s, struct buffer *names)
+{
+    struct budget_call *call = s->call;
+    if (s->run->err != ERR_OK || call->count > 1 || !follows_reservation(call) || s->record.others.len == 0)
+        return false;
+    *names = s->record.others;
+    s->record.others = (struct buffer){ 0 };
+    for (struct reader r = reader_of(buffer_view(names)); reader_left(&r) > 0;)
+        call->budgets[call->count++] = (struct named_budget){ .name = reader_string(&r, BUDGET_NAME_BYTES_MAX) };
+    return true;
+}
+
+/* A section locks its keys at the start, so it starts again once the record has named more. */
+static void begin(struct spending *s, struct buffer *names)
+{
+    struct budget_run *r = s->run;
+    do {
+        if (r->context->is_atomic) REQUIRE(run_end(r) == ERR_OK);
+        record_init(&s->record, r);
+        lock_set locks = record_locks(&s->record);
+        for (uint32_t i = 1; i < s->call->count; i++)
+            locks |= parts_locks(r->context, s->call->budgets[i].name, PART_ENDED);
+        run_begin(r, locks, true);
+        record_load(&s->record);
+    } while (add_others(s, names));
+}
+
+enum err spending_run(struct budget_run *r)
+{
+    static enum budget_state (*const handlers[])(struct spending *) = {
+        [BUDGET_RESERVE] = reserve, [BUDGET_RENEW] = renew, [BUDGET_RELEASE] = release, [BUDGET_SETTLE] = settle,
+        [BUDGET_CHARGE] = charge,   [BUDGET_TOPUP] = topup, [BUDGET_REFUND] = refund,
+    };
+    struct budget_call *call = r->call;
+    const enum budget_action action = budget_action_of(call->step);
+    const uint32_t named = call->count;
+    struct buffer names = { 0 };
+    struct spending s; /* most of the ledgers stay unused */
+    s.run = r;
+    s.call = call;
+    begin(&s, &names);
+    if (action != BUDGET_REFUND) check_record(&s);
+    for (uint32_t i = 0; i < call->count; i++) {
+        ledger_open(&s.ledgers[i], r, call->budgets[i].name);
+        if (s.ledgers[i].has_terms && !follows_reservation(call)) spending_require_terms(r);
+    }
+    if (r->err == ERR_OK) call->state = handlers[action](&s);
+    for (uint32_t i = 0; i < call->count; i++) {
+        if (call->state != BUDGET_IS_REFUSED)
+            call->budgets[i].available = ledger_available(&s.ledgers[i], s.ledgers[i].cap);
+        ledger_close(&s.ledgers[i]);
+    }
+    call->count = named;
+    record_close(&s.record);
+    buffer_release(&names);
+    return run_end(r);
+}

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/budget/steps.h"
+
+#define X(name, text) text,
+const char *const budget_argument_names[ARGUMENT_COUNT] = { BUDGET_ARGUMENT_LIST(X) };
+#undef X
+
+#define BIT ARGUMENT_BIT
+#define REQUEST(operands) NAMES_SEVERAL, RESULT_STATE, .required = BIT(ID) | (operands), .writes = true
+#define PAGING (BIT(LIMIT) | BIT(CURSOR))
+
+const struct budget_step budget_steps[BUDGET_ACTIONS] = {
+    [BUDGET_RESERVE] = { "reserve", REQUEST(BIT(AMOUNT) | BIT(TTL)), .has_caps = true },
+    [BUDGET_RENEW] = { "renew", REQUEST(BIT(TTL)) },
+    [BUDGET_RELEASE] = { "release", REQUEST(0) },
+    [BUDGET_SETTLE] = { "settle", REQUEST(BIT(AMOUNT)) },
+    [BUDGET_CHARGE] = { "charge", REQUEST(BIT(AMOUNT)), .has_caps = true },
+    [BUDGET_TOPUP] = { "topup", REQUEST(BIT(AMOUNT)), .optional = BIT(TTL) },
+    [BUDGET_REFUND] = { "refund", REQUEST(BIT(AMOUNT)) },
+    [BUDGET_GET] = { "get", NAMES_ONE, RESULT_ROW, .has_caps = true },
+    [BUDGET_SET] = { "set", NAMES_ONE, RESULT_ROW, BIT(ALLOWANCE) | BIT(PERIOD), BIT(ZONE) | BIT(START),
+                     .writes = true },
+    [BUDGET_DELETE] = { "delete", NAMES_ONE, RESULT_STATE, .writes = true },
+    [BUDGET_LIST] = { "list", NAMES_NONE, RESULT_PAGE, .optional = BIT(MATCH) | BIT(PREFIX) | PAGING },
+    [BUDGET_HISTORY] = { "history", NAMES_ONE, RESULT_PAGE, .optional = PAGING },
+};
+
+const struct budget_step *budget_step_find(struct bytes name)
+{
+    for (size_t i = 0; i < BUDGET_ACTIONS; i++) {
+        if (bytes_equal_folded(name, budget_steps[i].name)) return &budget_steps[i];
+    }
+    return NULL;
+}

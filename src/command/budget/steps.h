@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* steps: the operations on budgets and their arguments. QUIPU.BUDGET, /v1/budgets and `quipu budget` parse their input
+ * by this table. */
+#ifndef QUIPU_COMMAND_BUDGET_STEPS_H
+#define QUIPU_COMMAND_BUDGET_STEPS_H
+
+#include "base/bytes.h"
+
+#define BUDGETS_MAX 16u /* in one step */
+
+/* The names are fields and parameters in HTTP, and options in RESP. Positional arguments come in this order. */
+#define BUDGET_ARGUMENT_LIST(X)                                                                                        \
+    X(ID, "id")                                                                                                        \
+    X(AMOUNT, "amount")                                                                                                \
+    X(TTL, "ttl_ms")                                                                                                   \
+    X(ALLOWANCE, "allowance")                                                                                          \
+    X(PERIOD, "period")                                                                                                \
+    X(ZONE, "tz")                                                                                                      \
+    X(START, "start")                                                                                                  \
+    X(MATCH, "match")                                                                                                  \
+    X(PREFIX, "prefix")                                                                                                \
+    X(LIMIT, "limit")                                                                                                  \
+    X(CURSOR, "cursor")
+
+#define X(name, text) ARGUMENT_##name,
+enum budget_argument { BUDGET_ARGUMENT_LIST(X) ARGUMENT_COUNT };
+#undef X
+#define ARGUMENT_BIT(name) (1u << ARGUMENT_##name)
+extern const char *const budget_argument_names[ARGUMENT_COUNT];
+
+enum budget_action {
+    BUDGET_RESERVE,
+    BUDGET_RENEW,
+    BUDGET_RELEASE,
+    BUDGET_SETTLE,
+    BUDGET_CHARGE,
+    BUDGET_TOPUP,
+    BUDGET_REFUND,
+    BUDGET_GET,
+    BUDGET_SET,
+    BUDGET_DELETE,
+    BUDGET_LIST,
+    BUDGET_HISTORY,
+    BUDGET_ACTIONS
+};
+
+struct budget_step {
+    const char *name;
+    enum { NAMES_NONE, NAMES_ONE, NAMES_SEVERAL } names; /* of budgets */
+    enum { RESULT_STATE, RESULT_ROW, RESULT_PAGE } result;
+    uint32_t required, optional; /* ARGUMENT_BITs */
+    bool has_caps;               /* each budget may have a cap */
+    bool writes;
+};
+extern const struct budget_step budget_steps[BUDGET_ACTIONS];
+
+/* Case-insensitive. NULL for an unknown name. */
+const struct budget_step *budget_step_find(struct bytes name);
+
+static inline enum budget_action budget_action_of(const struct budget_step *step)
+{
+    return (enum budget_action)(step - budget_steps);
+}
+
+static inline bool budget_step_takes(const struct budget_step *step, enum budget_argument argument)
+{
+    return (step->required | step->optional) >> argument & 1;
+}
+
+#endif
