@@ -80,16 +80,21 @@ static const struct subcommand subcommands[] = {
       "whole hour, or day under --by day.",
       "  quipu usage usage:acme --last 24h --by hour\n"
       "  quipu usage 'usage:*' --month 2026-12 --complete --format csv\n" },
-    { "budget", "get NAME | STEP NAME... [AMOUNT]", subcommand_budget, 2, INT_MAX, ON_KEYS | TAKES_ID | TAKES_TTL,
-      "read a budget, or top up, reserve, settle or refund an amount",
-      "Get prints four numbers for one budget: the amounts that are spent, held and available, and the cap. A "
-      "terminal shows them under headings, and --json names them. STEP is topup, reserve, renew, release, settle or "
-      "refund. Each step needs --id, and applies to all the named budgets or to none. Reserve and renew need --ttl, "
-      "and exit with 1 unless the amount is held.",
+    { "budget", "get NAME | STEP NAME... [AMOUNT]", subcommand_budget, 1, INT_MAX, ON_KEYS | TAKES_ID | TAKES_TTL,
+      "read, list, set or delete budgets, or top up and spend them",
+      "Get prints the amounts that are spent, held and available, and the cap, then any allowance and expiring credit. "
+      "A terminal shows them under headings, and --json names them. STEP is topup, reserve, renew, release, settle, "
+      "charge or refund. Each step needs --id, and applies to all the named budgets or to none. Reserve and renew need "
+      "--ttl, and exit with 1 unless the amount is held; so does charge unless it is spent. A top-up with --ttl "
+      "expires. Set gives a budget an allowance per hour, day, week or month. List takes a prefix or pattern.",
       "  quipu budget topup acme 100 --id payment-1\n"
       "  quipu budget reserve acme acme:2026-12 3.50 --cap 0,50 --id job-1 --ttl 60s\n"
       "  quipu budget settle acme 2.75 --id job-1\n"
-      "  quipu budget get acme\n" },
+      "  quipu budget get acme\n"
+      "  quipu budget set acme 1000 month --tz Europe/Berlin --start 2027-01-15\n"
+      "  quipu budget list 'team:*' --format csv\n"
+      "  quipu budget history acme\n"
+      "  quipu budget delete acme\n" },
     { "drain", "NAME", subcommand_drain, 1, 1, ON_KEYS | NEEDS_ONE_NODE,
       "print and reset the amount that was counted on this node", NULL, "  quipu drain usage:acme --node 10.0.0.1\n" },
     { "explain", "KEY", subcommand_explain, 1, 1, ON_KEYS, "print a key's value, TTL and each node's contribution",

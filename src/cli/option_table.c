@@ -58,6 +58,10 @@ const struct option_row option_table[] = {
       "what each budget has besides its top-ups (default: 0, or for get the latest)" },
     { "budget", "--consistency", "LEVEL", FIELD(flags.consistency), ONLY_ONCE,
       "strict (default), exact, fresh or local" },
+    { "budget", "--tz", "ZONE", FIELD(flags.zone), ONLY_ONCE, "of the periods, such as Europe/Berlin (default: UTC)" },
+    { "budget", "--start", "TIME", FIELD(flags.start), ONLY_ONCE, "count the periods from this date or time" },
+    { "budget", "--match", "PATTERN", FIELD(flags.match), ONLY_ONCE, "list only names that match this glob pattern" },
+    { "budget", "--format", "FORMAT", FIELD(flags.format), ONLY_ONCE, "table, csv, or json with one object per line" },
 
     { "import", "--dry-run", NULL, FIELD(flags.dry_run), 0,
       "check the rows, also against the node, but write nothing" },

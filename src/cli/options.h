@@ -31,7 +31,7 @@ struct option_flags {
     const char *name, *amount_column, *time_column, *id_column;
     bool dry_run, growing, complete, set, single_shard;
     /* budget */
-    const char *cap, *consistency;
+    const char *cap, *consistency, *start;
     /* bench */
     const char *connections, *pipeline, *counters, *seconds;
     bool keep;

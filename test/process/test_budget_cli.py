@@ -1,16 +1,77 @@
 # SPDX-License-Identifier: Apache-2.0
 """`quipu budget`. test_budgets.py covers the rules of the steps."""
+import contextlib
+import csv
+import io
 import json
+import os
+import pty
+import subprocess
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
-from support.cli import output_at
+from cluster import QUIPU, clean_environment
+from sharding import start_shards
+from support.cli import output_at, run_at, run_quipu
 from support.levels import wait_strict
+from waiting import eventually
+
+COLUMNS = "name,spent,held,available,cap,allowance,period,period_spent,period_end,expiring,expires_at".split(",")
 
 
 @pytest.fixture
 def node(cluster):
     return wait_strict(cluster.start(1, "--data-dir", "none"))[0]
+
+
+def budget(node, words, status=0):
+    return output_at(node, "budget", *words.split(), status=status)
+
+
+def cells(text):
+    return [line.split("\t") for line in text.splitlines()]
+
+
+def top_up(node, names, id="pay"):
+    pipeline = node.redis().pipeline(transaction=False)
+    for name in names:
+        pipeline.execute_command("QUIPU.BUDGET", "TOPUP", name, id, 1)
+    pipeline.execute()
+
+
+def on_terminal(node, *words):
+    leader, follower = pty.openpty()
+    shown = b""
+    with subprocess.Popen([QUIPU, "budget", *words, "--node", node.id], stdout=follower, stderr=follower,
+                          env=clean_environment({"NO_COLOR": "1"})) as process:
+        os.close(follower)
+        with contextlib.suppress(OSError):  # the end of a terminal's output
+            while chunk := os.read(leader, 4096):
+                shown += chunk
+    os.close(leader)
+    assert process.returncode == 0, shown
+    return shown.decode()
+
+
+@contextlib.contextmanager
+def stub(status, body):
+    """The address of a ready, unsharded node that gives one response to all reads of budgets."""
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self):
+            code, text = (status, json.dumps(body).encode()) if "/budgets" in self.path else (200, b"{}")
+            self.send_response(code)
+            self.send_header("Content-Length", str(len(text)))
+            self.end_headers()
+            self.wfile.write(text)
+
+    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        try:
+            yield f"127.0.0.1:{server.server_port}"
+        finally:
+            server.shutdown()
 
 
 def test_command_line(node):
@@ -33,3 +94,137 @@ def test_command_line(node):
                            ("settle a 1 --id r --cap 1", "does not apply"), ("get a --consistency x", "strict, exact"),
                            ("reserve a b 1 --id r --ttl 1s --cap 1", "one number for each budget")]:
         assert message in run(words, 2), words
+
+
+def test_bad_arguments_are_usage_errors(node):
+    for words, message in [
+            ("get", "usage: quipu budget get NAME"), ("charge a 1", "charge needs --id"),
+            ("charge a 1 --id r --ttl 1s", "--ttl does not apply"), ("set a 5", "set NAME ALLOWANCE PERIOD"),
+            ("set a b 5 day", "usage"), ("set a 5 day --id r", "--id does not apply"), ("delete a b", "usage"),
+            ("history", "history NAME"), ("list a b", "usage"), ("list a --match b", "usage"),
+            ("list --cap 1", "--cap does not apply"), ("get a --tz UTC", "--tz does not apply"),
+            ("get a --start 2027-01-01", "--start does not apply"), ("delete a --match a", "--match does not apply"),
+            ("delete a --format csv", "--format does not apply"), ("list --format xml", "table, csv, json"),
+            ("list --format csv --json", "since --json"), ("topup a \udcff 1 --id r", "UTF-8")]:
+        assert message in budget(node, words, 2), words
+    assert "must be hour, day, week or month" in budget(node, "set a 5 year", 1)
+    assert node.redis().dbsize() == 0
+
+
+def test_allowance_charge_expiring_credit_and_delete(node):
+    created = budget(node, "set a 100 month --tz Europe/Berlin --start 2020-01-15")
+    assert created == budget(node, "get a")
+    assert budget(node, "charge a team 30 --id r --cap 0,40") == "charged\n"
+    assert "the budget team has only 10 available" in budget(node, "charge a team 11 --id r2 --cap 0,40", 1)
+    assert budget(node, "topup a bonus 5 --id gift --ttl 90d") == "credited\n"
+    info = json.loads(budget(node, "get a --json"))
+    assert (info["tz"], info["start"]) == ("Europe/Berlin", "2020-01-15")
+    row = ["30", "0", "75", "0", "100", "month", "30", info["period_end"], "5", info["expires_at"]]
+    assert cells(budget(node, "get a")) == [row]
+    assert budget(node, "get a --format csv").splitlines() == [",".join(COLUMNS[1:]), ",".join(row)]
+    assert cells(budget(node, "get bonus"))[0][:9] == ["0", "0", "5", "0", "-", "-", "-", "-", "5"]
+    assert on_terminal(node, "get", "bonus").split()[:7] == "SPENT HELD AVAILABLE CAP EXPIRING EXPIRES_AT 0".split()
+    assert on_terminal(node, "get", "team").split() == "SPENT HELD AVAILABLE CAP 30 0 10 40".split()
+    assert budget(node, "delete a") + budget(node, "get a") == "deleted\n0\t0\t0\t0\n"
+    assert "no such budget" in budget(node, "delete a", 1)
+
+
+def test_list_selects_by_prefix_or_pattern(node):
+    assert budget(node, "list") == budget(node, "list --json") == ""
+    assert budget(node, "list --format csv") == ",".join(COLUMNS) + "\n"
+    top_up(node, ["b:2", "a:1", "b:1", "a&b+c"])
+    for words, names in [("", ["a&b+c", "a:1", "b:1", "b:2"]), ("b", ["b:1", "b:2"]), ("b:*", ["b:1", "b:2"]),
+                         ("*:1", ["a:1", "b:1"]), ("--match ?:[2-3]", ["b:2"]), ("a&b+", ["a&b+c"]), ("--db 1", [])]:
+        assert cells(budget(node, f"list {words}")) == [[name, "0", "0", "1", "0", *"------"] for name in names]
+    assert budget(node, "list a: --json") == budget(node, "list a: --format json") == budget(node, "get a:1 --json")
+
+
+def test_list_merges_the_pages_of_all_shards_or_prints_nothing(cluster):
+    shards = start_shards(cluster, 2, 1)
+    nodes = [shard.nodes[0] for shard in shards]
+    names = [[f"{number:04}{{{shard.key()}}}" for number in range(1100)] for shard in shards]
+    for node, own in zip(nodes, names):
+        eventually(lambda: run_at(node, "budget", "get", own[0]).returncode == 0, 15)
+        top_up(node, own)
+    assert [row[0] for row in cells(budget(nodes[1], "list"))] == sorted(names[0] + names[1])
+    for node in nodes:
+        assert cells(budget(node, f"history {names[0][7]}"))[0][:3] == ["topup", "pay", "1"]
+    assert budget(nodes[0], f"delete {names[1][0]}") == "deleted\n"
+    nodes[1].kill()
+    run = run_at(nodes[0], "budget", "list")
+    assert (run.returncode, run.stdout) == (1, "") and "no node of shard" in run.stderr
+
+
+def test_damaged_budget_is_reported_and_hides_no_other(node):
+    top_up(node, "ab")
+    node.redis().sadd("a:spent", "x")
+    run = run_at(node, "budget", "list")
+    assert run.returncode == 1 and "cannot read the budget a: " in run.stderr
+    assert [row[:2] for row in cells(run.stdout)] == [["a", "-"], ["b", "0"]]
+
+
+def test_history_follows_cursors(node):
+    pipeline = node.redis().pipeline(transaction=False)
+    for number in range(1100):
+        pipeline.execute_command("QUIPU.BUDGET", "TOPUP", "a", f"pay{number}", 1)
+    pipeline.execute()
+    budget(node, "reserve a 2 --id job --ttl 1h")
+    rows = [json.loads(line) for line in budget(node, "history a --json").splitlines()]
+    assert [row["type"] for row in rows] == ["hold"] + ["topup"] * 1100 and len({row["id"] for row in rows}) == 1101
+    table = csv.DictReader(io.StringIO(budget(node, "history a --format csv")))
+    assert [{column: cell for column, cell in row.items() if cell} for row in table] == rows
+    assert [row[1] for row in cells(budget(node, "history a"))] == [row["id"] for row in rows]
+
+
+def test_names_and_ids_stay_text(node):
+    texts = {"\x1b[2J": r"\x1b[2J", "007": "'007", "=1+1": "'=1+1", 'a,"é"': 'a,"é"', b"b\xff": r"b\xff"}
+    top_up(node, texts)
+    for text in texts:
+        top_up(node, ["z"], text)
+    budget(node, "topup z -9 --id undo")
+    listed = list(csv.DictReader(io.StringIO(budget(node, "list --format csv"))))
+    assert [row["name"] for row in listed] == [*texts.values(), "z"] and listed[-1]["available"] == "-4"
+    history = csv.DictReader(io.StringIO(budget(node, "history z --format csv")))
+    assert {row["id"] for row in history} == {*texts.values(), "undo"}
+    for words in ("list", "history z"):
+        assert "'=1+1\t" in budget(node, words)
+        for format in ("table", "csv", "json"):
+            shown = on_terminal(node, *words.split(), "--format", format)
+            assert "[2J" in shown and "\x1b" not in shown
+
+
+def test_odd_names_work_with_a_warning(node):
+    run = run_at(node, "budget", "topup", "acme", 1, 500, "--id", "pay")
+    assert (run.returncode, run.stdout, run.stderr) == (0, "credited\n", (
+        'quipu budget: warning: the name "1" looks like a number; this topup of 500 applies to "acme" and "1"\n'))
+    for name, reason in [("-", "punctuation"), ("--force", "punctuation"), ("–ttl", "punctuation"), ("1,", "number"),
+                         ("€", "punctuation"), ("$NAME", "punctuation"), ("user:", "punctuation"), ("a,b", "list"),
+                         ("acme\r", "unprintable"), ("\ufeffacme", "unprintable"), (" acme", "white space"),
+                         ("acme\u00a0", "white space")]:
+        run = run_quipu("budget", "topup", "--node", node.id, "--id", "pay", "--", name, 10)
+        assert run.stdout == "credited\n" and reason in run.stderr and run.stderr.count("\n") == 1, (name, run.stderr)
+        assert node.redis().execute_command("QUIPU.BUDGET", "GET", name)[2] == b"10"
+    for words in ("reserve 1 2 --id r --ttl 1h", "renew 1 --id r --ttl 1h", "settle 1 2 --id r", "release 1 --id r",
+                  "refund 1 2 --id r", "charge 1 2 --id c", "set 1 2 day", "delete 1"):
+        run = run_at(node, "budget", *words.split())
+        assert run.returncode == 0 and 'warning: the name "1"' in run.stderr, words
+    assert r'the id "pay\x0d" has unprintable' in run_at(node, "budget", "topup", "a", 1, "--id", "pay\r").stderr
+    for words in ("get 1", "list 1", "topup acme {acme}:2027-01 ann@example.com Müller 東京 o'neil -5 --id 17"):
+        assert run_at(node, "budget", *words.split()).stderr == ""
+
+
+def test_pages_fail_over_to_another_node(node):
+    top_up(node, "a")
+    with stub(503, {"detail": "no majority"}) as address:
+        for words in (["list"], ["history", "a"]):
+            run = run_quipu("budget", *words, "--node", f"{address},{node.id}")
+            assert run.stdout == output_at(node, "budget", *words) != "" and "retrying on" in run.stderr
+
+
+@pytest.mark.parametrize("body", [{}, {"budgets": [1, 2]}, {"budgets": [], "cursor": "same"},
+                                  {"budgets": [], "cursor": 1}])
+def test_malformed_response_is_reported(body):
+    with stub(200, body) as address:
+        for words in (["list"], ["get", "a"]):
+            run = run_quipu("budget", *words, "--node", address)
+            assert (run.returncode, run.stdout) == (1, "") and "unexpected response" in run.stderr

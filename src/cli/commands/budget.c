@@ -2,42 +2,42 @@
 /* The subcommand budget, a client of /v1/budgets. The node checks the amounts. */
 #include "base/consistency.h"
 #include "cli/ask.h"
+#include "cli/commands/budget_rows.h"
 #include "cli/dispatch.h"
+#include "cli/fan_out.h"
 #include "cli/nodes.h"
+#include "cli/selection.h"
+#include "cli/transfer/cell.h"
 #include "config/spelling.h"
 
-#include <string.h>
+#define STEP_NAMES "get, topup, reserve, renew, release, settle, charge, refund, set, delete, list or history"
+#define STRAY_PUNCTUATION "-+$%*=.:;'\""
 
-#define STEP_NAMES "get, topup, reserve, renew, release, settle or refund"
-
-static const struct step {
-    const char *name;
-    bool is_read, has_amount, has_ttl, has_caps;
-} steps[] = {
-    { "get", .is_read = true, .has_caps = true },
-    { "topup", .has_amount = true },
-    { "reserve", .has_amount = true, .has_ttl = true, .has_caps = true },
-    { "renew", .has_ttl = true },
-    { .name = "release" },
-    { "settle", .has_amount = true },
-    { "refund", .has_amount = true },
+/* A required argument that has no option is an operand after the names. */
+static const char *const option_names[ARGUMENT_COUNT] = {
+    [ARGUMENT_ID] = "--id",       [ARGUMENT_TTL] = "--ttl",     [ARGUMENT_ZONE] = "--tz",
+    [ARGUMENT_START] = "--start", [ARGUMENT_MATCH] = "--match",
 };
 
 struct order {
-    const struct step *step;
-    char *const *names;
+    const struct budget_step *step;
+    char *const *names; /* of a list: its prefix or pattern */
     int names_count;
+    const char *arguments[ARGUMENT_COUNT];
     int64_t ttl_ms;
+    enum report_format format;
+    json_t *responses;
+    struct buffer rows; /* json_t *, which point into the responses */
 };
 
 /* --- Arguments. A function that returns false has printed a message. --- */
 
-static bool check_option(const struct output *out, const struct step *step, const char *option, bool is_given,
-                         bool is_wanted)
+static bool check_option(const struct output *out, const struct budget_step *step, const char *option,
+                         const char *value, bool is_taken, bool is_required)
 {
-    if (is_given && !is_wanted) output_error(out, "%s does not apply to %s", option, step->name);
-    if (!is_given && is_wanted) output_error(out, "%s needs %s", step->name, option);
-    return is_given == is_wanted;
+    if (value && !is_taken) output_error(out, "%s does not apply to %s", option, step->name);
+    if (!value && is_required) output_error(out, "%s needs %s", step->name, option);
+    return value ? is_taken : !is_required;
 }
 
 static int count_items(const char *list)
@@ -47,13 +47,28 @@ static int count_items(const char *list)
     return count;
 }
 
+static bool read_format(const struct options *o, const struct output *out, struct order *order)
+{
+    static const char *const formats[] = { [REPORT_TABLE] = "table", [REPORT_CSV] = "csv", [REPORT_JSON] = "json" };
+    const char *format = o->flags.format;
+    for (order->format = o->json ? REPORT_JSON : REPORT_TABLE; order->format <= REPORT_JSON; order->format++) {
+        if (!format || bytes_equal_folded(bytes_of_text(format), formats[order->format])) return true;
+    }
+    return output_refuse(out, "--format", format, o->json ? "json, since --json is given" : "table, csv, json");
+}
+
 static bool read_options(const struct options *o, const struct output *out, struct order *order)
 {
-    const struct step *step = order->step;
+    const struct budget_step *step = order->step;
     const char *caps = o->flags.cap, *level = o->flags.consistency;
-    if (!check_option(out, step, "--id", o->id, !step->is_read) ||
-        !check_option(out, step, "--ttl", o->ttl, step->has_ttl) ||
-        !check_option(out, step, "--cap", caps, caps && step->has_caps))
+    for (enum budget_argument i = 0; i < ARGUMENT_COUNT; i++) {
+        if (option_names[i] && !check_option(out, step, option_names[i], order->arguments[i],
+                                             budget_step_takes(step, i), step->required >> i & 1))
+            return false;
+    }
+    if (!check_option(out, step, "--cap", caps, step->has_caps, false) ||
+        !check_option(out, step, "--format", o->flags.format, step->result != RESULT_STATE, false) ||
+        !read_format(o, out, order))
         return false;
     if (caps && count_items(caps) != order->names_count)
         return output_refuse(out, "--cap", caps, "one number for each budget, separated by commas");
@@ -65,41 +80,85 @@ static bool read_options(const struct options *o, const struct output *out, stru
            output_refuse(out, "--ttl", o->ttl, "a duration such as 500ms, 60s or 7d");
 }
 
-static bool read_order(const struct options *o, const struct output *out, struct order *order)
+static bool read_operands(const struct options *o, const struct output *out, struct order *order)
 {
-    for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
-        if (strcmp(o->words[0], steps[i].name) == 0) order->step = &steps[i];
+    static const char *const names[] = { [NAMES_NONE] = "[PREFIX|PATTERN | --match PATTERN]", "NAME", "NAME..." };
+    const struct budget_step *step = order->step;
+    const bool is_list = step->names == NAMES_NONE;
+    for (enum budget_argument i = ARGUMENT_COUNT; i-- > 0;) {
+        if (step->required >> i & 1 && !option_names[i] && order->names_count > 0)
+            order->arguments[i] = order->names[--order->names_count];
     }
-    const struct step *step = order->step;
-    if (!step) {
-        (void)output_refuse(out, "STEP", o->words[0], STEP_NAMES);
+    const int names_max = step->names == NAMES_SEVERAL ? o->words_count : !is_list || !o->flags.match;
+    if (order->names_count < !is_list || order->names_count > names_max) {
+        output_error(out, "usage: quipu budget %s %s%s%s", step->name, names[step->names],
+                     budget_step_takes(step, ARGUMENT_AMOUNT) ? " AMOUNT" : "",
+                     budget_step_takes(step, ARGUMENT_ALLOWANCE) ? " ALLOWANCE PERIOD" : "");
         return false;
     }
-    order->names = o->words + 1;
-    order->names_count = o->words_count - 1 - step->has_amount;
-    if (order->names_count == 0 || (step->is_read && order->names_count > 1)) {
-        output_error(out, "usage: quipu budget %s NAME%s%s", step->name, step->is_read ? "" : "...",
-                     step->has_amount ? " AMOUNT" : "");
-        return false;
-    }
-    for (int i = 0; i < order->names_count; i++) {
+    for (int i = 0; i < order->names_count && !is_list; i++) {
         if (!name_is_valid(out, order->names[i])) return false;
     }
-    return read_options(o, out, order);
+    return true;
+}
+
+/* Why the text is probably a mistake, or NULL. Numbers and punctuation are normal in an id. */
+static const char *oddity_of(const char *word, bool is_name)
+{
+    const struct bytes text = bytes_of_text(word);
+    if (cell_is_binary(text)) return "has unprintable characters";
+    if (text_trim(text).len < text.len) return "starts or ends with white space";
+    if (!is_name) return NULL;
+    if (cell_is_numeric(text)) return "looks like a number";
+    if (strchr(word, ',')) return "looks like a list";
+    /* These two bytes start the typographic dashes and quotes, and the currency signs. */
+    const bool is_stray = strchr(STRAY_PUNCTUATION "\xc2\xe2", *word) || strchr(STRAY_PUNCTUATION, word[text.len - 1]);
+    return is_stray ? "starts or ends with punctuation" : NULL;
+}
+
+/* Any word before the amount is a budget, so "topup acme 1 500" is valid. Earlier releases accept it too. */
+static void warn_of_oddities(const struct output *out, const struct order *order)
+{
+    const char *amount = order->arguments[ARGUMENT_AMOUNT];
+    struct buffer names = { 0 };
+    for (int i = 0; i < order->names_count; i++) buffer_printf(&names, "%s\"%s\"", i ? " and " : "", order->names[i]);
+    const char *list = ask_path(&names);
+    for (int i = 0; i <= order->names_count; i++) {
+        const bool is_name = i < order->names_count;
+        const char *word = is_name ? order->names[i] : order->arguments[ARGUMENT_ID];
+        const char *oddity = word ? oddity_of(word, is_name) : NULL;
+        if (oddity)
+            output_error(out, "warning: the %s \"%s\" %s; this %s%s%s applies to %s", is_name ? "name" : "id", word,
+                         oddity, order->step->name, amount ? " of " : "", amount ? amount : "", list ? list : "it");
+    }
+    buffer_release(&names);
 }
 
 /* --- The request --- */
 
-/* As ask_path. */
-static const char *path_of(const struct options *o, const struct order *order, struct buffer *ret_path)
+static void add_parameter(struct buffer *path, const char *name, struct bytes value)
 {
-    buffer_text(ret_path, "/v1/budgets/");
-    client_escape(ret_path, bytes_of_text(order->names[0]));
-    if (!order->step->is_read) buffer_printf(ret_path, "/%s", order->step->name);
+    buffer_printf(path, "&%s=", name);
+    client_escape(path, value);
+}
+
+/* As ask_path. */
+static const char *path_of(const struct options *o, const struct order *order, const char *cursor,
+                           struct buffer *ret_path)
+{
+    const struct budget_step *step = order->step;
+    buffer_text(ret_path, step->names == NAMES_NONE ? "/v1/budgets" : "/v1/budgets/");
+    if (step->names != NAMES_NONE) client_escape(ret_path, bytes_of_text(order->names[0]));
+    if (step->names == NAMES_SEVERAL || step == &budget_steps[BUDGET_HISTORY])
+        buffer_printf(ret_path, "/%s", step->name);
     buffer_printf(ret_path, "?consistency=%s", o->flags.consistency ? o->flags.consistency : "strict");
-    if (order->step->is_read && o->flags.cap) {
-        buffer_text(ret_path, "&cap=");
-        client_escape(ret_path, bytes_of_text(o->flags.cap));
+    if (!step->writes && o->flags.cap) add_parameter(ret_path, "cap", bytes_of_text(o->flags.cap));
+    if (step->result == RESULT_PAGE) add_parameter(ret_path, "limit=1000&cursor", bytes_of_text(cursor));
+    if (step->names == NAMES_NONE) {
+        const struct selector s = selection_at(
+            &(struct options){ .match = o->flags.match, .words = o->words + 1, .words_count = order->names_count }, 0);
+        add_parameter(ret_path, "prefix", selector_prefix(&s));
+        if (s.pattern) add_parameter(ret_path, "match", bytes_of_text(s.pattern));
     }
     return ask_path(ret_path);
 }
@@ -117,10 +176,14 @@ static bool take_cap(json_t *object, const char **caps)
 /* NULL if an argument is not UTF-8, or without memory. */
 static json_t *body_of(const struct options *o, const struct order *order)
 {
-    const char *caps = o->flags.cap, *amount = order->step->has_amount ? order->names[order->names_count] : NULL;
-    json_t *body = json_pack("{s:s,s:s*,s:[]}", "id", o->id, "amount", amount, "budgets");
-    bool is_whole = body && (!amount || json_object_get(body, "amount")) && take_cap(body, &caps);
-    if (is_whole && o->ttl) is_whole = json_object_set_new(body, "ttl_ms", json_integer(order->ttl_ms)) == 0;
+    const char *caps = o->flags.cap;
+    json_t *body = order->names_count > 1 ? json_pack("{s:[]}", "budgets") : json_object();
+    bool is_whole = body && take_cap(body, &caps);
+    for (enum budget_argument i = 0; is_whole && i < ARGUMENT_COUNT; i++) {
+        if (!order->arguments[i]) continue;
+        json_t *value = i == ARGUMENT_TTL ? json_integer(order->ttl_ms) : json_string(order->arguments[i]);
+        is_whole = json_object_set_new(body, budget_argument_names[i], value) == 0;
+    }
     for (int i = 1; is_whole && i < order->names_count; i++) {
         json_t *budget = json_pack("{s:s}", "name", order->names[i]);
         is_whole = json_array_append_new(json_object_get(body, "budgets"), budget) == 0 && take_cap(budget, &caps);
@@ -148,61 +211,98 @@ static json_t *ask_any_node(const struct options *o, const struct output *out, s
     return response;
 }
 
-/* --- The response. These return false if it lacks a member. --- */
+/* --- The responses --- */
 
-static bool show_balance(struct output *out, const json_t *response)
+/* Takes the response, and returns its cursor: empty after the last page, NULL if the response is malformed. */
+static const char *keep_response(struct order *order, json_t *response)
 {
-    static const char *const titles[] = { "SPENT", "HELD", "AVAILABLE", "CAP" };
-    static const char *const members[] = { "spent", "held", "available", "cap" };
-    const size_t count = sizeof members / sizeof *members;
-    for (size_t i = 0; i < count; i++) {
-        if (!ask_text(response, members[i])) return false;
+    if (json_array_append_new(order->responses, response) != 0) order->rows.failed = true;
+    if (order->rows.failed) return "";
+    const bool is_page = order->step->result == RESULT_PAGE;
+    const json_t *page = json_object_get(response, order->step->names == NAMES_NONE ? "budgets" : "history");
+    for (size_t i = 0; i < (is_page ? json_array_size(page) : 1); i++) {
+        const json_t *row = is_page ? json_array_get(page, i) : response;
+        buffer_bytes(&order->rows, bytes_of((const void *)&row, sizeof(json_t *)));
     }
-    struct sheet sheet;
-    sheet_init(&sheet, titles, count);
-    for (size_t i = 0; i < count; i++) sheet_cell(&sheet, bytes_of_text(ask_text(response, members[i])), COLOUR_NONE);
-    sheet_end(&sheet, out);
-    return true;
+    if (is_page && !json_is_array(page)) return NULL;
+    return is_page && json_object_get(response, "cursor") ? ask_text(response, "cursor") : "";
 }
 
-static bool show_state(struct output *out, const json_t *response)
+static int ask_pages(const struct options *o, struct output *out, void *context)
 {
-    const char *state = ask_text(response, "state");
-    if (!state) return false;
-    output_shown(out, bytes_of_text(state));
-    buffer_u8(&out->text, '\n');
-    return true;
+    struct order *order = context;
+    const struct budget_step *step = order->step;
+    json_t *body = step->required ? body_of(o, order) : NULL;
+    if (step->required && !body) {
+        output_error(out, "all arguments except the first name must be UTF-8");
+        return EXIT_USAGE;
+    }
+    struct question q = { .method = !step->writes                  ? "GET"
+                                    : step->names == NAMES_SEVERAL ? "POST"
+                                    : body                         ? "PUT"
+                                                                   : "DELETE",
+                          .body = body,
+                          .key = step->names == NAMES_NONE ? NULL : order->names[0],
+                          .db = o->db,
+                          .indeterminate_hint = step->writes ? "repeat the command to learn its outcome" : NULL };
+    int status = EXIT_OK;
+    for (const char *cursor = NULL; status == EXIT_OK && (!cursor || *cursor);) {
+        struct buffer path = { 0 };
+        q.path = path_of(o, order, cursor ? cursor : "", &path);
+        json_t *response = ask_any_node(o, out, q);
+        buffer_release(&path);
+        const char *next = response ? keep_response(order, response) : NULL;
+        if (!next || (cursor && strcmp(next, cursor) == 0))
+            status = response ? ask_report_unexpected(out, &o->node) : EXIT_FAILED;
+        cursor = next;
+    }
+    json_decref(body);
+    return status;
 }
 
-static int show(const struct options *o, struct output *out, const struct step *step, const json_t *response)
+static int show(const struct options *o, struct output *out, const struct order *order)
 {
-    if (o->json)
-        output_json(out, response);
-    else if (!(step->is_read ? show_balance(out, response) : show_state(out, response)))
+    const json_t **rows = (void *)order->rows.ptr, *first = json_array_get(order->responses, 0);
+    const size_t count = order->rows.len / sizeof(json_t *);
+    const char *state = ask_text(first, "state");
+    if (order->rows.failed) {
+        out->text.failed = true;
+    } else if (order->step->result != RESULT_PAGE && o->json) {
+        output_json(out, first);
+    } else if (order->step->result == RESULT_STATE && state) {
+        output_shown(out, bytes_of_text(state));
+        buffer_u8(&out->text, '\n');
+    } else if (order->step->result == RESULT_STATE ||
+               !budget_rows_print(order->step, rows, count, order->format, out)) {
         return ask_report_unexpected(out, &o->node);
-    return EXIT_OK;
+    }
+    int status = EXIT_OK;
+    for (size_t i = 0; i < count; i++) {
+        const char *error = ask_text(rows[i], "error"), *name = ask_text(rows[i], "name");
+        if (error) output_error(out, "cannot read the budget %s: %s", name ? name : "with a binary name", error);
+        if (error) status = EXIT_FAILED;
+    }
+    return status;
 }
 
 int subcommand_budget(const struct options *o, struct output *out)
 {
-    struct order order = { 0 };
-    if (!read_order(o, out, &order)) return EXIT_USAGE;
-    json_t *body = order.step->is_read ? NULL : body_of(o, &order);
-    if (!body && !order.step->is_read) {
-        output_error(out, "the id, the amounts and the names of further budgets must be UTF-8");
-        return EXIT_USAGE;
-    }
-    struct buffer path = { 0 };
-    const struct question q = { .method = body ? "POST" : "GET",
-                                .path = path_of(o, &order, &path),
-                                .body = body,
-                                .key = order.names[0],
-                                .db = o->db,
-                                .indeterminate_hint = body ? "repeat the command to learn its outcome" : NULL };
-    json_t *response = ask_any_node(o, out, q);
-    const int status = response ? show(o, out, order.step, response) : EXIT_FAILED;
-    json_decref(response);
-    json_decref(body);
-    buffer_release(&path);
+    struct order order = { .step = budget_step_find(bytes_of_text(o->words[0])),
+                           .names = o->words + 1,
+                           .names_count = o->words_count - 1,
+                           .arguments = { [ARGUMENT_ID] = o->id,
+                                          [ARGUMENT_TTL] = o->ttl,
+                                          [ARGUMENT_ZONE] = o->flags.zone,
+                                          [ARGUMENT_START] = o->flags.start,
+                                          [ARGUMENT_MATCH] = o->flags.match } };
+    if (!order.step) (void)output_refuse(out, "STEP", o->words[0], STEP_NAMES);
+    if (!order.step || !read_operands(o, out, &order) || !read_options(o, out, &order)) return EXIT_USAGE;
+    if (order.step->writes) warn_of_oddities(out, &order);
+    order.responses = json_array();
+    int status = order.step->names == NAMES_NONE ? fan_out(o, out, FAN_OUT_UNTIL_FAILURE, ask_pages, &order)
+                                                 : ask_pages(o, out, &order);
+    if (status == EXIT_OK) status = show(o, out, &order);
+    json_decref(order.responses);
+    buffer_release(&order.rows);
     return status;
 }

@@ -3,6 +3,7 @@ cli_sources += files(
   'backup.c',
   'bench.c',
   'budget.c',
+  'budget_rows.c',
   'check.c',
   'cluster.c',
   'contributions.c',

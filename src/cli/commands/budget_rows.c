@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/commands/budget_rows.h"
+
+#include "cli/ask.h"
+#include "cli/transfer/cell.h"
+#include "os/text.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+
+#define COLUMNS_MAX 11u
+#define BALANCE_COLUMNS 0x1eu /* spent to cap, as bits */
+#define SHEET_ROWS_MAX 1000u  /* aligning a sheet takes quadratic time */
+
+static const char *const budget_columns[COLUMNS_MAX] = { "name",       "spent",     "held",      "available",
+                                                         "cap",        "allowance", "period",    "period_spent",
+                                                         "period_end", "expiring",  "expires_at" };
+static const char *const history_columns[COLUMNS_MAX] = { "type",  "id",  "amount",    "at",   "expires_at",
+                                                          "start", "end", "allowance", "spent" };
+
+static int by_name(const void *a, const void *b)
+{
+    uint8_t rooms[2][NAME_BYTES_MAX];
+    struct bytes names[2];
+    REQUIRE(ask_bytes(*(const json_t *const *)a, "name", rooms[0], &names[0]) &&
+            ask_bytes(*(const json_t *const *)b, "name", rooms[1], &names[1]));
+    return bytes_compare(names[0], names[1]);
+}
+
+/* As in a report of meters, an apostrophe keeps a spreadsheet from evaluating the text or turning 007 into 7. */
+static void put_csv_text(struct output *out, struct bytes text)
+{
+    const bool is_verbatim = !out->table && !cell_is_binary(text);
+    size_t numeric = 0;
+    while (numeric < text.len && text.ptr[numeric] && strchr("0123456789.,:/ eE%+-", text.ptr[numeric])) numeric++;
+    const bool is_number = numeric > 0 && numeric == text.len && !isalpha(text.ptr[0]);
+    buffer_text(&out->text, is_number || cell_is_formula(text) ? "\"'" : "\"");
+    while (text.len > 0) {
+        char shown[TEXT_CHARACTER_BYTES_MAX];
+        const uint8_t *first = text.ptr;
+        const size_t len = text_show_next(&text, shown);
+        if (*first == '"') buffer_u8(&out->text, '"');
+        buffer_bytes(&out->text, is_verbatim ? bytes_of(first, (size_t)(text.ptr - first)) : bytes_of(shown, len));
+    }
+    buffer_u8(&out->text, '"');
+}
+
+/* Without a sheet, as CSV. A table that is piped may go into a spreadsheet too. */
+static void put_cell(struct output *out, struct sheet *sheet, const json_t *row, const char *member)
+{
+    uint8_t room[1 + NAME_BYTES_MAX] = { '\'' };
+    struct bytes text;
+    const bool exists = ask_bytes(row, member, room + 1, &text) && text.len <= NAME_BYTES_MAX;
+    const bool is_user_text = exists && (strcmp(member, "name") == 0 || strcmp(member, "id") == 0);
+    if (sheet && is_user_text && !out->table && cell_is_formula(text)) {
+        memmove(room + 1, text.ptr, text.len);
+        text = bytes_of(room, text.len + 1);
+    }
+    if (sheet) sheet_cell(sheet, exists ? text : bytes_of_text("-"), COLOUR_NONE);
+    if (!sheet && exists) (is_user_text ? put_csv_text : output_shown)(out, text);
+}
+
+static void put_rows(struct output *out, const json_t **rows, size_t count, const char **members, bool is_csv)
+{
+    char capitals[COLUMNS_MAX][16] = { 0 };
+    const char *titles[COLUMNS_MAX];
+    size_t columns = 0;
+    for (; members[columns]; columns++) {
+        for (size_t i = 0; members[columns][i]; i++) capitals[columns][i] = (char)toupper(members[columns][i]);
+        titles[columns] = capitals[columns];
+        if (is_csv) buffer_printf(&out->text, "%s%s", members[columns], members[columns + 1] ? "," : "\r\n");
+    }
+    struct sheet sheet;
+    for (size_t i = 0; i < count; i++) {
+        if (i % SHEET_ROWS_MAX == 0) sheet_init(&sheet, titles, columns);
+        for (const char **member = members; *member; member++) {
+            put_cell(out, is_csv ? NULL : &sheet, rows[i], *member);
+            if (is_csv) buffer_text(&out->text, member[1] ? "," : "\r\n");
+        }
+        if (!is_csv && (i + 1 == count || (i + 1) % SHEET_ROWS_MAX == 0)) sheet_end(&sheet, out);
+    }
+}
+
+/* A terminal shows the columns that are used. Scripts get all, in fixed places, except that a single budget with only a
+ * balance has the four columns of release 0.6.0. */
+bool budget_rows_print(const struct budget_step *step, const json_t **rows, size_t count, enum report_format format,
+                       struct output *out)
+{
+    const bool is_one = step->result == RESULT_ROW, is_list = step->names == NAMES_NONE;
+    const char *const *columns = is_one || is_list ? budget_columns : history_columns;
+    const char *members[COLUMNS_MAX + 1] = { 0 };
+    uint8_t room[NAME_BYTES_MAX];
+    uint32_t used = 0;
+    for (size_t i = 0; i < count; i++) {
+        uint32_t has = 0;
+        for (uint32_t c = is_one; c < COLUMNS_MAX && columns[c]; c++)
+            has |= (uint32_t)ask_bytes(rows[i], columns[c], room, &(struct bytes){ 0 }) << c;
+        if (is_one ? ~has & BALANCE_COLUMNS : ~has & 1) return false;
+        used |= has;
+    }
+    if (format == REPORT_CSV || !(out->table || used == BALANCE_COLUMNS)) used = ~0u;
+    for (uint32_t c = is_one, shown = 0; c < COLUMNS_MAX; c++) {
+        if (used >> c & 1) members[shown++] = columns[c];
+    }
+    if (is_list && count > 0) qsort((void *)rows, count, sizeof(json_t *), by_name);
+    for (size_t i = 0; format == REPORT_JSON && i < count; i++) output_json(out, rows[i]);
+    if (format != REPORT_JSON) put_rows(out, rows, count, members, format == REPORT_CSV);
+    return true;
+}
