@@ -145,14 +145,12 @@ static void describe_allowance(const struct allowance *a, struct buffer *out)
 static void set_allowance(struct budget_run *r, struct ledger *l)
 {
     struct allowance a;
-    const struct allowance old = l->credits.allowance;
+    const struct allowance old = l->terms.credits.allowance;
     read_allowance(r, &a);
     spending_require_terms(r);
-    if (!l->has_terms) run_require_memory(r);
+    if (!l->terms.exist) run_require_memory(r);
     if (r->err == ERR_OK) ledger_set_allowance(l, &a);
-    if (r->err != ERR_OK ||
-        (a.amount == old.amount && a.period == old.period && !strcmp(a.zone, old.zone) && !strcmp(a.start, old.start)))
-        return;
+    if (r->err != ERR_OK || allowance_equal(&a, &old)) return;
     describe_allowance(&a, run_text(r));
     if (run_note(r, buffer_end(&r->text)))
         command_audit_key(r->context, AUDIT_BUDGET_ALLOWANCE, r->context->db, l->name, buffer_view(&r->text));

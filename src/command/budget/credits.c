@@ -84,12 +84,22 @@ static enum err reserve_grant(struct credits *t)
     return mem_reserve(&t->grants, &t->cap, t->count + 1, sizeof *t->grants);
 }
 
-struct grant *credits_current_period(const struct credits *t)
+static struct grant *find_grant(const struct credits *t, int64_t id)
 {
     for (uint32_t i = 0; i < t->count; i++) {
-        if (t->grants[i].renews) return &t->grants[i];
+        if (t->grants[i].id == id) return &t->grants[i];
     }
     return NULL;
+}
+
+struct grant *credits_current_period(const struct credits *t)
+{
+    return find_grant(t, 0);
+}
+
+bool credits_have_grant(const struct credits *t, int64_t id)
+{
+    return find_grant(t, id) != NULL;
 }
 
 decimal credits_balance(const struct credits *t, decimal lasting)
@@ -150,7 +160,7 @@ void credits_divide(struct credits *t, decimal spent, decimal lasting)
 
 static void insert_period(struct credits *t, struct span_ms period, decimal used)
 {
-    insert_grant(t, (struct grant){ period.end_ms, period.start_ms > 0 ? t->allowance.amount : 0, used, true });
+    insert_grant(t, (struct grant){ period.end_ms, period.start_ms > 0 ? t->allowance.amount : 0, used, 0 });
 }
 
 struct past_period credits_advance(struct credits *t, int64_t now_ms, const struct time_zone *zone, decimal lasting)
@@ -158,7 +168,7 @@ struct past_period credits_advance(struct credits *t, int64_t now_ms, const stru
     struct past_period past = { 0 };
     while (t->count > 0 && t->grants[0].end_ms <= now_ms) {
         const struct grant ended = remove_grant(t, t->grants);
-        if (!ended.renews) continue;
+        if (ended.id != 0) continue;
         if (t->spent > t->period_base && t->period_start_ms > 0)
             past = (struct past_period){ t->period_start_ms, ended.end_ms, ended.amount, t->spent - t->period_base };
         /* A period without a step changes nothing, unless it pays a debt. */
@@ -177,15 +187,17 @@ bool credits_make_room(struct credits *t)
 {
     for (uint32_t i = t->count, used_up = 0; i-- > 0;) {
         struct grant *g = &t->grants[i];
-        if (!g->renews && grant_left(g) == 0 && ++used_up > USED_UP_GRANTS_MAX) (void)remove_grant(t, g);
+        if (g->id == 0 || grant_left(g) > 0 || ++used_up <= USED_UP_GRANTS_MAX) continue;
+        const int64_t end_ms = remove_grant(t, g).end_ms;
+        if (end_ms > t->dropped_until_ms) t->dropped_until_ms = end_ms;
     }
     return t->count < GRANTS_MAX + (t->allowance.period != PERIOD_NONE);
 }
 
-enum err credits_add_grant(struct credits *t, decimal amount, int64_t end_ms)
+enum err credits_add_grant(struct credits *t, struct grant g)
 {
     if (reserve_grant(t) != ERR_OK) return ERR_NOMEM;
-    insert_grant(t, (struct grant){ .end_ms = end_ms, .amount = amount });
+    insert_grant(t, g);
     t->recent = 0;
     return ERR_OK;
 }
@@ -207,21 +219,17 @@ enum err credits_set_allowance(struct credits *t, const struct allowance *a, int
 
 /* --- Storage (docs/internals/BUDGETS.md) --- */
 
-void credits_encode(const struct credits *t, struct buffer *out)
+bool allowance_equal(const struct allowance *a, const struct allowance *b)
 {
-    const struct allowance *a = &t->allowance;
-    const decimal amounts[] = { t->spent, t->covered, t->recent, t->period_base, a->amount };
-    for (size_t i = 0; i < sizeof amounts / sizeof *amounts; i++) word_add_amount(out, amounts[i]);
-    word_add_integer(out, t->period_start_ms);
+    return a->amount == b->amount && a->period == b->period && !strcmp(a->zone, b->zone) && !strcmp(a->start, b->start);
+}
+
+void allowance_encode(const struct allowance *a, struct buffer *out)
+{
+    word_add_amount(out, a->amount);
     word_add(out, bytes_of_text(budget_period_names[a->period]));
     word_add(out, bytes_of_text(a->zone[0] ? a->zone : NO_WORD));
     word_add(out, bytes_of_text(a->start[0] ? a->start : NO_WORD));
-    for (uint32_t i = 0; i < t->count; i++) {
-        word_add(out, bytes_of_text(t->grants[i].renews ? "allowance" : "topup"));
-        word_add_integer(out, t->grants[i].end_ms);
-        word_add_amount(out, t->grants[i].amount);
-        word_add_amount(out, t->grants[i].used);
-    }
 }
 
 static bool take_text(struct bytes *text, char ret_word[ALLOWANCE_WORD_BYTES])
@@ -232,29 +240,46 @@ static bool take_text(struct bytes *text, char ret_word[ALLOWANCE_WORD_BYTES])
     return true;
 }
 
-static bool take_time(struct bytes *text, int64_t *ret_ms)
+bool allowance_decode(struct bytes *text, struct allowance *ret_allowance)
 {
-    return word_take_integer(text, ret_ms) && *ret_ms >= 0 && (uint64_t)*ret_ms < METER_TIME_MAX;
+    struct allowance *a = ret_allowance;
+    *a = (struct allowance){ 0 };
+    if (!word_take_amount(text, &a->amount)) return false;
+    a->period = budget_period_find(word_take(text));
+    return take_text(text, a->zone) && take_text(text, a->start) &&
+           (!a->start[0] || calendar_parse(bytes_of_text(a->start), &(struct parsed_time){ 0 }));
+}
+
+void credits_encode(const struct credits *t, struct buffer *out)
+{
+    const decimal amounts[] = { t->spent, t->covered, t->recent, t->period_base };
+    const int64_t integers[] = { t->period_start_ms, t->topups_added, t->dropped_until_ms };
+    for (size_t i = 0; i < sizeof amounts / sizeof *amounts; i++) word_add_amount(out, amounts[i]);
+    for (size_t i = 0; i < sizeof integers / sizeof *integers; i++) word_add_integer(out, integers[i]);
+    allowance_encode(&t->allowance, out);
+    for (uint32_t i = 0; i < t->count; i++) {
+        word_add_integer(out, t->grants[i].id);
+        word_add_integer(out, t->grants[i].end_ms);
+        word_add_amount(out, t->grants[i].amount);
+        word_add_amount(out, t->grants[i].used);
+    }
 }
 
 enum err credits_decode(struct bytes text, struct credits *t)
 {
     *t = (struct credits){ 0 };
-    struct allowance *a = &t->allowance;
     bool is_valid = word_take_amount(&text, &t->spent) && word_take_amount(&text, &t->covered) &&
                     word_take_amount(&text, &t->recent) && word_take_amount(&text, &t->period_base) &&
-                    word_take_amount(&text, &a->amount) && take_time(&text, &t->period_start_ms);
-    a->period = budget_period_find(word_take(&text));
-    is_valid = is_valid && take_text(&text, a->zone) && take_text(&text, a->start) &&
-               (!a->start[0] || calendar_parse(bytes_of_text(a->start), &(struct parsed_time){ 0 }));
-    uint32_t renewing = 0;
+                    word_take_time(&text, &t->period_start_ms) && word_take_integer(&text, &t->topups_added) &&
+                    word_take_time(&text, &t->dropped_until_ms) && allowance_decode(&text, &t->allowance);
+    uint32_t allowances = 0;
     while (is_valid && text.len > 0) {
-        struct grant g = { .renews = bytes_equal(word_take(&text), bytes_of_text("allowance")) };
-        is_valid =
-            take_time(&text, &g.end_ms) && word_take_amount(&text, &g.amount) && word_take_amount(&text, &g.used);
+        struct grant g = { 0 };
+        is_valid = word_take_integer(&text, &g.id) && word_take_time(&text, &g.end_ms) &&
+                   word_take_amount(&text, &g.amount) && word_take_amount(&text, &g.used);
         if (reserve_grant(t) != ERR_OK) return ERR_NOMEM;
         insert_grant(t, g);
-        renewing += g.renews;
+        allowances += g.id == 0;
     }
-    return is_valid && renewing == (a->period != PERIOD_NONE) ? ERR_OK : ERR_CORRUPT;
+    return is_valid && allowances == (t->allowance.period != PERIOD_NONE) ? ERR_OK : ERR_CORRUPT;
 }

@@ -10,7 +10,7 @@
  *  (3) A refund goes back in the reverse order: to lasting credit for what it has paid since a grant last began, to the
  *      grants that have not ended, and to lasting credit for its earlier payments. The rest was paid by grants that
  *      have ended, and lapses.
- *  (4) The grants are ordered by their end, and exactly one of them renews if the budget has an allowance. */
+ *  (4) The grants are ordered by their end, and exactly one of them is the allowance if the budget has one. */
 #ifndef QUIPU_COMMAND_BUDGET_CREDITS_H
 #define QUIPU_COMMAND_BUDGET_CREDITS_H
 
@@ -32,10 +32,15 @@ struct allowance {
     char start[ALLOWANCE_WORD_BYTES]; /* as the client wrote it, for calendar_parse; empty: there is none */
 };
 
+bool allowance_equal(const struct allowance *a, const struct allowance *b);
+/* As words.h. */
+void allowance_encode(const struct allowance *a, struct buffer *out);
+bool allowance_decode(struct bytes *text, struct allowance *ret_allowance);
+
 struct grant {
     int64_t end_ms;
     decimal amount, used; /* `used` is the larger one after an allowance was lowered */
-    bool renews;
+    int64_t id;           /* a hash of the top-up's; 0: it is the allowance */
 };
 
 /* Zero-initialized, a budget has only lasting credit. */
@@ -44,8 +49,10 @@ struct credits {
     decimal covered; /* all that grants have paid */
     decimal recent;  /* what lasting credit has paid since a grant last began */
     struct allowance allowance;
-    int64_t period_start_ms; /* 0 before the allowance's start */
-    decimal period_base;     /* `spent` when the period began */
+    int64_t period_start_ms;  /* 0 before the allowance's start */
+    decimal period_base;      /* `spent` when the period began */
+    int64_t topups_added;     /* with a TTL; for the caller */
+    int64_t dropped_until_ms; /* the latest end of a top-up that was dropped before it */
     struct grant *grants;
     uint32_t count, cap;
 };
@@ -68,7 +75,8 @@ struct past_period credits_advance(struct credits *t, int64_t now_ms, const stru
 /* Drops all but the latest of the top-ups that are used up. False if GRANTS_MAX remain. */
 bool credits_make_room(struct credits *t);
 /* ERR_NOMEM. */
-MUST_USE enum err credits_add_grant(struct credits *t, decimal amount, int64_t end_ms);
+MUST_USE enum err credits_add_grant(struct credits *t, struct grant g);
+bool credits_have_grant(const struct credits *t, int64_t id);
 /* The current period keeps its spending, and ends as the new allowance says. ERR_NOMEM. */
 MUST_USE enum err credits_set_allowance(struct credits *t, const struct allowance *a, int64_t now_ms,
                                         const struct time_zone *zone);

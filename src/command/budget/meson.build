@@ -9,5 +9,6 @@ command_sources += files(
   'spending.c',
   'steps.c',
   'survey.c',
+  'terms.c',
   'words.c',
 )

@@ -178,15 +178,13 @@ void record_load(struct record *q)
 {
     struct budget_run *r = q->run;
     struct buffer text = { 0 };
-    struct key_room room;
     uint8_t names[ENDING_STEPS][ENDED_FIELD_BYTES];
     struct field fields[ENDING_STEPS];
     for (enum recorded_step step = 0; step < ENDING_STEPS; step++)
         fields[step].name = ended_field(q, step, names[step]);
     bool is_valid = load_hash(q, &text);
     for (uint32_t i = 0; i < ENDED_KEYS; i++) {
-        q->ended[i] =
-            run_read_fields(r, part_key(r->context, q->budget, PART_ENDED + i, &room), fields, ENDING_STEPS, &text);
+        q->ended[i] = run_read_fields(r, run_key(r, q->budget, PART_ENDED + i), fields, ENDING_STEPS, &text);
         for (enum recorded_step step = 0; step < ENDING_STEPS; step++)
             is_valid = is_valid && (!fields[step].text.ptr || take_ended(q, step, fields[step].text));
     }
@@ -273,9 +271,8 @@ void record_end(struct record *q, enum recorded_step step, decimal amount)
         add_others(q, PART_SPENT + 1, text); /* for a late cost */
     const uint32_t index = choose_ended_key(q);
     const int64_t retention = retention_ms(q), open_ms = retention / (ENDED_KEYS - 1) + 1;
-    struct key_room room;
     uint8_t field[ENDED_FIELD_BYTES];
-    run_write_field(r, part_key(r->context, q->budget, PART_ENDED + index, &room), ended_field(q, step, field),
+    run_write_field(r, run_key(r, q->budget, PART_ENDED + index), ended_field(q, step, field),
                     ttl_to_last(q, &q->ended[index], retention) > 0 ? retention + open_ms : 0);
     if (q->hash.exists) (void)run_delete_key(r, q->key);
 }

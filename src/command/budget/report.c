@@ -62,7 +62,7 @@ static void add_allowance(struct budget_call *call, const struct credits *t, con
 void report_budget(const struct ledger *l, decimal cap)
 {
     struct budget_call *call = l->run->call;
-    const struct credits *t = &l->credits;
+    const struct credits *t = &l->terms.credits;
     add_field(call, "name", l->name);
     add_amount(call, "spent", l->cost - l->refunds);
     add_amount(call, "held", l->held);
@@ -72,7 +72,7 @@ void report_budget(const struct ledger *l, decimal cap)
     decimal expiring = 0;
     int64_t first_ms = 0;
     for (uint32_t i = t->count; i-- > 0;) {
-        const decimal left = t->grants[i].renews ? 0 : grant_left(&t->grants[i]);
+        const decimal left = t->grants[i].id == 0 ? 0 : grant_left(&t->grants[i]);
         expiring += left;
         if (left > 0) first_ms = t->grants[i].end_ms;
     }
@@ -110,25 +110,18 @@ static void report_hold(struct budget_run *r, struct scored_member member)
 
 static void report_credit(struct budget_run *r, struct scored_member member)
 {
-    struct credit credit = { .kind =
-                                 bytes_equal(word_take(&member.name), bytes_of_text("refund")) ? "refund" : "topup" };
-    if (!word_take_amount(&member.name, &credit.amount) || !word_take_integer(&member.name, &credit.end_ms)) return;
-    credit.request = member.name;
-    add_credit(r->call, &credit, member.score, (double)credit.end_ms);
+    struct credit credit;
+    if (history_parse_credit(member.name, &credit)) add_credit(r->call, &credit, member.score, (double)credit.end_ms);
 }
 
 /* The script does not write the history, so its credits have no time. */
 static void report_undated_credit(struct budget_run *r, struct scored_member member)
 {
     struct credit credit;
-    struct key_room room;
     if (!entry_parse(member.name, &credit)) return;
     history_name_credit(run_text(r), &credit);
-    struct scored_member dated = { .name = buffer_view(&r->text) };
-    const struct key history = part_key(r->context, r->call->budgets[0].name, PART_HISTORY, &room);
     credit.request = request_key_id(credit.request);
-    if (run_note(r, buffer_end(&r->text)) &&
-        run_note(r, command_scores_get(r->context, history, &dated, 1, &(struct read_result){ 0 })) && !dated.exists)
+    if (!run_find_member(r, run_key(r, r->call->budgets[0].name, PART_HISTORY), buffer_view(&r->text)).exists)
         add_credit(r->call, &credit, 0, 0);
 }
 
@@ -189,11 +182,10 @@ static uint32_t read_section(struct budget_run *r, struct bytes name, struct pos
     const struct sorted_range range = { RANGE_BY_SCORE,      .low.score = low,   .high.score = high,
                                         .is_reversed = true, .is_limited = true, .offset = (uint64_t)at->skip,
                                         .limit = count };
-    struct key_room room;
     struct scored_page page = { 0 };
     uint32_t read = 0;
-    (void)run_note(r, command_range_read(r->context, part_key(r->context, name, sections[at->section].part, &room),
-                                         &range, &page, &(struct read_result){ 0 }));
+    (void)run_note(r, command_range_read(r->context, run_key(r, name, sections[at->section].part), &range, &page,
+                                         &(struct read_result){ 0 }));
     for (struct scored_member member; r->err == ERR_OK && scored_page_next(&page, &member); read++) {
         const int64_t score = fabs(member.score) < 0x1p62 ? (int64_t)ceil(member.score) : INT64_MAX;
         *at = (struct position){ at->section, score == at->score ? at->skip + 1 : 1, score };
@@ -208,7 +200,7 @@ static void report_latest_period(struct budget_run *r, struct bytes name)
 {
     struct ledger l;
     ledger_open(&l, r, name);
-    if (l.past.end_ms > 0) add_period(r->call, &l.past);
+    if (l.terms.past.end_ms > 0) add_period(r->call, &l.terms.past);
     ledger_close(&l);
 }
 

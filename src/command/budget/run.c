@@ -19,9 +19,9 @@ struct bytes name_join(struct bytes name, const char *suffix, struct key_room *r
     return bytes_of(room->bytes, name.len + len);
 }
 
-struct key part_key(const struct command_context *c, struct bytes name, enum budget_part part, struct key_room *room)
+struct key run_key(struct budget_run *r, struct bytes name, enum budget_part part)
 {
-    return command_key(c, name_join(name, part_suffixes[part], room));
+    return command_key(r->context, name_join(name, part_suffixes[part], &r->room));
 }
 
 lock_set parts_locks(const struct command_context *c, struct bytes name, enum budget_part end)
@@ -29,7 +29,7 @@ lock_set parts_locks(const struct command_context *c, struct bytes name, enum bu
     struct key_room room;
     lock_set locks = 0;
     for (enum budget_part part = 0; part < end; part++)
-        locks |= command_lock_of(c, part_key(c, name, part, &room).hash);
+        locks |= command_lock_of(c, command_hash(c, name_join(name, part_suffixes[part], &room)));
     return locks;
 }
 
@@ -50,6 +50,13 @@ bool run_refuse(struct budget_run *r, enum budget_refusal refusal, const char *f
     va_end(args);
     r->call->refusal = refusal;
     return run_note(r, ERR_INVALID);
+}
+
+void run_refuse_stored(struct budget_run *r, struct bytes name, enum budget_part part, struct bytes text,
+                       const char *expected)
+{
+    (void)run_refuse(r, REFUSAL_INVALID, "%.*s%s holds \"%.*s\" instead of %s", SHOWN(name, 245), part_suffixes[part],
+                     SHOWN(text, 40), expected);
 }
 
 static void list_keys(struct command_context *c, const void *request)
@@ -147,6 +154,53 @@ void run_write_field(struct budget_run *r, struct key key, struct bytes field, i
     struct member_value value = { .name = field };
     member_value_set(&value, buffer_view(&r->text));
     (void)run_note(r, command_fields_write(r->context, key, &write, &value, 1, &(struct read_result){ 0 }));
+}
+
+int64_t run_count_field(struct budget_run *r, struct key key, const char *field)
+{
+    int64_t sum = 0;
+    if (r->err == ERR_OK) (void)run_note(r, command_field_add(r->context, key, bytes_of_text(field), 1, &sum));
+    return sum;
+}
+
+uint32_t run_count_scores(struct budget_run *r, struct key key, double low, double high, int64_t *ret_length)
+{
+    const struct sorted_range range = { RANGE_BY_SCORE, .low.score = low, .high.score = high };
+    struct rank_span span = { 0 };
+    struct read_result set = { 0 };
+    if (r->err == ERR_OK && run_note(r, command_range_locate(r->context, key, &range, &span, &set)) && ret_length)
+        *ret_length = set.value;
+    return span.count;
+}
+
+void run_visit(struct budget_run *r, struct key key, const struct sorted_range *range, member_visitor *visit,
+               void *context)
+{
+    struct scored_page page = { 0 };
+    enum err err =
+        r->err != ERR_OK ? r->err : command_range_read(r->context, key, range, &page, &(struct read_result){ 0 });
+    for (; run_note(r, err); err = scored_page_advance(&page)) {
+        for (struct scored_member member; scored_page_next(&page, &member);) visit(context, member);
+        if (!page.rest) break;
+    }
+    scored_page_release(&page);
+}
+
+struct scored_member run_find_member(struct budget_run *r, struct key key, struct bytes name)
+{
+    struct scored_member member = { .name = name };
+    if (run_note(r, buffer_end(&r->text)))
+        (void)run_note(r, command_scores_get(r->context, key, &member, 1, &(struct read_result){ 0 }));
+    return member;
+}
+
+void run_remove_first(struct budget_run *r, struct key key, uint32_t count)
+{
+    const struct sorted_range range = { RANGE_BY_RANK, .high.rank = (int64_t)count - 1 };
+    struct scored_page page = { 0 };
+    REQUIRE(count > 0);
+    if (r->err == ERR_OK) (void)run_note(r, command_range_remove(r->context, key, &range, false, &page));
+    scored_page_release(&page);
 }
 
 struct scored_member run_write_member(struct budget_run *r, struct key key, struct score_write write, struct bytes name,

@@ -25,7 +25,6 @@ struct key_room {
 };
 /* The name followed by the suffix, as a view of *room. */
 struct bytes name_join(struct bytes name, const char *suffix, struct key_room *room);
-struct key part_key(const struct command_context *c, struct bytes name, enum budget_part part, struct key_room *room);
 /* The locks of the parts before `end`. */
 lock_set parts_locks(const struct command_context *c, struct bytes name, enum budget_part end);
 
@@ -36,6 +35,7 @@ struct budget_run {
     int64_t now_ms;
     bool writes;
     struct buffer text; /* the value that is being written; see run_text */
+    struct key_room room;
 };
 
 /* Opens the section. Fails with ERR_LOCKED if it has to wait for the keys of the call's budgets. */
@@ -48,6 +48,8 @@ bool run_note(struct budget_run *r, enum err err);
 /* Fails with ERR_INVALID. Returns false. */
 bool run_refuse(struct budget_run *r, enum budget_refusal refusal, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+void run_refuse_stored(struct budget_run *r, struct bytes name, enum budget_part part, struct bytes text,
+                       const char *expected);
 /* For "%.*s". */
 #define SHOWN(text, len_max) (int)lesser((text).len, (len_max)), (text).len > 0 ? (const char *)(text).ptr : ""
 
@@ -56,6 +58,8 @@ bool run_is_upgraded(const struct budget_run *r);
 /* Fails if the node has reached its memory limit, which the writes of a section ignore. */
 void run_require_memory(struct budget_run *r);
 
+/* Its name is valid until the next call. */
+struct key run_key(struct budget_run *r, struct bytes name, enum budget_part part);
 /* Clears r->text. */
 struct buffer *run_text(struct budget_run *r);
 
@@ -73,6 +77,17 @@ struct read_result run_read_fields(struct budget_run *r, struct key key, struct 
                                    struct buffer *room);
 /* Sets the field to r->text. A ttl_ms of 0 leaves the hash's TTL as it is. */
 void run_write_field(struct budget_run *r, struct key key, struct bytes field, int64_t ttl_ms);
+/* Adds 1 to the field, and returns the sum. */
+int64_t run_count_field(struct budget_run *r, struct key key, const char *field);
+
+/* The members with scores in this range. ret_length, unless NULL, gets the number of all. */
+uint32_t run_count_scores(struct budget_run *r, struct key key, double low, double high, int64_t *ret_length);
+typedef void member_visitor(void *context, struct scored_member member);
+void run_visit(struct budget_run *r, struct key key, const struct sorted_range *range, member_visitor *visit,
+               void *context);
+/* Returns it with `exists` and its score. */
+struct scored_member run_find_member(struct budget_run *r, struct key key, struct bytes name);
+void run_remove_first(struct budget_run *r, struct key key, uint32_t count);
 /* Returns the member with the results of the write. */
 struct scored_member run_write_member(struct budget_run *r, struct key key, struct score_write write, struct bytes name,
                                       double score);

@@ -200,7 +200,7 @@ static enum budget_state topup(struct spending *s)
     {
         if (ledger_has_credit(l, &credit)) continue;
         run_require_memory(r);
-        if (ttl_ms > 0 && !credits_make_room(&l->credits))
+        if (ttl_ms > 0 && !credits_make_room(&l->terms.credits))
             (void)run_refuse(r, REFUSAL_INVALID, "the budget %.*s has %u expiring top-ups, which is the limit",
                              SHOWN(l->name, 245), GRANTS_MAX);
     }
@@ -278,7 +278,7 @@ enum err spending_run(struct budget_run *r)
     if (action != BUDGET_REFUND) check_record(&s);
     for (uint32_t i = 0; i < call->count; i++) {
         ledger_open(&s.ledgers[i], r, call->budgets[i].name);
-        if (s.ledgers[i].has_terms && !follows_reservation(call)) spending_require_terms(r);
+        if (s.ledgers[i].terms.exist && !follows_reservation(call)) spending_require_terms(r);
     }
     if (r->err == ERR_OK) call->state = handlers[action](&s);
     for (uint32_t i = 0; i < call->count; i++) {

@@ -181,8 +181,7 @@ enum err survey_list(struct budget_run *r)
 
 static void delete_part(struct budget_run *r, struct bytes name, enum budget_part part)
 {
-    struct key_room room;
-    if (run_delete_key(r, part_key(r->context, name, part, &room))) r->call->state = BUDGET_IS_DELETED;
+    if (run_delete_key(r, run_key(r, name, part))) r->call->state = BUDGET_IS_DELETED;
 }
 
 /* One commit deletes all keys that fit a slice. The others are left to jobs, which cannot run in a section. If the
@@ -192,13 +191,11 @@ static bool delete_parts(struct budget_run *r, struct bytes name)
 {
     static const enum key_type types[PART_ENDED + 1] = { KEY_COUNTER, KEY_SORTED_SET, KEY_HASH, KEY_SORTED_SET,
                                                          KEY_HASH };
-    struct key_room room;
     bool is_large[PARTS] = { false };
     run_begin(r, parts_locks(r->context, name, PARTS), true);
     for (enum budget_part part = 0; part < PARTS && r->err == ERR_OK; part++) {
         struct read_result key;
-        if (!run_note(r, command_stat(r->context, part_key(r->context, name, part, &room), &key)) || !key.exists)
-            continue;
+        if (!run_note(r, command_stat(r->context, run_key(r, name, part), &key)) || !key.exists) continue;
         (void)run_note(r, key.type == types[lesser(part, PART_ENDED)] ? ERR_OK : ERR_WRONG_TYPE);
         is_large[part] = part != PART_SPENT && key.value > KEY_ATOMIC_MEMBERS_MAX;
     }
@@ -219,11 +216,10 @@ static bool delete_request(void *context, struct bytes key, const struct read_re
 {
     struct survey *s = context;
     struct budget_run *r = s->run;
-    struct key_room room;
     struct read_result sums;
     if (reading->type == KEY_HASH && has_any_field(r, key, recorded_step_names, RECORDED_STEPS) &&
-        run_note(r, command_peek(r->context, part_key(r->context, name_view(&s->name), PART_SUMS, &room), &sums)) &&
-        !sums.exists && run_delete_key(r, command_key(r->context, key)))
+        run_note(r, command_peek(r->context, run_key(r, name_view(&s->name), PART_SUMS), &sums)) && !sums.exists &&
+        run_delete_key(r, command_key(r->context, key)))
         r->call->state = BUDGET_IS_DELETED;
     return true;
 }

@@ -20,6 +20,11 @@ bool word_take_integer(struct bytes *text, int64_t *ret_integer)
     return bytes_to_int64(word_take(text), ret_integer) == ERR_OK;
 }
 
+bool word_take_time(struct bytes *text, int64_t *ret_ms)
+{
+    return word_take_integer(text, ret_ms) && *ret_ms >= 0 && (uint64_t)*ret_ms < METER_TIME_MAX;
+}
+
 void word_add(struct buffer *out, struct bytes word)
 {
     if (out->len > 0) buffer_u8(out, ' ');

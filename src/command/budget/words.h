@@ -10,6 +10,7 @@
 struct bytes word_take(struct bytes *text);
 bool word_take_amount(struct bytes *text, decimal *ret_amount);
 bool word_take_integer(struct bytes *text, int64_t *ret_integer);
+bool word_take_time(struct bytes *text, int64_t *ret_ms);
 
 /* These put a space before the word, unless the buffer is empty. */
 void word_add(struct buffer *out, struct bytes word);

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* terms: stores a budget's allowance, its expiring top-ups and its history. Private to this folder.
+ *
+ * The state of credits.h is one field of NAME:sums, so a merge keeps only one of two concurrent versions.
+ *  (1) Only strict steps write it.
+ *  (2) Two regions can still write it at once, when one takes over the other's budgets. So the allowance also has a
+ *      field of its own, and the expiring top-ups are counted. Loading restores what the surviving state lacks. */
+#ifndef QUIPU_COMMAND_BUDGET_TERMS_H
+#define QUIPU_COMMAND_BUDGET_TERMS_H
+
+#include "command/budget/credits.h"
+#include "command/budget/run.h"
+
+struct credit {
+    const char *kind;     /* "topup" or "refund" */
+    struct bytes request; /* the name of its key */
+    decimal amount;
+    int64_t end_ms; /* 0: it does not expire */
+};
+
+struct terms {
+    struct budget_run *run;
+    struct bytes name;
+    struct credits credits; /* the caller divides them after each change */
+    bool exist;             /* the budget has had an allowance or an expiring top-up */
+    bool have_changed;      /* otherwise than by a cost */
+    struct past_period past;
+};
+
+/* `state` is the field `terms`. Call terms_close also after an error. */
+void terms_load(struct terms *t, struct bytes state, decimal spent, decimal lasting);
+void terms_close(struct terms *t);
+
+void terms_set_allowance(struct terms *t, const struct allowance *a);
+/* For a new credit of any kind. */
+void terms_add_credit(struct terms *t, const struct credit *credit);
+
+/* The client's id in the name of a request's key. */
+struct bytes request_key_id(struct bytes request);
+/* A credit's member of the history, whose score is its time. Parsing it gives the bare id as the request. */
+void history_name_credit(struct buffer *out, const struct credit *credit);
+bool history_parse_credit(struct bytes member, struct credit *ret_credit);
+
+#endif
