@@ -112,7 +112,7 @@ static uint32_t evidence_of(struct budget_key k, const struct row *row)
 {
     const bool has_id = find(row->field, REQUEST_INFIX) && find(row->field, " ");
     if (k.is_request) return has_digest(row, k.name) || find(row->text, ":entries\",\"") ? PROVEN : 0;
-    if (k.part == SUMS && has_id) return PROVEN | CREDITED;
+    if (k.part == SUMS && has_id) return PROVEN | (find(row->text, "TTL") ? 0 : CREDITED); /* those have no entry */
     if (k.part == SUMS)
         return bytes_equal_folded(row->field, "version") || bytes_equal_folded(row->field, "cap") ? PROVEN : 0;
     return k.part == RECORD || (k.part == ENTRIES && has_id) ? PROVEN : 0;
@@ -157,9 +157,10 @@ bool budget_set_complete(struct budget_set *set, const struct output *out)
         const struct bytes name = reader_string(&r, NAME_BYTES_MAX);
         const uint32_t facts = facts_of(set, db, name);
         const bool is_likely = facts & PROVEN || (facts & ENTRIES && facts & SUMS && facts & OMITTED);
+        const bool is_deleted = !(facts & (SPENT | ENTRIES | SUMS)); /* its records have outlived it */
         if (is_whole(facts))
             set->databases |= 1U << db;
-        else if (is_likely && facts & TAKEN && partial++ == 0)
+        else if (is_likely && !is_deleted && facts & TAKEN && partial++ == 0)
             text_show(name, shown, sizeof shown);
     }
     if (partial > 0)
