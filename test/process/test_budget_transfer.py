@@ -124,6 +124,16 @@ def test_credit_that_ends(node, load, first, is_pipe):
     assert available(node, "b") == "120"
 
 
+def test_a_budget_is_recognized_late_at_the_end_of_a_batch(node, load):
+    step(node, "SET", "b", 100, "month")
+    rows = export(node)
+    assert '"allowance"' in rows.splitlines()[0]
+    later_steps(node)
+    load(node, "".join(json.dumps({"name": f"k{number}", "value": 1}) + "\n" for number in range(999)) + rows, *ALL,
+         is_pipe=True)
+    assert export(node, "--match", "b:*") == rows
+
+
 def test_a_budget_of_the_script_with_only_costs(node, load):
     script_step(node, "SETTLE", "b", "first", 1)
     rows = export(node)

@@ -129,6 +129,7 @@ void budget_set_load(struct budget_set *set, struct row *row, const struct pipel
 {
     const struct budget_key k = split_row(set, row);
     budget_set_add(set, row, true);
+    if (set->undecided && !bytes_equal(set->undecided->name, row->name)) set->undecided = NULL;
     if (!k.part || set->names.failed) return;
     const uint32_t facts = facts_of(set, row->db, k.name);
     if (facts & PROVEN && node->shards && !has_tag(k.name) && !set->lacks_tag) {
@@ -142,7 +143,9 @@ void budget_set_load(struct budget_set *set, struct row *row, const struct pipel
     }
     struct row_entry *key = row_table_add(&set->table, row_table_hash(row->name, DATABASES + row->db));
     const bool replaces = set->is_complete ? is_whole(facts) : (facts & (PROVEN | OMITTED)) == PROVEN;
-    row->starts_key |= replaces && k.part != SPENT && key->value == 0;
+    if (k.part != SPENT && key->value == 0) set->undecided = row;
+    if (replaces && set->undecided) set->undecided->starts_key = true;
+    if (replaces || set->is_complete) set->undecided = NULL;
     key->value = writes;
 }
 

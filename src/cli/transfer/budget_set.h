@@ -21,6 +21,7 @@ struct budget_set {
     struct buffer names;    /* a database and a string for each name; `failed` stands for the table too */
     uint32_t databases;     /* a bit for each that has a whole budget */
     bool is_complete;       /* all rows have been seen, so further ones are a second pass */
+    struct row *undecided;  /* in the loader's batch: the first row of a key whose next rows may prove a budget */
     bool has_budgets, lacks_tag;
 };
 

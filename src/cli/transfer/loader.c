@@ -363,6 +363,7 @@ static bool complete_sent(struct loader *l)
 static bool send_batch(struct loader *l)
 {
     if (l->filling.count == 0) return true;
+    l->budgets->undecided = NULL;
     if (!complete_sent(l)) return false;
     if (!l->uses_http && !(prepare(l, l->filling.rows[0].db) && check_batch(l, &l->filling))) return false;
     if (l->mode != LOADER_WRITE) {
@@ -438,13 +439,14 @@ bool loader_add(struct loader *l, const struct row *row)
     struct row *copy = &batch->rows[batch->count++];
     *copy = *row;
     l->has_items = row->is_item;
-    if (l->sets) budget_set_load(l->budgets, copy, &l->node, l->mode == LOADER_WRITE, l->out);
     copy->name = keep(batch, row->name);
     copy->field = keep(batch, row->field);
     copy->text = keep(batch, row->text);
     copy->event_id = keep(batch, row->event_id);
+    if (l->sets) budget_set_load(l->budgets, copy, &l->node, l->mode == LOADER_WRITE, l->out);
+    const size_t rows_max = l->budgets->undecided ? BATCH_ROWS : l->batch_rows;
     const size_t bytes_max = l->uses_http ? HTTP_NAME_BYTES : BATCH_NAME_BYTES;
-    return (batch->count < l->batch_rows && batch->names.len < bytes_max) || send_batch(l);
+    return (batch->count < rows_max && batch->names.len < bytes_max) || send_batch(l);
 }
 
 bool loader_flush(struct loader *l)
