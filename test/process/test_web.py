@@ -4,6 +4,7 @@ import csv
 import subprocess
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
+from urllib.parse import quote
 
 import pytest
 
@@ -65,7 +66,7 @@ def test_page_is_what_its_source_gives(tmp_path):
                    env=clean_environment({"NODE_PATH": str(modules)}))
     served = (ROOT / "src" / "http" / "routes" / "dashboard.html").read_bytes()
     assert made.read_bytes() == served, "run ./dev web, and commit src/http/routes/dashboard.html with its source"
-    assert len(served) < 130_000
+    assert len(served) < 140_000
     assert (modules / "uplot" / "LICENSE").read_text().strip() in served.decode()
     assert "://" not in (ROOT / "web" / "package-lock.json").read_text()
 
@@ -84,22 +85,180 @@ def test_page_names_its_shard_and_links_to_the_others(cluster, browser):
     browser.sees("10922-16383 (unreachable)", "#shards")
 
 
+def run_steps(client, *steps: str) -> None:
+    with client.pipeline(transaction=False) as pipe:
+        for step in steps:
+            pipe.execute_command("QUIPU.BUDGET", *step.split())
+        pipe.execute()
+
+
+def budgets(browser: Browser) -> list[str]:
+    return browser("page.locator('#budget-rows th').allInnerTexts()")
+
+
+def budget_cells(browser: Browser) -> list[list[str]]:
+    return browser("page.locator('#budget-rows tr').evaluateAll((rows) => "
+                   "rows.map((row) => [row.className, ...Array.from(row.cells, (cell) => cell.textContent)]))")
+
+
 def test_budget_is_one_row_with_its_balance(cluster, browser):
     [node] = wait_strict(cluster.start(1, "--data-dir", "none"))
     client = node.redis()
-    for words in ("TOPUP acme pay 100", "RESERVE acme r1 5 600000 BUDGET month CAP 50", "SETTLE acme r1 3.75",
-                  "RESERVE acme r2 20 600000 BUDGET month CAP 50"):
-        client.execute_command("QUIPU.BUDGET", *words.split())
-    client.zadd("contest:entries", {"ann": 1})
     browser.open(node)
-    browser.sees("76.25", row("acme"))
-    browser.sees("26.25", row("month"))
-    assert sorted(listed(browser)) == ["acme", "contest:entries", "month"]
-    browser.press("month")
-    browser.sees("Spent3.75Held20Available26.25With a cap of 50", "tr.detail")
-    browser.misses("Delete", "tr.detail button")
-    client.execute_command("QUIPU.BUDGET", "RELEASE", "acme", "r2")
-    browser.sees("Held0Available46.25", "tr.detail")
+    browser.press("Budgets")
+    browser.sees("No budgets yet")
+    run_steps(client, "TOPUP acme pay 100", "RESERVE acme r1 5 600000 BUDGET month CAP 50", "SETTLE acme r1 3.75",
+              "RESERVE acme r2 20 600000 BUDGET month CAP 50", "TOPUP big pay 123456789012345.000001",
+              "TOPUP broken pay 1", "TOPUP debt pay 1", "SETTLE debt r 1.5", "CHARGE gone r 2 CAP 2",
+              "SET later 7 day START 2100-01-01", "SET plan 1000 month START 2020-01-15", "CHARGE plan r 900")
+    client.set("broken:entries", "text")
+    end = node.http.get("/v1/budgets/plan").json["period_end"]
+    browser.sees("1 unreadable, 1 overdrawn, 1 used up, 1 with at most 10% left", "#budget-summary")
+    eventually(lambda: budget_cells(browser) == [
+        ["", "acme", "76.25", "23%", "3.75", "20", "", ""],
+        ["", "big", "123,456,789,012,345.000001", "0%", "0", "0", "", ""],
+        ["bad", "broken", "", "unreadable", "", "", "", ""],
+        ["bad", "debt", "-0.5", "overdrawn", "1.5", "0", "", ""],
+        ["uneasy", "gone", "0", "used up", "2", "0", "", ""],
+        ["", "later", "0", "0%", "0", "0", "7/day, not started", ""],
+        ["", "month", "26.25", "47%", "3.75", "20", "", ""],
+        ["uneasy", "plan", "100", "90%", "900", "0", "900 of 1,000/month", f"{end[:10]} 00:00"]], 15)
+    for name, detail in (("broken", "holds another type"), ("later", "starts on 2100-01-01 00:00 UTC"),
+                         ("plan", "100 of it is left"), ("month", "The cap is 50")):
+        browser.press(name)
+        browser.sees(detail, "tr.detail")
+    browser.sees("Holdr2until", ".history li")
+    for width in (1280, 1000, 700, 320):
+        browser("page.setViewportSize({ width: %, height: 800 })", width)
+        assert browser("page.evaluate(() => document.documentElement.scrollWidth)") == width
+    run_steps(client, "RELEASE acme r2")
+    browser.sees("month46.25", "#budget-rows tr")
+    browser.sees("No open holds", ".history")
+
+
+def test_thousands_of_budgets_are_paged_sorted_and_searched(cluster, browser):
+    [node] = wait_strict(cluster.start(1, "--data-dir", "none"))
+    names = [f"c:{number}:{'free' if number % 100 else 'paid'}" for number in range(1200)]
+    run_steps(node.redis(), *(f"CHARGE {name} r {number + 1} CAP 2000" for number, name in enumerate(names)),
+              "SETTLE c:7:free debt 2001", "TOPUP c:1199:free pay 9000")
+    run_steps(node.redis(db=2), *(f"TOPUP other:{number} pay 1" for number in range(10_001)))
+    browser.open(node)
+    browser.press("Budgets")
+    browser.sees("1 to 50 of 1,200", "#budget-range")
+    assert budgets(browser) == names[:50]
+    browser.press("Next", "#budgets")
+    assert budgets(browser) == names[50:100]
+    for order, second in (("Most used", 1198), ("Least available", 1198), ("Most spent", 1199)):
+        choose(browser, "#budget-order", order)
+        assert budgets(browser)[:2] == [names[7], names[second]]
+    browser.press(names[7])
+    run_steps(node.redis(), "SETTLE c:8:free debt 3000")
+    browser.sees("order paused", "#budget-held")
+    assert budgets(browser)[:2] == [names[7], names[1199]], "rows stay in place while one is open"
+    browser.fill("Filter by name or pattern", "*:paid")
+    eventually(lambda: budgets(browser) == names[::100][::-1], 15)
+    browser("page.reload().then(() => null)")
+    eventually(lambda: budgets(browser) == names[::100][::-1], 15)
+    browser.fill("Filter by name or pattern", "c:77:")
+    eventually(lambda: budgets(browser) == [names[77]], 15)
+    browser.fill("Filter by name or pattern", "")
+    choose(browser, "#budget-database", "2")
+    browser.sees("only the first 10,000 names", "#budget-summary")
+    browser.fill("Filter by name or pattern", "*:9999")
+    eventually(lambda: budgets(browser) == ["other:9999"], 15)
+
+
+def test_history_is_paged_and_names_and_ids_stay_text(cluster, browser):
+    [node] = wait_strict(cluster.start(1, "--data-dir", "none"))
+    client = node.redis(db=1)
+    for name, request in ((HOSTILE, HOSTILE), (b"\xff/?", b"\xfe"), ("..", "pay")):
+        client.execute_command("QUIPU.BUDGET", "TOPUP", name, request, "1234.5")
+    run_steps(client, *(f"TOPUP acme pay-{number} 1" for number in range(45)))
+    browser.open(node)
+    browser.press("Budgets")
+    choose(browser, "#budget-database", "1")
+    for name, text in ((HOSTILE, f"Top-up{HOSTILE}"), (r"\xff/?", r"Top-up\xfe"), ("..", "cannot send this name")):
+        browser.press(name)
+        browser.sees(text, ".history")
+    assert browser("page.locator('img').count()") == 0
+    browser.press("acme")
+    ids = "page.locator('.history li :nth-child(2)').allInnerTexts()"
+    for count in (20, 40):
+        eventually(lambda: len(browser(ids)) == count, 15)
+        browser("page.getByRole('button', { name: 'Show more' }).press('Enter')")
+    browser.misses("Show more", ".history button")
+    assert sorted(browser(ids)) == sorted(f"pay-{number}" for number in range(45))
+    assert browser("page.evaluate('document.activeElement.className')") == "history"
+
+
+def test_history_skips_empty_pages_and_shows_past_periods(cluster, browser):
+    [node] = wait_strict(cluster.start(1, "--data-dir", "none"))
+    run_steps(node.redis(), "SET acme 1000 day")
+    period = {"type": "period", "start": "2026-03-01T00:00:00Z", "end": "2026-03-02T00:00:00Z", "allowance": "1000",
+              "spent": "0.25"}
+    browser.open(node)
+    for cursor, page in (("", {"history": [], "cursor": "next"}), ("next", {"history": [period]})):
+        browser("page.route(new RegExp(%), (route) => route.fulfill({ json: % })).then(() => null)",
+                f"/history.*cursor={cursor}$", page)
+    browser.press("Budgets")
+    browser.press("acme")
+    browser.sees("Period2026-03-01 00:00 to 2026-03-02 00:000.25 of 1,000", ".history li")
+
+
+def test_keys_of_budgets_are_left_to_their_page(cluster, browser):
+    [node] = wait_strict(cluster.start(1, "--data-dir", "none"))
+    client = node.redis()
+    names = ["a:request:b", *(f"c{number}:paid" for number in range(40))]
+    run_steps(client, *(step for name in names for step in (
+        f"TOPUP {name} pay 100", f"SETTLE {name} r1 0.5", f"RESERVE {name} r:request:2 5 600000")))
+    client.execute_command("QUIPU.BUDGET", "TOPUP", b"\xff", "pay", 1)
+    client.pipeline().set("ads:spent", 5).zadd("contest:entries", {"ann": 1}).hset("ads:sums", "a", 1).execute()
+    ordinary = ["ads:spent", "ads:sums", "contest:entries"]
+    browser.open(node)
+    browser.sees(f"hidden ({client.dbsize() - len(ordinary)} of those found)", "#left-out")
+    assert sorted(listed(browser)) == ordinary
+    assert browser("page.locator('#total, #prefixes button').allInnerTexts()") == ["3", "ads: (2)"]
+    run_steps(client, "CHARGE ads r 1 CAP 10")
+    eventually(lambda: listed(browser) == ["contest:entries"], 30)
+    browser.fill("Filter by prefix or pattern", "*:paid")
+    browser.press("Search the budgets")
+    eventually(lambda: budgets(browser) == names[1:], 15)
+
+
+def test_keys_stay_visible_if_the_budgets_cannot_be_listed(cluster, browser):
+    node = cluster.new().start()
+    browser.open(node)
+    browser("page.route('**/v1/budgets?*', (route) => route.fulfill({ status: 404 })).then(() => null)")
+    node.increment(5, "ads:spent")
+    browser.sees("5", row("ads:spent"))
+    browser.press("Budgets")
+    browser.sees("Cannot list the budgets: HTTP 404", "#budget-message")
+
+
+def test_budgets_page_shows_what_the_user_may_read(cluster, browser):
+    users = cluster.folder / "users"
+    users.write_text(f"rob reader user: {hash_of('rob-reads')}\nann writer * {hash_of('ann-writes')}\n")
+    node = cluster.new("--users-file", users).start()
+    for name in ("user:1", "other"):
+        node.redis(username="ann", password="ann-writes").hset(f"{name}:sums", "cap", 5)
+    browser.open(node)
+    log_in(browser, "rob", "rob-reads")
+    browser.press("Budgets")
+    browser.press("user:1")
+    browser.sees("No open holds", ".history")
+    assert budgets(browser) == ["user:1"]
+
+
+def test_budgets_page_says_that_it_covers_one_shard(cluster, browser):
+    shards = start_shards(cluster, 2, 1)
+    names = [f"{{{shard.key()}}}" for shard in shards]
+    for shard, name in zip(shards, names):
+        path = f"/v1/budgets/{quote(name)}/topup"
+        eventually(lambda: shard.nodes[0].http.post(path, {"id": "pay", "amount": 1}).status == 200, 15)
+    browser.open(shards[0].nodes[0])
+    browser.press("Budgets")
+    browser.sees("1 in shard 0-8191", "#budget-total")
+    assert budgets(browser) == names[:1]
 
 
 def test_page_follows_what_others_count(cluster, browser):

@@ -1,101 +1,141 @@
 // SPDX-License-Identifier: Apache-2.0
-/* budgets: the keys of a budget (packaging/scripts/holds.lua) are listed as one row, which is that of NAME:sums. */
-import { make } from './dom';
-import type { Key } from './key';
-import { escaped, fitsInPath, shown, type Named } from './names';
+/* budgets: the Budgets page, with one row for each budget. The node filters them, and the page sorts and pages them. */
+import { BUDGETS_MAX, Balances } from './balances';
+import { BudgetRow, NEARLY_PERCENT, budgetOf, type Budget } from './budget_row';
+import { isPattern } from './catalog';
+import { arrange, at, onTyped, setText, tell } from './dom';
+import { byName, escaped, shown } from './names';
 import { grouped } from './numbers';
-import { drawBars } from './parts';
-import { Failure, ask, inDatabase } from './wire';
+import { changeView, databaseOptions, select, view } from './view';
+import { Failure } from './wire';
 
-const REFRESH_MS = 3000;
-const RECHECK_MS = 60_000; // of a name that was no budget
-const PART = /^(.+?):(spent$|entries$|sums$|request:)/s;
-const PART_TYPES: Record<string, string[]> = {
-  spent: ['counter', 'decimal'], entries: ['zset'], sums: ['hash'], 'request:': ['hash'],
+const PAGE = 50;
+const NEW_SEARCH = { budget: '', budget_page: '1' };
+const byAvailable = (a: Budget, b: Budget): number => Number(a.available - b.available);
+const ORDERS: Record<string, (a: Budget, b: Budget) => number> = {
+  used: (a, b) => b.percent - a.percent || byAvailable(a, b),
+  available: byAvailable,
+  spent: (a, b) => Number(b.spent - a.spent),
+};
+const STATES = {
+  unreadable: 'unreadable',
+  overdrawn: 'overdrawn',
+  'used up': 'used up',
+  nearly: `with at most ${100 - NEARLY_PERCENT}% left`,
 };
 
-interface Balance {
-  spent: string;
-  held: string;
-  available: string;
-  cap: string;
+const filter = at<HTMLInputElement>('budget-filter');
+const menus = { db: at<HTMLSelectElement>('budget-database'), budget_sort: at<HTMLSelectElement>('budget-order') };
+const body = at('budget-rows');
+const balances = new Balances();
+const isTyping = onTyped(filter, () => {
+  changeView({ ...NEW_SEARCH, budgets: filter.value }, view.budgets ? 'replace' : 'push');
+});
+
+let listed: { budgets: Budget[]; isCut: boolean; inShard: string; time: string } | undefined;
+let error = '';
+let rows = new Map<string, BudgetRow>(); // by the budget's id
+let first = 0; // index of the page's first budget
+let searched = ''; // identifies the search
+let shownPage = '';
+let shownBudget = '';
+
+function messageText(): string {
+  if (error) return `Cannot list the budgets: ${error}.`;
+  if (!listed) return 'Reading …';
+  if (listed.budgets.length > 0) return '';
+  const [text, none] = [shown({ name: view.budgets }), `No budgets${listed.inShard}`];
+  if (isPattern(view.budgets)) return `${none} match the pattern "${text}".`;
+  if (text) return `${none} match the prefix "${text}". To search anywhere in the name, type *${text}*`;
+  if (menus.db.value !== '0') return `Database ${menus.db.value} has no budgets${listed.inShard}.`;
+  return `${none} yet. Run: quipu budget topup ${listed.inShard ? '{acme}' : 'acme'} 100 --id payment-1`;
 }
 
-let queue: Promise<unknown> = Promise.resolve();
-
-/** One request runs at a time, because a browser has only six connections. Undefined if the node refuses. */
-function askInTurn<T>(path: string): Promise<T | undefined> {
-  const answer = queue.then(() => ask<T>(path)).catch((failure: unknown) => {
-    if (!(failure instanceof Failure)) throw failure;
-    return undefined;
+function summaryText(): string {
+  if (!listed?.budgets.length) return '';
+  const { budgets, isCut, time } = listed;
+  const counts = Object.entries(STATES).flatMap(([state, words]) => {
+    const count = budgets.filter((budget) => budget.state === state).length;
+    return count > 0 ? [`${grouped(count)} ${words}`] : [];
   });
-  queue = answer;
-  return answer;
+  return [
+    isCut && `This page lists and sorts only the first ${grouped(BUDGETS_MAX)} names. Filter to find other budgets.`,
+    counts.length > 0 && `${counts.join(', ')}.`,
+    `As seen by this node at ${time}.`,
+  ].filter(Boolean).join(' ');
 }
 
-export class Budget {
-  readonly label: string;
-  /** Other keys may have such names, so the node is asked. */
-  isConfirmed = false;
-  private balance: Balance | undefined;
-  private dueAt = 0;
-
-  constructor(readonly name: string) {
-    this.label = shown({ name });
-  }
-
-  get sums(): Named {
-    return { name: `${this.name}:sums` };
-  }
-
-  get summary(): string {
-    return this.balance ? grouped(this.balance.available) : '…';
-  }
-
-  /** Call while one of its keys is shown. It reads this node's state, which needs no majority. */
-  async refresh(): Promise<void> {
-    if (performance.now() < this.dueAt) return;
-    this.dueAt = Infinity;
-    const marker = inDatabase(`v1/keys/${escaped(this.sums)}/members/cache?consistency=local`);
-    const balance = inDatabase(`v1/budgets/${escaped(this)}?consistency=local`);
-    const exists = this.isConfirmed || (await askInTurn(marker)) !== undefined;
-    this.balance = exists ? await askInTurn<Balance>(balance) : undefined;
-    this.isConfirmed ||= this.balance !== undefined;
-    this.dueAt = performance.now() + (this.isConfirmed ? REFRESH_MS : RECHECK_MS);
-  }
-
-  draw(): HTMLElement {
-    if (!this.balance) return make('p', { class: 'hint' }, 'Cannot read this budget.');
-    const { spent, held, available, cap } = this.balance;
-    const lines = Object.entries({ Spent: spent, Held: held, Available: available })
-      .map(([label, digits]) => ({ label, text: grouped(digits), amount: Number(digits) }));
-    const note = cap === '0' ? '' : `With a cap of ${grouped(cap)}, as in the latest reservation.`;
-    return make('div', {}, drawBars(lines), make('p', { class: 'hint' }, note));
-  }
+/** A budget that the URL names comes first if it is not on the page. */
+function showRows(page: Budget[]): void {
+  const open = listed?.budgets.find(({ label }) => label === view.budget);
+  rows = new Map((open && !page.includes(open) ? [open, ...page] : page).map((budget) => {
+    const row = rows.get(budget.id) ?? new BudgetRow((opens) => changeView({ budget: opens ? budget.label : '' }));
+    row.update(budget, budget === open);
+    return [budget.id, row];
+  }));
+  arrange(body, [...rows.values()].flatMap((row) => row.elements));
 }
 
-/** The budgets among the keys of one search. */
-export class Budgets {
-  private readonly byName = new Map<string, Budget>();
+function render(holdsOrder: boolean): void {
+  const order = ORDERS[menus.budget_sort.value];
+  const budgets = (order ? listed?.budgets.toSorted(order) : listed?.budgets) ?? [];
+  const lastPage = Math.max(1, Math.ceil(budgets.length / PAGE));
+  first = (Math.min(Math.max(1, parseInt(view.budget_page) || 1), lastPage) - 1) * PAGE;
+  const page = budgets.slice(first, first + PAGE);
+  const held = holdsOrder ? [...rows.keys()].flatMap((id) => budgets.find((budget) => budget.id === id) ?? []) : [];
+  const visible = [...new Set([...held, ...page])].slice(0, Math.max(PAGE, held.length));
+  showRows(visible);
+  const total = `${grouped(budgets.length)}${listed?.isCut ? '+' : ''}`;
+  at('budget-list').hidden = rows.size === 0;
+  setText(at('budget-held'), page.some((budget, i) => budget !== visible[i]) ? '(order paused)' : '');
+  setText(at('budget-total'), listed ? total + listed.inShard : '');
+  tell(at('budget-message'), messageText());
+  tell(at('budget-summary'), summaryText());
+  at('budget-pages').hidden = budgets.length <= PAGE;
+  setText(at('budget-range'), `${grouped(first + 1)} to ${grouped(first + page.length)} of ${total}`);
+  at<HTMLButtonElement>('budget-back').disabled = first === 0;
+  at<HTMLButtonElement>('budget-next').disabled = first + PAGE >= budgets.length;
+}
 
-  /** The budget whose row replaces this key. */
-  of(key: Key): Budget | undefined {
-    const budget = this.byName.get(partOf(key)?.name ?? '');
-    return budget?.isConfirmed ? budget : undefined;
-  }
-
-  /** Finds and updates the budgets of the keys that are shown. A name that ends in :spent is too common to check. */
-  refresh(keys: Key[]): void {
-    for (const { name, part } of keys.flatMap((key) => partOf(key) ?? [])) {
-      if (part === 'spent' || !fitsInPath({ name })) continue;
-      const budget = this.byName.get(name) ?? new Budget(name);
-      this.byName.set(name, budget);
-      void budget.refresh();
+/** Call about once a second while the page is shown and the node responds, and when the view has changed. */
+export function updateBudgets(): void {
+  const search = JSON.stringify([view.budgets, select(menus.db, view.db)]);
+  const page = JSON.stringify([search, select(menus.budget_sort, view.budget_sort), view.budget_page]);
+  if (!isTyping()) filter.value = view.budgets;
+  if (search !== searched) closeBudgets();
+  if (page !== shownPage || view.budget !== shownBudget) render(page === shownPage);
+  [searched, shownPage, shownBudget] = [search, page, view.budget];
+  void balances.poll(`${isPattern(view.budgets) ? 'match' : 'prefix'}=${escaped({ name: view.budgets })}`, (answer) => {
+    error = answer instanceof Failure ? answer.message : '';
+    if (!(answer instanceof Failure)) {
+      listed = {
+        budgets: answer.budgets.map(budgetOf).sort((a, b) => byName(a.label, b.label)),
+        isCut: answer.cursor !== undefined,
+        inShard: answer.shard ? ` in shard ${answer.shard}` : '',
+        time: new Date().toLocaleTimeString('en-GB'),
+      };
     }
-  }
+    // Rows must not move while the user points at them or reads one.
+    render(view.budget !== '' || (matchMedia('(hover: hover)').matches && body.matches(':hover')));
+  });
 }
 
-function partOf(key: Key): { name: string; part: string } | undefined {
-  const [, name = '', part = ''] = PART.exec(key.entry.name ?? '') ?? [];
-  return name && (!key.exists || PART_TYPES[part]?.includes(key.type)) ? { name, part } : undefined;
+/** Removes the rows, which must never be taken for those of another search or user. The next update reads again. */
+export function closeBudgets(): void {
+  if (!searched) return;
+  balances.stop();
+  [listed, error, searched, shownPage] = [undefined, '', '', ''];
+  render(false);
 }
+
+function turn(pages: number): void {
+  changeView({ budget: '', budget_page: String(first / PAGE + 1 + pages) });
+  at('budgets').scrollIntoView({ block: 'start' });
+}
+
+menus.db.append(...databaseOptions());
+for (const [field, menu] of Object.entries(menus)) {
+  menu.addEventListener('change', () => changeView({ ...NEW_SEARCH, [field]: menu.value }));
+}
+at('budget-back').addEventListener('click', () => turn(-1));
+at('budget-next').addEventListener('click', () => turn(1));

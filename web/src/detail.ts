@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* detail: an opened row. A number has a chart and each node's contribution, a meter its usage, a budget its
- * balance, and the other types their contents. Every write needs a typed number or a confirmation. */
-import type { Budget } from './budgets';
+/* detail: an opened row. A number has a chart and each node's contribution, a meter its usage, and the other types
+ * their contents. Every write needs a typed number or a confirmation. */
 import { add, remove, set } from './changes';
 import { AMOUNT, COUNT, Chart } from './chart';
 import { membersOf, textOf } from './contents';
@@ -52,8 +51,7 @@ export class Detail {
   private loaded: Entry | undefined; // the state that the breakdown belongs to
   private isLoading = false;
 
-  constructor(private readonly key: Key, private readonly budget: Budget | undefined, showsName: boolean,
-    onWritten: () => void, onRemoved: () => void) {
+  constructor(private readonly key: Key, showsName: boolean, onWritten: () => void, onRemoved: () => void) {
     this.layout = layoutOf(key);
     const removal = async (): Promise<void> => {
       if (await remove(key)) onRemoved();
@@ -64,7 +62,7 @@ export class Detail {
       if (result && key.entry === before) key.change(result); // the watch has not reported it yet
       onWritten();
     };
-    const actions = make('div', { class: 'acts', hidden: !!budget },
+    const actions = make('div', { class: 'acts' },
       make('button', { type: 'button', class: 'danger', click: () => void removal() }, 'Delete …'));
     if (this.layout === 'counter') {
       actions.prepend(
@@ -74,14 +72,14 @@ export class Detail {
     if (key.isNumber) this.chart = new Chart('Recent values', ['value'], key.type === 'decimal' ? AMOUNT : COUNT);
     if (key.type === 'meter') this.usage = new Usage(key);
     const figures = make('div', { class: 'figures' }, this.chart?.element ?? this.usage?.element ?? '');
-    const caption = budget ? 'Balance' : BREAKDOWNS[this.layout]?.caption;
+    const caption = BREAKDOWNS[this.layout]?.caption;
     if (caption) figures.append(make('figure', {}, make('figcaption', {}, caption), this.breakdown));
-    const name = make('p', { class: 'whole', hidden: !showsName }, make('bdi', {}, (budget ?? key).label));
+    const name = make('p', { class: 'whole', hidden: !showsName }, make('bdi', {}, key.label));
     this.element = make('tr', { class: 'detail' }, make('td', { colspan: '7' }, name, figures, this.expiry, actions));
   }
 
-  fitsKey(budget: Budget | undefined): boolean {
-    return this.layout === layoutOf(this.key) && this.budget === budget;
+  fitsKey(): boolean {
+    return this.layout === layoutOf(this.key);
   }
 
   update(): void {
@@ -91,7 +89,6 @@ export class Detail {
     const end = new Date(key.expiresAt);
     setText(this.expiry, Number.isNaN(end.getTime()) ? '' : `Expires on ${end.toLocaleString('en-GB')}.`);
     if (!key.exists) this.breakdown.replaceChildren();
-    else if (this.budget) this.showBalance(this.budget.draw());
     else if (this.loaded !== key.entry && !this.isLoading) void this.loadBreakdown(key.entry);
   }
 
@@ -99,11 +96,6 @@ export class Detail {
     this.chart?.destroy();
     this.usage?.destroy();
     this.element.remove();
-  }
-
-  /** Equal text stays, since the user may have selected it. */
-  private showBalance(balance: HTMLElement): void {
-    if (balance.textContent !== this.breakdown.textContent) this.breakdown.replaceChildren(balance);
   }
 
   private async loadBreakdown(entry: Entry): Promise<void> {

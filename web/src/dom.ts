@@ -47,3 +47,18 @@ export function arrange(parent: Element, children: Element[]): void {
   parent.replaceChildren(...children);
   if (active instanceof HTMLElement && parent.contains(active)) active.focus({ preventScroll: true });
 }
+
+const TYPING_MS = 200;
+
+/** Calls the listener when the user pauses. Returns a function that says whether such a call is still due. */
+export function onTyped(input: HTMLInputElement, listener: () => void): () => boolean {
+  let timer = 0;
+  input.addEventListener('input', () => {
+    clearTimeout(timer);
+    timer = window.setTimeout(() => {
+      timer = 0;
+      listener();
+    }, TYPING_MS);
+  });
+  return () => timer !== 0;
+}

@@ -1,20 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 /* list: the table of keys, with its search and pages. The controls change the view, and the view drives the table. */
-import { Budgets } from './budgets';
+import { BUDGETS_MAX } from './balances';
+import { BudgetKeys } from './budget_keys';
 import { Catalog, isPattern } from './catalog';
-import { arrange, at, setText, tell } from './dom';
+import { arrange, at, onTyped, setText, tell } from './dom';
 import { TYPE_NAMES, type Key } from './key';
 import { shown, type Named } from './names';
 import { grouped } from './numbers';
 import { countPrefixes, showPrefixes } from './prefixes';
-import { ROWS_MAX } from './ranking';
+import { ROWS_MAX, type PrefixCount } from './ranking';
 import { Row } from './row';
-import { changeView, onViewChange, select, view } from './view';
+import { changeView, databaseOptions, onViewChange, select, view } from './view';
 import { selectDatabase } from './wire';
 
 const PAGE = 50;
-const DATABASES = 16;
-const TYPING_MS = 200;
 const BASE64 = /^(?=.)(?:[a-z\d+/]{4})*(?:[a-z\d+/]{2}==|[a-z\d+/]{3}=)?$/i;
 const CLOSED = { key: '', key_base64: '' };
 const NEW_SEARCH = { ...CLOSED, page: '1' };
@@ -26,9 +25,12 @@ const menus = {
   sort: at<HTMLSelectElement>('order'),
 };
 const body = at('list').querySelector('tbody') as Element;
+const isTyping = onTyped(filter, () => {
+  changeView({ ...NEW_SEARCH, filter: filter.value }, view.filter ? 'replace' : 'push');
+});
 
 let catalog: Catalog;
-let budgets: Budgets;
+let budgetKeys: BudgetKeys;
 let searched = ''; // identifies the catalog's search
 let rows = new Map<Key, Row>();
 let first = 0; // index of the page's first key
@@ -49,11 +51,12 @@ function isInUse(): boolean {
   return isHovered || [...rows.values()].some((row) => row.isOpen);
 }
 
-function emptyText(): string {
+function emptyText(isPending: boolean, leftOut: number): string {
   const { filter, type, sort } = catalog.search;
   if (catalog.error) return `Cannot list the keys: ${catalog.error}.`;
   if (rows.size > 0) return '';
-  if (catalog.isLoading) return 'Searching …';
+  if (catalog.isLoading || isPending) return 'Searching …';
+  if (leftOut > 0) return '';
   if (sort === 'rejections') return 'No bound has rejected an increment of these keys in the last minute.';
   const [text, keys] = [shown({ name: filter }), type === 'all' ? 'keys' : 'keys of this type'];
   if (isPattern(filter)) return `No ${keys} match the pattern "${text}".`;
@@ -71,44 +74,56 @@ function coverageText(isLastPage: boolean): string {
   ].join(' ').trim();
 }
 
-/** A budget takes the place of its first key. */
-function rowKeyOf(key: Key): Key {
-  const budget = budgets.of(key);
-  return budget ? catalog.find(budget.sums) : key;
+/** An empty search may have been meant for a budget's name, which is not a key. */
+function showLeftOut(count: number, isEmptySearch: boolean): void {
+  const which = budgetKeys.isCut ? `the first ${grouped(BUDGETS_MAX)} ` : '';
+  const text = `Keys of ${which}budgets are hidden (${grouped(count)} of those found).`;
+  setText(at('left-out'), count > 0 ? text : '');
+  setText(at('to-budgets'), count > 0 ? 'Show the budgets' : 'Search the budgets');
+  at('budget-keys').hidden = count === 0 && !isEmptySearch;
+}
+
+/** The node's counts include the keys of budgets, so they are replaced if the page has all keys. */
+function prefixesOf(keys: Key[], leftOut: number): PrefixCount[] {
+  const counts = leftOut > 0 && catalog.matched <= ROWS_MAX ? undefined : catalog.prefixes;
+  return counts?.filter((prefix) => !budgetKeys.hasPrefix(prefix)) ?? countPrefixes(catalog.search.filter, keys);
 }
 
 /** A key that the URL names comes first if it is not on the page. */
 function showRows(page: Key[]): void {
   const named = openKey();
-  const open = named && rowKeyOf(catalog.find(named));
+  const open = named && catalog.find(named);
   const keys = open && !page.includes(open) ? [open, ...page] : page;
   for (const [key, row] of rows) if (!keys.includes(key)) row.update(undefined, false);
   rows = new Map(keys.map((key) => [key, rows.get(key) ?? new Row(key, (opens) => toggle(key, opens))]));
   if (!isPaused) catalog.watch(open ? [...new Set([open, ...keys])] : keys);
   const place = (): void => arrange(body, [...rows.values()].flatMap((row) => row.elements));
   place();
-  rows.forEach((row, key) => row.update(catalog.figuresOf(key), key === open, budgets.of(key)));
+  rows.forEach((row, key) => row.update(catalog.figuresOf(key), key === open));
   place();
-  if (isPaused) return;
-  rows.forEach((row) => void row.refreshMonth());
-  budgets.refresh(keys);
+  if (!isPaused) rows.forEach((row) => void row.refreshMonth());
 }
 
 function render(holdsOrder = isInUse()): void {
-  const keys = [...new Set(catalog.ranked().map(rowKeyOf))].slice(0, ROWS_MAX);
+  const ranked = catalog.ranked();
+  if (!isPaused && !catalog.isLoading) budgetKeys.refresh(ranked);
+  const others = ranked.filter((key) => !budgetKeys.has(key));
+  const keys = others.filter((key) => !budgetKeys.isPending(key)).slice(0, ROWS_MAX);
+  const [leftOut, isPending] = [ranked.length - others.length, keys.length < others.length];
   const total = catalog.matched > ROWS_MAX ? catalog.matched : keys.length;
   const lastPage = Math.max(1, Math.ceil(keys.length / PAGE));
   first = (Math.min(Math.max(1, parseInt(view.page) || 1), lastPage) - 1) * PAGE;
   const page = keys.slice(first, first + PAGE);
-  const before = [...new Set([...rows.keys()].map(rowKeyOf))];
+  const before = [...rows.keys()].filter((key) => !budgetKeys.has(key));
   const held = holdsOrder ? before.filter((key) => key.exists || page.includes(key)) : [];
   showRows([...new Set([...held, ...page])].slice(0, Math.max(PAGE, held.length)));
-  const prefixes = catalog.prefixes ?? countPrefixes(catalog.search.filter, keys);
+  const prefixes = prefixesOf(keys, ranked.length - keys.length);
   showPrefixes(catalog.search.filter, prefixes, (filter) => changeView({ ...NEW_SEARCH, filter }));
   at('list').hidden = rows.size === 0;
   setText(at('held'), held.length > 1 ? '(order paused)' : '');
   setText(at('total'), catalog.isLoading ? '' : grouped(total));
-  tell(at('empty'), emptyText());
+  tell(at('empty'), emptyText(isPending, leftOut));
+  showLeftOut(leftOut, view.filter !== '' && !catalog.isLoading && ranked.length === 0);
   tell(at('more'), coverageText(first + PAGE >= keys.length));
   at('pages').hidden = keys.length <= PAGE;
   setText(at('range'), `${grouped(first + 1)} to ${grouped(first + page.length)} of ${grouped(total)}`);
@@ -117,20 +132,20 @@ function render(holdsOrder = isInUse()): void {
 }
 
 let shownPage = '';
-let typing = 0;
 
 function showView(): void {
   const search = { filter: view.filter, type: select(menus.type, view.type), sort: select(menus.sort, view.sort) };
   const id = JSON.stringify([search, select(menus.db, view.db)]);
   const isSamePage = id === searched && view.page === shownPage;
-  if (!typing) filter.value = view.filter;
+  if (!isTyping()) filter.value = view.filter;
   if (id !== searched) {
-    if (searched) catalog.stop();
+    if (searched) [catalog, budgetKeys].forEach((reader) => reader.stop());
     selectDatabase(menus.db.value);
-    budgets = new Budgets();
     // The first answers may reorder the rows under the pointer, or the order of an unfinished search would stay.
     let answers = 0;
+    let checks = 0;
     catalog = new Catalog(search, () => render(++answers > 2 && isInUse()));
+    budgetKeys = new BudgetKeys(() => render(++checks > 1 && isInUse()));
     if (!isPaused) catalog.tick();
   }
   [searched, shownPage] = [id, view.page];
@@ -148,6 +163,7 @@ export function refreshList(): void {
 export function stopWatching(): void {
   isPaused = true;
   catalog.stop();
+  budgetKeys.stop();
 }
 
 function turn(pages: number): void {
@@ -155,19 +171,16 @@ function turn(pages: number): void {
   at('counters').scrollIntoView({ block: 'start' });
 }
 
-menus.db.append(...Array.from({ length: DATABASES }, (_, i) => new Option(String(i))));
+menus.db.append(...databaseOptions());
 menus.type.append(...Object.entries(TYPE_NAMES).map(([type, name]) => new Option(name, type)));
 for (const [field, menu] of Object.entries(menus)) {
   menu.addEventListener('change', () => changeView({ ...NEW_SEARCH, [field]: menu.value }));
 }
 at('back').addEventListener('click', () => turn(-1));
 at('next').addEventListener('click', () => turn(1));
-filter.addEventListener('input', () => {
-  clearTimeout(typing);
-  typing = window.setTimeout(() => {
-    typing = 0;
-    changeView({ ...NEW_SEARCH, filter: filter.value }, view.filter ? 'replace' : 'push');
-  }, TYPING_MS);
+at('to-budgets').addEventListener('click', () => {
+  const budgets = at('left-out').textContent ? '' : view.filter; // a filter that matches keys may not match the names
+  changeView({ show: 'budgets', budgets, budget: '', budget_page: '1' });
 });
 onViewChange(showView);
 showView();

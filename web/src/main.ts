@@ -2,6 +2,7 @@
 /* The dashboard of one node: once a second it asks who is there and how much is and says in a sentence what is
  * wrong, until it is not. While nobody looks it asks nothing: a browser has six connections for all of its tabs. */
 import { showActivity } from './activity';
+import { closeBudgets, updateBudgets } from './budgets';
 import { increment } from './changes';
 import { fillIn, notice } from './dialogs';
 import { at, setText, tell } from './dom';
@@ -36,17 +37,27 @@ function complaint(cluster: Cluster, metrics: Metrics): string {
 
 let isConnected = false; // the last poll succeeded
 
+/** A page's first section is also the value of its button. */
+const KEYS = {
+  show: '', sections: ['counters', 'members', 'activity', 'same'], update: refreshList, close: stopWatching,
+};
+const PAGES = [
+  KEYS,
+  { show: 'budgets', sections: ['budgets'], update: updateBudgets, close: closeBudgets },
+  { show: 'usage', sections: ['report'], update: updateReport, close: closeReport },
+];
+
 /** Only the page that is shown asks the node for its data. */
 function showPage(): void {
-  const isUsage = view.show === 'usage';
-  at('report').hidden = !isUsage;
-  for (const id of ['counters', 'members', 'activity', 'same']) at(id).hidden = isUsage;
-  for (const button of at('jumps').querySelectorAll('button')) {
-    button.ariaCurrent = button.value === (isUsage ? 'report' : 'counters') ? 'page' : null;
+  const current = PAGES.find(({ show }) => show === view.show) ?? KEYS;
+  for (const page of PAGES) {
+    for (const id of page.sections) at(id).hidden = page !== current;
+    if (page !== current) page.close();
   }
-  if (isUsage) stopWatching();
-  else closeReport();
-  if (isConnected) (isUsage ? updateReport : refreshList)();
+  for (const button of at('jumps').querySelectorAll('button')) {
+    button.ariaCurrent = button.value === current.sections[0] ? 'page' : null;
+  }
+  if (isConnected) current.update();
 }
 
 function show(cluster: Cluster, metrics: Metrics): void {
@@ -93,7 +104,7 @@ async function look(): Promise<void> {
     stopWatching();
     isConnected = false;
     if (failure.status !== 401) return showFailure(failure);
-    closeReport(); // the next user may see other meters
+    PAGES.forEach((page) => page.close()); // the next user may see other meters and budgets
     await askForLogin();
   }
 }
@@ -131,7 +142,7 @@ at('new').addEventListener('click', () => {
 // Links would replace the view in the URL.
 for (const button of at('jumps').querySelectorAll('button')) {
   button.addEventListener('click', () => {
-    changeView({ show: button.value === 'report' ? 'usage' : '' });
+    changeView({ show: PAGES.find(({ sections }) => sections.includes(button.value))?.show ?? '' });
     if (!button.ariaCurrent) at(button.value).scrollIntoView({ block: 'start' });
   });
 }

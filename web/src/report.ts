@@ -8,7 +8,7 @@ import { escaped } from './names';
 import { counted, digitsOf, grouped } from './numbers';
 import { PRESETS, minuteText, parseMinute, periodText, type Range, type Step } from './periods';
 import { readTotals, type MeterTotal, type Totals } from './totals';
-import { changeView, select, view } from './view';
+import { changeView, databaseOptions, select, view } from './view';
 import { Failure, nodeTime } from './wire';
 import { clockOf, zoneNames, type Clock } from './zones';
 
@@ -158,7 +158,7 @@ function turn(pages: number): void {
 
 at('report-chart').append(bars.element);
 at('zones').append(...zoneNames().map((name) => new Option(name)));
-menu('db').append(...Array.from(at<HTMLSelectElement>('database').options, ({ value }) => new Option(value)));
+menu('db').append(...databaseOptions());
 menu('period').append(...PRESETS.map(({ name, label }) => new Option(label, name)), new Option('Custom', 'custom'));
 form.addEventListener('change', applyForm);
 form.addEventListener('submit', (event) => {

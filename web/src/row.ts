@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 /* row: one key in the list. Its only control opens the detail below it. */
-import type { Budget } from './budgets';
 import { Detail } from './detail';
 import { make, setText } from './dom';
 import { TYPE_NAMES, type Key } from './key';
@@ -14,7 +13,6 @@ const MONTH_REFRESH_MS = 10_000;
 export class Row {
   private readonly element: HTMLTableRowElement;
   private readonly opener: HTMLButtonElement;
-  private readonly label = make('bdi');
   private readonly value = make('bdi');
   private readonly type = make('td', { class: 'type' });
   private readonly requests = make('td', { class: 'number requests', 'data-label': 'requests' });
@@ -22,12 +20,11 @@ export class Row {
   private readonly rate = make('td', { class: 'number rate' });
   private readonly ttl = make('td', { class: 'number ttl', 'data-label': 'TTL' });
   private detail: Detail | undefined;
-  private budget: Budget | undefined; // which the key stands for
   private monthDueAt = 0;
 
   constructor(private readonly key: Key, private readonly onToggle: (opens: boolean) => void) {
     const click = (): void => onToggle(!this.isOpen);
-    this.opener = make('button', { type: 'button', 'aria-expanded': 'false', click }, this.label);
+    this.opener = make('button', { type: 'button', 'aria-expanded': 'false', click }, make('bdi', {}, key.label));
     const value = make('td', { class: 'number value' }, this.value);
     this.element = make('tr', {}, make('th', { scope: 'row' }, this.opener),
       value, this.type, this.requests, this.rejections, this.rate, this.ttl);
@@ -42,20 +39,18 @@ export class Row {
   }
 
   /** This may change `elements`. */
-  update(figures: Ranked | undefined, isOpen: boolean, budget?: Budget): void {
+  update(figures: Ranked | undefined, isOpen: boolean): void {
     const { key } = this;
-    this.budget = budget;
-    setText(this.label, (budget ?? key).label);
-    setText(this.requests, figures?.requests && !budget ? grouped(figures.requests) : '');
+    setText(this.requests, figures?.requests ? grouped(figures.requests) : '');
     setText(this.rejections, figures?.rejections ? grouped(figures.rejections) : '');
     this.opener.setAttribute('aria-expanded', String(isOpen));
-    if (this.detail && (!isOpen || (key.exists && !this.detail.fitsKey(budget)))) {
+    if (this.detail && (!isOpen || (key.exists && !this.detail.fitsKey()))) {
       this.detail.destroy();
       this.detail = undefined;
     }
     if (isOpen && key.exists && !this.detail) {
       const isTruncated = this.opener.scrollWidth > this.opener.clientWidth;
-      this.detail = new Detail(key, budget, isTruncated, () => this.showState(), () => this.onToggle(false));
+      this.detail = new Detail(key, isTruncated, () => this.showState(), () => this.onToggle(false));
     }
     this.showState();
   }
@@ -73,12 +68,11 @@ export class Row {
   }
 
   private showState(): void {
-    const { key, budget } = this;
+    const { key } = this;
     this.element.classList.toggle('gone', !key.exists);
     this.value.className = key.exists && key.type === 'string' ? 'text' : '';
-    const type = budget ? 'budget, available' : `${TYPE_NAMES[key.type]}${key.type === 'meter' ? ', this month' : ''}`;
-    setText(this.type, key.exists ? type : '');
-    setText(this.value, key.exists ? (budget ?? key).summary : key.reportedAt ? 'does not exist' : '');
+    setText(this.type, key.exists ? `${TYPE_NAMES[key.type]}${key.type === 'meter' ? ', this month' : ''}` : '');
+    setText(this.value, key.exists ? key.summary : key.reportedAt ? 'does not exist' : '');
     setText(this.rate, key.rate === 0 ? '' : `${key.rate > 0 ? '+' : ''}${decimal(key.rate)}/s`);
     setText(this.ttl, key.expiresAt === Infinity ? '' : duration(Math.max(0, key.expiresAt - nodeTime())));
     this.detail?.update();

@@ -2,8 +2,9 @@
 /* view: what the page shows, kept in the URL's fragment so that it can be reloaded, shared and undone with Back. The
  * fragment keeps key names out of the logs of proxies. */
 
+const DATABASES = 16;
 const DEFAULTS = {
-  show: '', // or 'usage'
+  show: '', // or 'budgets' or 'usage'
   filter: '',
   type: 'all',
   db: '0',
@@ -15,6 +16,10 @@ const DEFAULTS = {
   from: '',
   to: '',
   step: '',
+  budgets: '', // this filter and the next three: of the Budgets page
+  budget_sort: 'name',
+  budget_page: '1',
+  budget: '', // the label of the open row
   match: '', // this and the rest: of the Usage page
   period: 'month',
   start: '',
@@ -60,5 +65,7 @@ export function select(menu: HTMLSelectElement, value: string): string {
   menu.selectedIndex = Math.max(0, [...menu.options].findIndex((option) => option.value === value));
   return menu.value;
 }
+
+export const databaseOptions = (): Element[] => Array.from({ length: DATABASES }, (_, i) => new Option(String(i)));
 
 addEventListener('popstate', show);
