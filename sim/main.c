@@ -99,6 +99,8 @@ static uint64_t run_once(const struct sim_arguments *a, uint64_t seed, const str
     if (strict_has_seed(seed)) scenario_strict_in_churn(seed, tally);
     if (strict_has_seed(seed)) scenario_strict_availability(seed, tally);
     if (strict_has_seed(seed)) scenario_strict_with_changing_machines(seed, tally);
+    if (budgets_have_seed(seed)) scenario_budgets(seed, tally);
+    if (budgets_have_seed(seed)) scenario_budgets_with_minority(seed, tally);
     if (transfers_has_seed(seed)) scenario_transfers(seed, tally);
     if (boards_has_seed(seed)) scenario_boards(seed, tally);
     return tally->trace;

@@ -15,6 +15,7 @@ sim_sources = files(
   'run.c',
 )
 subdir('application')
+subdir('budgets')
 subdir('bulk')
 subdir('exact')
 subdir('strict')

@@ -29,6 +29,11 @@
     X(STRICT, "a history of strict commands is strictly serializable")                                                 \
     X(STRICT_UNKNOWN, "... also with a command whose outcome is unknown")                                              \
     X(STRICT_AVAILABLE, "a strict command succeeds with a majority, or fails in time without one")                     \
+    X(BUDGET, "a step on budgets has the reply of the reference's model, which conserves credit")                      \
+    X(BUDGET_UNKNOWN, "... also a step that took effect without an acknowledgement")                                   \
+    X(BUDGET_PERIOD, "... and the first step after a period's end")                                                    \
+    X(BUDGET_MINORITY, "a cost that is settled several times, also below strict, counts once")                         \
+    X(BUDGET_FORGETS, "the records of requests are freed without traffic")                                             \
     X(CAUGHT_UP, "after a stall or restart, a read sees what the peers had acknowledged")                              \
     X(LEFT, "4: ... and a node leaves only when other disks hold all its data")                                        \
     X(QUERY, "a peer query ends in time, with the answers of the queried peers")                                       \

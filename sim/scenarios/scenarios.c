@@ -263,6 +263,8 @@ static const struct scenario scenarios[] = {
     { "SIM-82d", "... and with the storing commands of sets and sorted sets, SPOP and SMOVE",
       scenario_types_with_stores },
     { "SIM-82e", "the clients of a node see a large key whole while others rebuild or rename it", scenario_boards },
+    { "SIM-90", "budgets follow the reference and conserve credit, under all faults", scenario_budgets },
+    { "SIM-90b", "... and count a cost once that is also settled without a majority", scenario_budgets_with_minority },
 };
 _Static_assert(sizeof scenarios / sizeof *scenarios <= SCENARIOS_MAX, "SCENARIOS_MAX is too small");
 

@@ -3,6 +3,7 @@
 
 #include "node/context.h"
 #include "node/strict/electorate.h"
+#include "sim/budgets/budget_clients.h"
 #include "sim/run.h"
 #include "sim/strict/strict_clients.h"
 #include "sim/world/lifecycle.h"
@@ -31,12 +32,14 @@ struct aim {
 };
 
 struct safety {
-    struct strict_clients clients; /* first, for `has_written` */
+    struct strict_clients clients;  /* first, for `has_written` */
+    struct budget_clients *budgets; /* NULL: the run has none */
     struct aim aim;
     uint32_t west_nodes;               /* a bit for each node of the other region, which has no strict clients */
     uint64_t seated[STRICT_NODES_MAX]; /* the configuration in which each node's disk is an intact voter; 0: none */
     uint32_t disk_faults;              /* when that was last read */
     bool is_founded, is_checking_recovery;
+    bool is_intact; /* the members are fixed, and no node loses a write */
 };
 
 static bool takes_part(const struct machine *m)
@@ -102,18 +105,26 @@ static bool permits(struct run *r, enum fault fault)
 
 /* --- Aimed faults --- */
 
-/* At once, or up to a sync and a round trip later. The other clients then compete for the same key. */
-static void take_aim(struct strict_clients *c, uint32_t node, const struct strict_request *r)
+/* At once, or up to a sync and a round trip later. */
+static void aim_at(struct strict_clients *c, uint32_t node)
 {
     struct aim *aim = &((struct safety *)c)->aim;
     const struct sim_options *o = &c->sim->options;
     if (aim->stage != AIM_READY || aim->rest_ms_max == 0) return;
     aim->stage = AIM_DUE;
     aim->node = node;
-    c->workload.contested = r->history;
-    c->workload.contested_key = r->ops[0].key;
     aim->until_ms =
         c->sim->now_ms + sim_random(c->sim, 1) * sim_random(c->sim, 2 * (o->sync_ms_max + o->latency_ms_max));
+}
+
+/* The other clients then compete for the same key. */
+static void take_aim(struct strict_clients *c, uint32_t node, const struct strict_request *r)
+{
+    const struct aim *aim = &((struct safety *)c)->aim;
+    if (aim->stage != AIM_READY || aim->rest_ms_max == 0) return;
+    c->workload.contested = r->history;
+    c->workload.contested_key = r->ops[0].key;
+    aim_at(c, node);
 }
 
 static void strike(struct run *r, struct aim *aim)
@@ -165,9 +176,11 @@ static void step_aim(struct run *r, struct aim *aim)
 /* --- The run --- */
 
 /* A closed history has no resends, and the run expects an idle cluster long before the default window has passed. */
-static void set_id_window(struct sim *s, const struct strict_workload *w)
+static void set_id_window(struct sim *s, const struct safety *safety)
 {
-    const uint32_t window_ms = w->checked == w->count ? 1000 : ID_WINDOW_MS_DEFAULT;
+    const struct strict_workload *w = &safety->clients.workload;
+    const bool has_open_budgets = safety->budgets && budget_clients_need_ids(safety->budgets);
+    const uint32_t window_ms = w->checked == w->count && !has_open_budgets ? 1000 : ID_WINDOW_MS_DEFAULT;
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         if (sim_is_up(s, i)) keyspace_limit_ids(node_keyspace(sim_node(s, i)), window_ms, ID_MEMORY_DEFAULT);
     }
@@ -180,7 +193,8 @@ static uint32_t tick(struct run *r)
     safety->is_founded = safety->is_founded || is_settled(safety);
     safety->clients.is_resting = !safety->is_founded || (r->quiet && !safety->is_checking_recovery);
     strict_clients_step(&safety->clients);
-    set_id_window(r->sim, &safety->clients.workload);
+    if (safety->budgets) budget_clients_step(safety->budgets);
+    set_id_window(r->sim, safety);
     step_aim(r, &safety->aim);
     return safety->clients.is_resting ? 200 : 1 + sim_random(r->sim, 4);
 }
@@ -218,6 +232,14 @@ static uint32_t find_serving(const struct safety *safety)
     return s->is_unresolvable ? 0 : serving;
 }
 
+static bool are_all_healed(const struct sim *s)
+{
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        if (sim_machine(s, i)->is_excluded) return false;
+    }
+    return true;
+}
+
 static void check_recovery(struct run *r)
 {
     struct safety *safety = r->options.extension;
@@ -235,11 +257,14 @@ static void check_recovery(struct run *r)
             oracle_fail(s, i, "STRICT_AVAILABLE",
                         "a majority of the voters is connected, but no command is acknowledged");
     }
+    if (safety->budgets) budget_clients_conclude(safety->budgets);
     strict_clients_conclude(&safety->clients);
     safety->clients.idle_nodes = safety->west_nodes;
     safety->is_checking_recovery = false;
     (void)tick(r);
+    if (safety->is_intact && are_all_healed(s)) budget_clients_check_idle(safety->budgets);
     run_converge(r, "after the strict commands");
+    if (safety->budgets) budget_clients_resume(safety->budgets);
 }
 
 /* So that a majority mostly goes on after an aimed fault. */
@@ -305,6 +330,30 @@ static void shape_churn(struct run *r)
     shape_all_faults(r);
 }
 
+static void add_budgets(struct run *r)
+{
+    struct safety *safety = r->options.extension;
+    shape_all_faults(r);
+    if (run_draw(r, 3) == 0) make_faults_rare(r);
+    safety->clients.think_ms_max = 1000;
+    safety->budgets = budget_clients_new(&safety->clients, safety->is_intact, aim_at);
+}
+
+static void shape_minority(struct run *r)
+{
+    static const enum fault never[] = { FAULT_REMOVE,   FAULT_REMOVE_IN_DELTA, FAULT_FORGET,   FAULT_LEAVE,
+                                        FAULT_ADD,      FAULT_DISK_LOST,       FAULT_DISK_OLD, FAULT_DISK_COPIED,
+                                        FAULT_BIT_FLIP, FAULT_SECTOR_ZERO,     FAULT_MISDIRECT };
+    ((struct safety *)r->options.extension)->is_intact = true;
+    add_budgets(r);
+    for (uint32_t i = 0; i < sizeof never / sizeof *never; i++) r->every_ms[never[i]] = 0;
+    r->every_ms[FAULT_PARTITION_NODE] = 2000u << run_draw(r, 3);
+    r->every_ms[FAULT_HEAL] = 2000;
+    r->corrupts = r->sim->options.async = false;
+    r->sim->options.forget_after_ms = 0;
+    r->sim->options.retention_ms = 1000; /* each failed turn leaves a replica without an owner */
+}
+
 static void run_with(uint64_t seed, struct tally *tally, void (*shape)(struct run *r))
 {
     static const uint32_t nodes[] = { 3, 3, 3, 4, 5, 2, 3 };
@@ -314,6 +363,7 @@ static void run_with(uint64_t seed, struct tally *tally, void (*shape)(struct ru
     run_seed(&(struct run_options){
         .seed = seed, .nodes = all, .length_s = 20, .tally = tally, .shape = shape, .extension = &safety });
     strict_clients_release(&safety.clients);
+    if (safety.budgets) budget_clients_free(safety.budgets);
 }
 
 void scenario_strict_safety(uint64_t seed, struct tally *tally)
@@ -324,4 +374,14 @@ void scenario_strict_safety(uint64_t seed, struct tally *tally)
 void scenario_strict_in_churn(uint64_t seed, struct tally *tally)
 {
     run_with(seed, tally, shape_churn);
+}
+
+void scenario_budgets(uint64_t seed, struct tally *tally)
+{
+    run_with(seed, tally, add_budgets);
+}
+
+void scenario_budgets_with_minority(uint64_t seed, struct tally *tally)
+{
+    run_with(seed, tally, shape_minority);
 }

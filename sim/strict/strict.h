@@ -13,6 +13,10 @@
 void scenario_strict_safety(uint64_t seed, struct tally *tally);
 /* The same with only partitions, crashes, lost disks and changes of members, in quick succession. */
 void scenario_strict_in_churn(uint64_t seed, struct tally *tally);
+/* The first of these with the clients of sim/budgets. */
+void scenario_budgets(uint64_t seed, struct tally *tally);
+/* The same with fixed members and intact disks. The clients also settle below `strict`, and memory must be freed. */
+void scenario_budgets_with_minority(uint64_t seed, struct tally *tally);
 /* One fault at a time. Clients of the other nodes get no error and wait under a second; without a majority, they are
  * refused within a second. */
 void scenario_strict_availability(uint64_t seed, struct tally *tally);
@@ -56,6 +60,11 @@ void scenario_strict_undo(uint64_t seed, struct tally *tally);
 static inline bool strict_has_seed(uint64_t seed)
 {
     return seed % 16 == 5;
+}
+
+static inline bool budgets_have_seed(uint64_t seed)
+{
+    return seed % 16 == 13;
 }
 
 #endif

@@ -8,6 +8,7 @@ quick_scenarios = [
   'SIM-28', 'SIM-41', 'SIM-41o', 'SIM-41q', 'SIM-80', 'SIM-81', 'SIM-82', # TTLs, exact consistency and all types
   'SIM-66', # whole transactions
   'SIM-43', 'SIM-43c', 'SIM-43j', 'SIM-43m', 'SIM-43o', 'SIM-43p', 'SIM-43q', # strict consistency
+  'SIM-90', 'SIM-90b', # budgets
 ]
 
 foreach line : import('fs').read('../../sim/seeds.txt').split('\n')

@@ -1,0 +1,8 @@
+# SPDX-License-Identifier: Apache-2.0
+sim_sources += files(
+  'budget_clients.c',
+  'budget_model.c',
+  'budget_step.c',
+  'credit_model.c',
+  'minority.c',
+)

@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "sim/budgets/minority.h"
+
+#include "sim/world/world.h"
+
+#include <stdio.h>
+
+#define DIGITS 16u         /* in one pair of budgets */
+#define SETTLEMENTS_MAX 4u /* of a request; its digit has room for each to count */
+#define OPEN_REQUESTS 6u   /* the latest ones */
+#define CORRECTION_MS_MAX 60000u
+
+static uint32_t budget_of(uint32_t request)
+{
+    return MODEL_BUDGETS + request / DIGITS * 2;
+}
+
+bool minority_draw(struct minority *m, struct sim *s, bool is_cut_off, struct budget_step_sent *ret_step)
+{
+    const uint32_t age = sim_random(s, OPEN_REQUESTS);
+    const bool is_new = age >= lesser(m->count, OPEN_REQUESTS) || (!is_cut_off && sim_random(s, 3) == 0);
+    const uint32_t request = is_new ? m->count : m->count - 1 - age;
+    if (request == MINORITY_REQUESTS_MAX || m->requests[request].settlements == SETTLEMENTS_MAX) return false;
+    if (is_new) m->requests[m->count++].began_ms = s->now_ms;
+    m->requests[request].settlements += !is_new;
+    const enum consistency lower = sim_random(s, 1) == 0 ? CONSISTENCY_EXACT : CONSISTENCY_LOCAL;
+    *ret_step = (struct budget_step_sent){
+        .action = is_new ? BUDGET_RESERVE : BUDGET_SETTLE,
+        .level = is_new || (!is_cut_off && sim_random(s, 1) == 0) ? CONSISTENCY_STRICT : lower,
+        .request = request + 1,
+        .budgets = { budget_of(request), budget_of(request) + 1 },
+        .count = 2,
+        .amount = (decimal)DECIMAL_ONE << 3 * (request % DIGITS),
+        .cap = (decimal)DECIMAL_ONE << 3 * DIGITS,
+        .ttl_ms = 1000,
+    };
+    return true;
+}
+
+uint64_t minority_age_ms(const struct minority *m, const struct sim *s, const struct budget_step_sent *step)
+{
+    return s->now_ms - m->requests[step->request - 1].began_ms;
+}
+
+void minority_acknowledge(struct minority *m, const struct budget_step_sent *step)
+{
+    m->requests[step->request - 1].is_acknowledged |= step->action == BUDGET_SETTLE;
+}
+
+static uint32_t times_counted(struct sim *s, uint32_t node, uint32_t budget, uint32_t request)
+{
+    char name[32];
+    snprintf(name, sizeof name, BUDGET_NAME_FORMAT ":spent", budget);
+    return (uint32_t)(sim_value(s, node, name) >> 3 * (request % DIGITS) & 7);
+}
+
+void minority_check(const struct minority *m, struct sim *s)
+{
+    const uint64_t deadline_ms = s->now_ms + CORRECTION_MS_MAX;
+    for (uint32_t i = 0; i < m->count; i++) {
+        const struct minority_request *q = &m->requests[i];
+        for (uint32_t node = 0; node < s->options.nodes;) {
+            const uint32_t first = times_counted(s, node, budget_of(i), i);
+            const uint32_t second = times_counted(s, node, budget_of(i) + 1, i);
+            if (first == second && first >= q->is_acknowledged && first <= (q->settlements > 0))
+                node++;
+            else if (s->now_ms < deadline_ms)
+                sim_run_ms(s, 500);
+            else
+                oracle_fail(s, node, "BUDGET_MINORITY", "request %u counts %u and %u times in its budgets", i + 1,
+                            first, second);
+        }
+        s->tally->checks[CHECK_BUDGET_MINORITY] += q->settlements > 1;
+    }
+}

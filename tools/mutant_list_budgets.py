@@ -1,0 +1,59 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Mutants of budgets (docs/reference/budgets.md). mutant_list.py describes the fields."""
+from mutant_list import Mutant
+
+CREDITS = "src/command/budget/credits.c"
+LEDGER = "src/command/budget/ledger.c"
+RECORD = "src/command/budget/record.c"
+SPENDING = "src/command/budget/spending.c"
+SURVEY = "src/command/budget/survey.c"
+TERMS = "src/command/budget/terms.c"
+
+# name, rule, file, old text, new text
+ORDERED = tuple(Mutant(*fields, scenario="SIM-90") for fields in (
+    ("budget_latest_credit_pays", "the credit that ends soonest pays first", CREDITS,
+     "for (uint32_t i = 0; i < t->count; i++) t->grants[i].used +=",
+     "for (uint32_t i = t->count; i-- > 0;) t->grants[i].used +="),
+    ("budget_debt_stays", "the next credit pays a debt", CREDITS,
+     "    (void)take(&t->recent, pay(t, spent - t->covered - lasting)); /* rule (2) */\n", "    (void)lasting;\n"),
+    ("budget_refund_skips_purchase", "a refund goes first to the purchased credit that has just paid", CREDITS,
+     "    t->recent -= take(&amount, t->recent);\n", ""),
+    ("budget_refund_never_lapses", "the refund of what ended credit has paid lapses", CREDITS,
+     "t->covered += take(&amount, paid_earlier);", "t->covered += take(&amount, paid_earlier + amount);"),
+    ("budget_set_forgets_spending", "a change of the allowance keeps the period's spending", CREDITS,
+     "insert_period(t, period, used);", "insert_period(t, period, used * 0);"),
+    ("budget_allowance_before_start", "there is no allowance before its start", CREDITS,
+     "period.start_ms > 0 ? t->allowance.amount : 0", "t->allowance.amount"),
+    ("budget_division_not_stored", "a top-up or refund stores the division among the credits", TERMS,
+     "    t->have_changed = true;\n    if (credit->end_ms == 0) return;",
+     "    if (credit->end_ms == 0) return;\n    t->have_changed = true;"),
+    ("budget_checks_first_only", "every budget of a step must have the amount", SPENDING,
+     "if (b->available >= call->amount ||", "if (i > 0 || b->available >= call->amount ||"),
+    ("budget_settles_twice", "a resent cost does not count again", SPENDING,
+     "    if (!has_step(s, RECORDED_SETTLE)) add_cost(s);\n", "    add_cost(s);\n"),
+    ("budget_holds_after_end", "a reservation that arrives after its request's end holds nothing", SPENDING,
+     "    check_same_amount(s, RECORDED_RESERVE);\n    if (has_ended(s)) return ended_state(s);\n",
+     "    check_same_amount(s, RECORDED_RESERVE);\n"),
+    ("budget_refunds_beyond_cost", "a request's refund does not exceed its cost", SPENDING,
+     "if (is_of_request && credit.amount > cost)", "if (is_of_request && credit.amount > cost && cost == 0)"),
+    ("budget_renewal_shortens", "a renewal never shortens a hold", LEDGER,
+     "{ .kind = CHANGE_SET, .direction = SCORE_ONLY_UP }", "{ .kind = CHANGE_SET }"),
+    ("budget_cache_has_expired_holds", "the cached sum of the holds loses those that are swept", LEDGER,
+     "    if (l->has_holds_sum) l->holds_sum -= sum_holds(l, 0, count);\n", ""),
+    ("budget_forgets_early", "an ended request is remembered for the whole retention", RECORD,
+     "? retention + open_ms : 0", "? open_ms : 0"),
+    ("budget_late_cost_on_first", "a cost that follows a release applies to all budgets of the reservation", RECORD,
+     "if (has_others && was_reserved && step == RECORDED_RELEASE)", "if (has_others && !was_reserved && step > 1)"),
+    ("budget_keeps_ended_requests", "a deletion forgets the budget's ids", SURVEY,
+     "part < PARTS && is_whole; part++", "part < PART_ENDED && is_whole; part++"),
+))
+
+MINORITY = tuple(Mutant(*fields, scenario="SIM-90b") for fields in (
+    ("budget_cost_has_new_id", "a cost has the same id at every level", LEDGER,
+     "struct request_id id = request_id_of(request);",
+     "struct request_id id = request_id_derive(request_id_of(request), 2 + r->call->level);"),
+    ("budget_remembers_forever", "the keys of ended requests expire", RECORD,
+     "? retention + open_ms : 0", "? 0 * open_ms : 0"),
+))
+
+BUDGET_MUTANTS = ORDERED + MINORITY
