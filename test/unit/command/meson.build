@@ -3,5 +3,7 @@ unit_tests = {
   'activity': { 'link': command, 'threaded': false },
   'admission': { 'link': config, 'threaded': false },
   'command': { 'link': resp, 'threaded': false },
+  'credits': { 'link': command, 'threaded': false,
+    'needs': declare_dependency(sources: files('../../../sim/budgets/credit_model.c')) },
   'feed': { 'link': command, 'threaded': true },
 }
