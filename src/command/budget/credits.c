@@ -48,7 +48,7 @@ static struct span_ms period_at(const struct allowance *a, const struct time_zon
     struct parsed_time start = { a->period == PERIOD_WEEK ? FIRST_MONDAY_MS : 0, .is_local = true };
     if (a->start[0]) REQUIRE(calendar_parse(bytes_of_text(a->start), &start));
     const int64_t anchor_ms = start.is_local ? start.ms : to_local_ms(zone, start.ms);
-    const int64_t first_ms = time_zone_to_utc_ms(zone, anchor_ms);
+    const int64_t first_ms = start.is_local ? time_zone_to_utc_ms(zone, anchor_ms) : start.ms;
     if (ms < first_ms) return (struct span_ms){ 0, first_ms };
     if (a->period == PERIOD_HOUR) { /* an hour that the clocks repeat counts twice */
         const int64_t hour_ms = (int64_t)HOUR_MS;
@@ -57,7 +57,7 @@ static struct span_ms period_at(const struct allowance *a, const struct time_zon
     }
     int64_t n = (ms - first_ms) / (longest_days[a->period] * (int64_t)DAY_MS) - 1;
     while (nth_start_ms(a->period, zone, anchor_ms, n + 1) <= ms) n++;
-    return (struct span_ms){ nth_start_ms(a->period, zone, anchor_ms, n),
+    return (struct span_ms){ n == 0 ? first_ms : nth_start_ms(a->period, zone, anchor_ms, n),
                              nth_start_ms(a->period, zone, anchor_ms, n + 1) };
 }
 

@@ -137,6 +137,9 @@ static void test_there_is_no_allowance_before_the_start(void **state)
         { PERIOD_MONTH, &berlin, "2027-06-15", "2027-06-14T22:00", "2027-07-14T22:00" },
         { PERIOD_WEEK, &utc, "2027-06-16T08:00:00+02:00", NULL, "2027-06-16T06:00" },
         { PERIOD_WEEK, &utc, "2027-06-16T08:00:00+02:00", "2027-06-23T06:00", "2027-06-30T06:00" },
+        /* The clocks show its time an hour earlier too. */
+        { PERIOD_DAY, &berlin, "2027-10-31T02:30:00+01:00", NULL, "2027-10-31T01:30" },
+        { PERIOD_DAY, &berlin, "2027-10-31T02:30:00+01:00", "2027-10-31T01:30", "2027-11-01T01:30" },
         { PERIOD_HOUR, &india, "1798761600123", NULL, "2027-01-01T00:00:00.123" },
         { PERIOD_HOUR, &india, "1798761600123", "2027-01-01T00:00:00.123", "2027-01-01T01:00:00.123" },
     };
