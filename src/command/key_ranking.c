@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/key_ranking.h"
 
+#include "command/budget/call.h"
 #include "command/hyperloglog.h"
 
 #define SLICE_CELLS 4096u
@@ -82,6 +83,10 @@ static bool visit(void *context, struct bytes name, const struct read_result *re
         return true;
     const struct ranked row = { .score = score_of(s, name, reading), .name = name, .reading = *reading };
     if (r->order == KEYS_UNDRAINED && row.score == 0) return true;
+    if (r->omitted && budget_owns_key(s->context, name, reading)) {
+        ++*r->omitted;
+        return true;
+    }
     ranking_offer(r->ranking, &row);
     if (r->prefixes && s->err == ERR_OK) s->err = prefix_counts_add(r->prefixes, name);
     return true;

@@ -26,6 +26,7 @@ struct key_ranking {
     struct ranking *ranking;
     struct walk cursor;             /* zeroes to start */
     struct prefix_counts *prefixes; /* counts the ranked keys; may be NULL */
+    uint64_t *omitted;              /* unless NULL, the keys of budgets are counted here instead of being ranked */
 };
 
 /* ERR_PARTIAL: call again. ERR_OK: every key has been offered to the ranking. ERR_NOMEM. */

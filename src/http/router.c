@@ -106,7 +106,7 @@ static const struct route routes[] = {
     { "/v1/watch", STYLE_PROBLEM, .get = watch_get, .has_db = true, .needs_data = true, .query = "name, prefix, types",
       .repeats = true, .read_right = RIGHT_READ },
     { "/v1/top", STYLE_PROBLEM, .get = route_top, .parses_first = true, .has_db = true,
-      .query = "sort, match, types, limit, prefixes_under", .repeats = true, .read_right = RIGHT_READ },
+      .query = "sort, match, types, limit, prefixes_under, omit", .repeats = true, .read_right = RIGHT_READ },
     { "/ping", STYLE_BASIC, .get = basic_ping, .any_host = true, .read_right = RIGHT_OPEN },
     { "/peers", STYLE_BASIC, .get = basic_peers, .read_right = RIGHT_READ },
     { "/join", STYLE_BASIC, .post = basic_join, .needs_body = true, .write_right = RIGHT_ADMIN },

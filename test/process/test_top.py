@@ -3,8 +3,10 @@
 import json
 import select
 import socket
+from operator import itemgetter
 
 from cluster import Cluster
+from support.levels import wait_strict
 from test_cli import fails, out
 from test_users import hash_of
 from waiting import eventually
@@ -171,3 +173,65 @@ def test_common_prefixes_are_found_among_many_rare_ones(cluster):
     assert first["name"] == "ip:common:" and 290 <= first["keys"] <= 300
     assert first["keys"] == 300 or not first["exact"]
     assert node.http.get("/v1/top?prefixes_under=").status == 400
+
+
+def test_keys_of_budgets_are_omitted_in_every_order(cluster):
+    [node] = wait_strict(cluster.start(1, "--data-dir", "none"))
+    client = node.redis(db=1)
+    with client.pipeline(transaction=False) as pipe:
+        for name in ("a:request:b", "n" * 200, *(f"c:{number}" for number in range(998))):
+            for step in (f"TOPUP {name} pay 9", f"SETTLE {name} r 0.5", f"RESERVE {name} r:request:2 5 600000"):
+                pipe.execute_command("QUIPU.BUDGET", *step.split())
+        pipe.execute()
+    owned = client.dbsize()
+    assert owned >= 6000
+    client.mset({"ads:spent": 5, "c:1": 1, "c:1:request:counter": 1, "c:1:spent:today": 1, "text:sums": 1})
+    client.hset("ads:sums", "total", 1)
+    client.hset("c:1:entries:ended:5", "a", 1)
+    client.zadd("text:entries", {"ann": 1})
+    ordinary = ["ads:spent", "ads:sums", "c:1", "c:1:entries:ended:5", "c:1:request:counter", "c:1:spent:today",
+                "text:entries", "text:sums"]
+    counted = itemgetter("keyspace_hits", "keyspace_misses")
+    before = counted(client.info("stats"))
+    for sort in ("largest", "smallest", "name", "ttl"):
+        answer = top(node, f"db=1&omit=budgets&sort={sort}&prefixes_under=")
+        assert sorted(key["name"] for key in answer["keys"]) == ordinary
+        assert (answer["matched"], answer["omitted"]) == (len(ordinary), owned)
+        assert {prefix["name"]: prefix["keys"] for prefix in answer["prefixes"]} == {"ads:": 2, "c:": 4, "text:": 2}
+    assert counted(client.info("stats")) == before
+    assert set(names(node, "db=1&omit=budgets&sort=undrained")) <= set(ordinary)
+    assert top(node, "db=1&omit=budgets&sort=name&match=c:7:*&types=zset")["omitted"] == 2
+    everything = top(node, "db=1&sort=name")
+    assert everything["matched"] == owned + len(ordinary) and "omitted" not in everything
+    for query in ("omit=", "omit=meters", "omit=budgets&omit=budgets"):
+        answer = node.http.get(f"/v1/top?{query}")
+        assert (answer.status, answer.json["detail"]) == (400, "omit must be given once, as budgets")
+
+
+def test_busy_budgets_are_omitted_unless_a_key_has_their_name(cluster):
+    [node] = wait_strict(cluster.start(1, "--data-dir", "none"))
+    client = node.redis(db=1)
+    for name in ("acme", "both"):
+        client.execute_command("QUIPU.BUDGET", "TOPUP", name, "pay", 1)
+    repeat(client, 9, "QUIPU.BUDGET", "CHARGE", "acme", "r", 2)
+    repeat(client, 7, "INCREX", "acme:spent", "UBOUND", -1)
+    repeat(client, 5, "INCREX", "absent", "UBOUND", 0)
+    repeat(client, 3, "INCREX", "both", "UBOUND", 1)
+    assert names(node, "db=1&sort=requests") == ["acme", "acme:spent", "absent", "both"]
+    for sort in ("requests", "rejections"):
+        answer = top(node, f"db=1&omit=budgets&sort={sort}&limit=2")
+        assert [key["name"] for key in answer["keys"]] == ["absent", "both"]
+        assert answer["omitted"] == len(names(node, f"db=1&sort={sort}")) - 2 > 0
+
+
+def test_omitting_reveals_no_budget_that_the_user_may_not_list(cluster):
+    users = cluster.folder / "users"
+    users.write_text(f"rob reader acme:spent {hash_of('rob-reads')}\nann writer * {hash_of('ann-writes')}\n")
+    node = cluster.new("--users-file", users).start()
+    client = node.redis(username="ann", password="ann-writes")
+    client.pipeline().hset("acme:sums", "cap", 5).set("acme:spent", 1).execute()
+    client.pipeline().hset("text:sums", "cap", 5).set("text:spent", "text").execute()
+    for user, password, kept in (("rob", "rob-reads", "acme:spent"), ("ann", "ann-writes", "text:spent")):
+        node.login = (user, password)
+        node.http = node.new_http()
+        assert names(node, "omit=budgets&sort=name") == [kept]

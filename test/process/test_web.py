@@ -208,21 +208,24 @@ def test_history_skips_empty_pages_and_shows_past_periods(cluster, browser):
 def test_keys_of_budgets_are_left_to_their_page(cluster, browser):
     [node] = wait_strict(cluster.start(1, "--data-dir", "none"))
     client = node.redis()
-    names = ["a:request:b", *(f"c{number}:paid" for number in range(40))]
+    names = ["a:request:b", *(f"c{number}:paid" for number in range(1000))]
     run_steps(client, *(step for name in names for step in (
         f"TOPUP {name} pay 100", f"SETTLE {name} r1 0.5", f"RESERVE {name} r:request:2 5 600000")))
     client.execute_command("QUIPU.BUDGET", "TOPUP", b"\xff", "pay", 1)
     client.pipeline().set("ads:spent", 5).zadd("contest:entries", {"ann": 1}).hset("ads:sums", "a", 1).execute()
     ordinary = ["ads:spent", "ads:sums", "contest:entries"]
     browser.open(node)
-    browser.sees(f"hidden ({client.dbsize() - len(ordinary)} of those found)", "#left-out")
+    browser.sees(f"hidden ({client.dbsize() - len(ordinary):,})", "#left-out")
     assert sorted(listed(browser)) == ordinary
     assert browser("page.locator('#total, #prefixes button').allInnerTexts()") == ["3", "ads: (2)"]
     run_steps(client, "CHARGE ads r 1 CAP 10")
     eventually(lambda: listed(browser) == ["contest:entries"], 30)
+    run_steps(client, "CHARGE ads r2 1 CAP 10", "TOPUP new pay 1", "CHARGE new r 1")
+    browser.sees(f"hidden ({client.dbsize() - 1:,})", "#left-out")
+    assert listed(browser) == ["contest:entries"], "a change does not bring back a key that was watched"
     browser.fill("Filter by prefix or pattern", "*:paid")
     browser.press("Search the budgets")
-    eventually(lambda: budgets(browser) == names[1:], 15)
+    eventually(lambda: budgets(browser) == names[1:51], 15)
 
 
 def test_keys_stay_visible_if_the_budgets_cannot_be_listed(cluster, browser):

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* catalog: the keys that a search selects, in the order that the node ranks them. The keys on screen are also watched,
- * so that their values are live however long a ranking takes. */
+ * so that their values are live however long a ranking takes. A watch adds no keys to the list, so those of
+ * budgets, which the rankings omit, stay out of it. */
 import { Key, type Entry } from './key';
 import { escaped, type Named } from './names';
 import { Ranking, type PrefixCount, type Ranked } from './ranking';
@@ -23,7 +24,7 @@ export const isPattern = (filter: string): boolean => filter.search(WILDCARDS) >
 function queryOf({ filter, type }: Search): string {
   const prefix = `${filter.replace(WILDCARDS, '\\$&')}*`;
   const globs = isPattern(filter) ? [prefix, filter] : filter ? [prefix] : [];
-  return [`types=${type}`, ...globs.map((name) => `match=${escaped({ name })}`)].join('&');
+  return [`omit=budgets&types=${type}`, ...globs.map((name) => `match=${escaped({ name })}`)].join('&');
 }
 
 /** A watched key keeps an equal entry, because a new one makes its open detail read the key again. */
@@ -61,6 +62,11 @@ export class Catalog {
   /** How many keys the search selects, including those that were not ranked high enough to be sent. */
   get matched(): number {
     return this.stored?.answer?.matched ?? 0;
+  }
+
+  /** How many keys of budgets the node left out. */
+  get omitted(): number {
+    return (this.stored ?? this.active).answer?.omitted ?? 0;
   }
 
   /** Counted by the node over all keys. Undefined in the order by rejections, which lists only some. */

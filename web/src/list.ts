@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 /* list: the table of keys, with its search and pages. The controls change the view, and the view drives the table. */
-import { BUDGETS_MAX } from './balances';
-import { BudgetKeys } from './budget_keys';
 import { Catalog, isPattern } from './catalog';
 import { arrange, at, onTyped, setText, tell } from './dom';
 import { TYPE_NAMES, type Key } from './key';
 import { shown, type Named } from './names';
 import { grouped } from './numbers';
 import { countPrefixes, showPrefixes } from './prefixes';
-import { ROWS_MAX, type PrefixCount } from './ranking';
+import { ROWS_MAX } from './ranking';
 import { Row } from './row';
 import { changeView, databaseOptions, onViewChange, select, view } from './view';
 import { selectDatabase } from './wire';
@@ -30,7 +28,6 @@ const isTyping = onTyped(filter, () => {
 });
 
 let catalog: Catalog;
-let budgetKeys: BudgetKeys;
 let searched = ''; // identifies the catalog's search
 let rows = new Map<Key, Row>();
 let first = 0; // index of the page's first key
@@ -51,12 +48,12 @@ function isInUse(): boolean {
   return isHovered || [...rows.values()].some((row) => row.isOpen);
 }
 
-function emptyText(isPending: boolean, leftOut: number): string {
+function emptyText(): string {
   const { filter, type, sort } = catalog.search;
   if (catalog.error) return `Cannot list the keys: ${catalog.error}.`;
   if (rows.size > 0) return '';
-  if (catalog.isLoading || isPending) return 'Searching …';
-  if (leftOut > 0) return '';
+  if (catalog.isLoading) return 'Searching …';
+  if (catalog.omitted > 0) return '';
   if (sort === 'rejections') return 'No bound has rejected an increment of these keys in the last minute.';
   const [text, keys] = [shown({ name: filter }), type === 'all' ? 'keys' : 'keys of this type'];
   if (isPattern(filter)) return `No ${keys} match the pattern "${text}".`;
@@ -76,17 +73,9 @@ function coverageText(isLastPage: boolean): string {
 
 /** An empty search may have been meant for a budget's name, which is not a key. */
 function showLeftOut(count: number, isEmptySearch: boolean): void {
-  const which = budgetKeys.isCut ? `the first ${grouped(BUDGETS_MAX)} ` : '';
-  const text = `Keys of ${which}budgets are hidden (${grouped(count)} of those found).`;
-  setText(at('left-out'), count > 0 ? text : '');
+  setText(at('left-out'), count > 0 ? `Keys of budgets are hidden (${grouped(count)}).` : '');
   setText(at('to-budgets'), count > 0 ? 'Show the budgets' : 'Search the budgets');
   at('budget-keys').hidden = count === 0 && !isEmptySearch;
-}
-
-/** The node's counts include the keys of budgets, so they are replaced if the page has all keys. */
-function prefixesOf(keys: Key[], leftOut: number): PrefixCount[] {
-  const counts = leftOut > 0 && catalog.matched <= ROWS_MAX ? undefined : catalog.prefixes;
-  return counts?.filter((prefix) => !budgetKeys.hasPrefix(prefix)) ?? countPrefixes(catalog.search.filter, keys);
 }
 
 /** A key that the URL names comes first if it is not on the page. */
@@ -105,25 +94,20 @@ function showRows(page: Key[]): void {
 }
 
 function render(holdsOrder = isInUse()): void {
-  const ranked = catalog.ranked();
-  if (!isPaused && !catalog.isLoading) budgetKeys.refresh(ranked);
-  const others = ranked.filter((key) => !budgetKeys.has(key));
-  const keys = others.filter((key) => !budgetKeys.isPending(key)).slice(0, ROWS_MAX);
-  const [leftOut, isPending] = [ranked.length - others.length, keys.length < others.length];
+  const keys = catalog.ranked().slice(0, ROWS_MAX);
   const total = catalog.matched > ROWS_MAX ? catalog.matched : keys.length;
   const lastPage = Math.max(1, Math.ceil(keys.length / PAGE));
   first = (Math.min(Math.max(1, parseInt(view.page) || 1), lastPage) - 1) * PAGE;
   const page = keys.slice(first, first + PAGE);
-  const before = [...rows.keys()].filter((key) => !budgetKeys.has(key));
-  const held = holdsOrder ? before.filter((key) => key.exists || page.includes(key)) : [];
+  const held = holdsOrder ? [...rows.keys()].filter((key) => key.exists || page.includes(key)) : [];
   showRows([...new Set([...held, ...page])].slice(0, Math.max(PAGE, held.length)));
-  const prefixes = prefixesOf(keys, ranked.length - keys.length);
+  const prefixes = catalog.prefixes ?? countPrefixes(catalog.search.filter, keys);
   showPrefixes(catalog.search.filter, prefixes, (filter) => changeView({ ...NEW_SEARCH, filter }));
   at('list').hidden = rows.size === 0;
   setText(at('held'), held.length > 1 ? '(order paused)' : '');
   setText(at('total'), catalog.isLoading ? '' : grouped(total));
-  tell(at('empty'), emptyText(isPending, leftOut));
-  showLeftOut(leftOut, view.filter !== '' && !catalog.isLoading && ranked.length === 0);
+  tell(at('empty'), emptyText());
+  showLeftOut(catalog.omitted, view.filter !== '' && !catalog.isLoading && keys.length === 0);
   tell(at('more'), coverageText(first + PAGE >= keys.length));
   at('pages').hidden = keys.length <= PAGE;
   setText(at('range'), `${grouped(first + 1)} to ${grouped(first + page.length)} of ${grouped(total)}`);
@@ -139,13 +123,11 @@ function showView(): void {
   const isSamePage = id === searched && view.page === shownPage;
   if (!isTyping()) filter.value = view.filter;
   if (id !== searched) {
-    if (searched) [catalog, budgetKeys].forEach((reader) => reader.stop());
+    if (searched) catalog.stop();
     selectDatabase(menus.db.value);
     // The first answers may reorder the rows under the pointer, or the order of an unfinished search would stay.
     let answers = 0;
-    let checks = 0;
     catalog = new Catalog(search, () => render(++answers > 2 && isInUse()));
-    budgetKeys = new BudgetKeys(() => render(++checks > 1 && isInUse()));
     if (!isPaused) catalog.tick();
   }
   [searched, shownPage] = [id, view.page];
@@ -163,7 +145,6 @@ export function refreshList(): void {
 export function stopWatching(): void {
   isPaused = true;
   catalog.stop();
-  budgetKeys.stop();
 }
 
 function turn(pages: number): void {

@@ -23,6 +23,7 @@ interface Answer {
   keys: Ranked[];
   prefixes?: PrefixCount[];
   matched?: number;
+  omitted?: number;
   missing_nodes?: string[];
 }
 

@@ -67,6 +67,9 @@ struct budget_call {
 
 /* Whether the user's prefixes cover the keys of this budget. */
 bool budget_is_permitted(const struct command_context *c, struct bytes name);
+/* Whether the key is part of a budget that the user may list or, if it does not exist, has the name of one. It may
+ * replace the held key locks, and counts no read. */
+bool budget_owns_key(struct command_context *c, struct bytes key, const struct read_result *reading);
 /* ERR_INVALID, ERR_DENIED. */
 MUST_USE enum err budget_call_check(const struct command_context *c, struct budget_call *call);
 /* ERR_LOCKED: the client waits for another command's keys; dispatch the request again when it wakes.

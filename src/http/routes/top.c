@@ -3,6 +3,7 @@
  * scan of the keys, and then writes the rows. Scanning and writing yield to other clients between slices. */
 #include "base/alloc.h"
 #include "command/activity.h"
+#include "command/budget/call.h"
 #include "command/key_ranking.h"
 #include "http/key_json.h"
 #include "http/query.h"
@@ -38,7 +39,8 @@ struct top {
     struct query_wait query;
     struct key_ranking scan;
     struct ranking ranking;
-    bool counts_prefixes;
+    bool counts_prefixes, omits_budgets;
+    uint64_t omitted;
     struct name parent;
     struct prefix_counts prefixes;
     uint32_t slices, next_row, rows_written;
@@ -110,6 +112,14 @@ static bool read_parent(struct exchange *x, struct top *t)
     return true;
 }
 
+static bool read_omit(struct exchange *x, struct top *t)
+{
+    uint32_t times;
+    const struct bytes text = query_find(x->request->query, bytes_of_text("omit"), &times);
+    t->omits_budgets = times == 1 && bytes_equal(text, bytes_of_text("budgets"));
+    return times == 0 || t->omits_budgets || refuse(x, "omit must be given once, as budgets");
+}
+
 /* Rows */
 
 /* Returns the work done, in bytes. A key in the samples need not exist, and then has no type. */
@@ -123,6 +133,10 @@ static size_t write_row(struct exchange *x, struct top *t, struct ranked *row)
     if (t->types != DATA_TYPES_ALL &&
         !(row->reading.exists && data_types_have(t->types, data_type_of_key(&row->reading))))
         return ROW_BYTES;
+    if (is_sampled && t->omits_budgets && budget_owns_key(x->context, row->name, &row->reading)) {
+        t->omitted++;
+        return ROW_BYTES;
+    }
     size_t bytes = ROW_BYTES;
     buffer_text(body, t->rows_written++ > 0 ? ",{" : "{");
     if (row->reading.exists) {
@@ -153,6 +167,7 @@ static void write_rows(struct exchange *x)
         bytes += write_row(x, t, t->ranking.rows[t->next_row]);
     }
     buffer_u8(&x->answer->body, ']');
+    if (t->omits_budgets) buffer_printf(&x->answer->body, ",\"omitted\":%" PRIu64, t->omitted);
     exchange_write_shard(x);
     buffer_u8(&x->answer->body, '}');
 }
@@ -191,8 +206,9 @@ static void scan_slice(struct exchange *x)
 static void begin_scan(struct exchange *x, struct top *t)
 {
     t->ranking.limit = t->limit;
-    t->scan = (struct key_ranking){ t->sort->order, t->types, &t->match,
-                                    &t->ranking,    { 0 },    t->counts_prefixes ? &t->prefixes : NULL };
+    t->scan = (struct key_ranking){ t->sort->order, t->types, &t->match, &t->ranking, .cursor = { 0 } };
+    if (t->counts_prefixes) t->scan.prefixes = &t->prefixes;
+    if (t->omits_budgets) t->scan.omitted = &t->omitted;
     exchange_yield(x, scan_slice);
 }
 
@@ -233,11 +249,11 @@ static void merge_answers(struct exchange *x)
     write_rows(x);
 }
 
-/* The samples do not record types, so a filter by type requests the maximum number of rows. */
+/* The samples do not record types, so a filter by type or of budgets requests the maximum number of rows. */
 static void begin_query(struct exchange *x, struct top *t)
 {
     struct buffer question = { 0 }, answer = { 0 };
-    t->ranking.limit = t->types == DATA_TYPES_ALL ? t->limit : RANKING_ROWS_MAX;
+    t->ranking.limit = t->types == DATA_TYPES_ALL && !t->omits_budgets ? t->limit : RANKING_ROWS_MAX;
     const uint32_t rows = t->ranking.limit > NODE_ROWS_MIN ? RANKING_ROWS_MAX : NODE_ROWS_MIN;
     activity_write_question(x->context, &(struct activity_filter){ t->sort->kind, t->match, rows }, &question);
     enum err err = buffer_end(&question);
@@ -257,7 +273,7 @@ void route_top(struct exchange *x)
     if (!exchange_succeeded(x, t ? ERR_OK : ERR_NOMEM) || !t) return;
     *x->task = (struct task){ t, top_free };
     if (!read_sort(x, t) || !read_limit(x, t) || !read_globs(x, t) || !exchange_read_types(x, &t->types)) return;
-    if (!read_parent(x, t)) return;
+    if (!read_parent(x, t) || !read_omit(x, t)) return;
     if (t->types == 0) t->types = DATA_TYPES_ALL;
     if (t->sort->source == FROM_SAMPLES)
         begin_query(x, t);
