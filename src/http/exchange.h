@@ -28,12 +28,14 @@ struct ack_option {
 struct task {
     void *state; /* NULL: there is none */
     void (*release)(void *state);
+    bool admits_slices; /* the handler calls command_admit_slice itself */
+    bool must_finish;   /* even if the client disconnects */
 };
 
 static inline void task_end(struct task *task)
 {
     if (task->state) task->release(task->state);
-    task->state = NULL;
+    *task = (struct task){ 0 };
 }
 
 struct exchange {

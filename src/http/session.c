@@ -99,7 +99,7 @@ void http_session_free(struct http_session *s)
 
 bool http_session_must_finish(const struct http_session *s)
 {
-    return s->context.jobs || redis_call_must_finish(&s->call);
+    return s->context.jobs || (s->task.must_finish && s->phase == PHASE_WAIT) || redis_call_must_finish(&s->call);
 }
 
 void http_session_abandon(struct http_session *s)
@@ -531,7 +531,7 @@ static bool step_call(struct http_session *s, struct feed_state *f)
 
 static bool step_wait(struct http_session *s, struct feed_state *f)
 {
-    f->result.wait = !s->context.blocked.is_ready || !command_may_resume(&s->context);
+    f->result.wait = !s->context.blocked.is_ready || !(s->task.admits_slices || command_may_resume(&s->context));
     if (f->result.wait) return false;
     struct exchange x = session_exchange(s);
     s->finish(&x);

@@ -144,7 +144,7 @@ static void run_call(struct exchange *x, struct budget_call *call)
     struct budget_call *moved = err == ERR_PARTIAL ? mem_alloc(sizeof *moved) : NULL;
     if (moved) {
         *moved = *call;
-        *x->task = (struct task){ moved, call_free };
+        *x->task = (struct task){ moved, call_free, .admits_slices = true, .must_finish = call->step->writes };
         exchange_yield(x, run_slice);
         return;
     }

@@ -46,7 +46,7 @@ static void meter_task_free(void *state)
 static struct meter_task *meter_task_new(struct exchange *x)
 {
     task_end(x->task); /* of an attempt that was deferred */
-    *x->task = (struct task){ mem_alloc_zero(1, sizeof(struct meter_task)), meter_task_free };
+    *x->task = (struct task){ mem_alloc_zero(1, sizeof(struct meter_task)), .release = meter_task_free };
     return exchange_succeeded(x, x->task->state ? ERR_OK : ERR_NOMEM) ? x->task->state : NULL;
 }
 

@@ -163,7 +163,7 @@ static void answer_replies(struct exchange *x, struct bytes replies, uint32_t co
     c->rest = replies;
     c->depth = c->reply_depth = count > 0;
     c->left[0] = count;
-    *x->task = (struct task){ c, mem_free };
+    *x->task = (struct task){ c, .release = mem_free };
     if (count > 0) buffer_u8(&x->answer->body, '[');
     exchange_ignore_key(x);
     convert_slice(x);

@@ -271,7 +271,7 @@ void route_top(struct exchange *x)
     if (!exchange_admit(x, true)) return;
     struct top *t = mem_alloc_zero(1, sizeof *t);
     if (!exchange_succeeded(x, t ? ERR_OK : ERR_NOMEM) || !t) return;
-    *x->task = (struct task){ t, top_free };
+    *x->task = (struct task){ t, .release = top_free };
     if (!read_sort(x, t) || !read_limit(x, t) || !read_globs(x, t) || !exchange_read_types(x, &t->types)) return;
     if (!read_parent(x, t) || !read_omit(x, t)) return;
     if (t->types == 0) t->types = DATA_TYPES_ALL;
