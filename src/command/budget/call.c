@@ -10,7 +10,8 @@
 
 #define AMOUNT_LIMIT decimal_make(INT64_C(1000000000000000), 0)
 #define TTL_MS_MAX INT64_C(999999999999)
-#define START_MS_MIN INT64_C(31536000000) /* 1971; an earlier time was given in seconds */
+#define START_MS_MIN INT64_C(31536000000)     /* 1971; an earlier time was given in seconds */
+#define START_MS_MAX INT64_C(253370764800000) /* 9999; in any zone, an earlier time can be stored */
 #define PAGE_ROWS_DEFAULT 100
 #define PAGE_ROWS_MAX 1000
 
@@ -129,9 +130,9 @@ static void read_allowance(struct budget_run *r, struct allowance *ret_allowance
     if (!copy_word(zone, ret_allowance->zone))
         (void)run_refuse(r, REFUSAL_INVALID, "the time zone must be a name such as Europe/Berlin, not \"%.*s\"",
                          SHOWN(zone, 70));
-    if (start.ptr &&
-        !(copy_word(start, ret_allowance->start) && calendar_parse(start, &time) && time.ms >= START_MS_MIN))
-        (void)run_refuse(r, REFUSAL_INVALID, "the start must be " TIME_ALLOWED ", after 1970, not \"%.*s\"",
+    if (start.ptr && !(copy_word(start, ret_allowance->start) && calendar_parse(start, &time) &&
+                       time.ms >= START_MS_MIN && time.ms < START_MS_MAX))
+        (void)run_refuse(r, REFUSAL_INVALID, "the start must be " TIME_ALLOWED ", from 1971 to 9998, not \"%.*s\"",
                          SHOWN(start, 70));
 }
 
