@@ -185,13 +185,15 @@ struct past_period credits_advance(struct credits *t, int64_t now_ms, const stru
 
 bool credits_make_room(struct credits *t)
 {
+    uint32_t unused = 0;
     for (uint32_t i = t->count, used_up = 0; i-- > 0;) {
         struct grant *g = &t->grants[i];
+        unused += g->id != 0 && grant_left(g) > 0;
         if (g->id == 0 || grant_left(g) > 0 || ++used_up <= USED_UP_GRANTS_MAX) continue;
         const int64_t end_ms = remove_grant(t, g).end_ms;
         if (end_ms > t->dropped_until_ms) t->dropped_until_ms = end_ms;
     }
-    return t->count < GRANTS_MAX + (t->allowance.period != PERIOD_NONE);
+    return unused < GRANTS_MAX;
 }
 
 enum err credits_add_grant(struct credits *t, struct grant g)

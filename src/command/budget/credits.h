@@ -72,7 +72,7 @@ void credits_divide(struct credits *t, decimal spent, decimal lasting);
 /* Ends the grants that are due, and renews the allowance, for which it needs the zone. Returns the period that has
  * ended, if anything was spent in it. */
 struct past_period credits_advance(struct credits *t, int64_t now_ms, const struct time_zone *zone, decimal lasting);
-/* Drops all but the latest of the top-ups that are used up. False if GRANTS_MAX remain. */
+/* Drops all but the latest of the top-ups that are used up. False if GRANTS_MAX are not used up. */
 bool credits_make_room(struct credits *t);
 /* ERR_NOMEM. */
 MUST_USE enum err credits_add_grant(struct credits *t, struct grant g);
