@@ -193,7 +193,8 @@ static enum budget_state topup(struct spending *s)
 {
     struct budget_run *r = s->run;
     const int64_t ttl_ms = s->call->ttl_ms;
-    const struct credit credit = { "topup", s->record.key.name, s->call->amount, ttl_ms > 0 ? r->now_ms + ttl_ms : 0 };
+    const struct credit credit = { "topup", s->record.key.name, s->call->amount,
+                                   .end_ms = ttl_ms > 0 ? r->now_ms + ttl_ms : 0 };
     check_same_amount(s, RECORDED_TOPUP);
     if (ttl_ms > 0) spending_require_terms(r);
     FOR_EACH_LEDGER(s, l)

@@ -18,19 +18,34 @@ struct bytes request_key_id(struct bytes request)
     return request;
 }
 
+/* Two first budgets may use one id. The braces that an import adds to a name do not change the hash, which is never 0.
+ */
+static int64_t hash_request(struct bytes request)
+{
+    const size_t id_at = request.len - request_key_id(request).len;
+    struct key_room room;
+    size_t len = 0;
+    for (size_t i = 0; i < request.len && len < sizeof room.bytes; i++) {
+        if (i >= id_at || (request.ptr[i] != '{' && request.ptr[i] != '}')) room.bytes[len++] = request.ptr[i];
+    }
+    return (int64_t)(request_id_of(bytes_of(room.bytes, len)).low >> 2) + 1;
+}
+
 void history_name_credit(struct buffer *out, const struct credit *credit)
 {
     word_add(out, bytes_of_text(credit->kind));
     word_add_amount(out, credit->amount);
     word_add_integer(out, credit->end_ms);
+    word_add_integer(out, hash_request(credit->request));
     word_add(out, request_key_id(credit->request));
 }
 
 bool history_parse_credit(struct bytes member, struct credit *ret_credit)
 {
     ret_credit->kind = bytes_equal(word_take(&member), bytes_of_text("refund")) ? "refund" : "topup";
-    const bool is_valid =
-        word_take_amount(&member, &ret_credit->amount) && word_take_time(&member, &ret_credit->end_ms);
+    const bool is_valid = word_take_amount(&member, &ret_credit->amount) &&
+                          word_take_time(&member, &ret_credit->end_ms) &&
+                          word_take_integer(&member, &ret_credit->hash) && ret_credit->hash != 0;
     ret_credit->request = member;
     return is_valid;
 }
@@ -59,14 +74,9 @@ static void store_past_period(struct terms *t)
 
 /* --- Expiring top-ups --- */
 
-static int64_t grant_id(struct bytes id)
+static void add_grant(struct terms *t, int64_t id, const struct credit *credit)
 {
-    return (int64_t)(request_id_of(id).low >> 2) + 1;
-}
-
-static void add_grant(struct terms *t, struct bytes id, const struct credit *credit)
-{
-    const struct grant g = { .end_ms = credit->end_ms, .amount = credit->amount, .id = grant_id(id) };
+    const struct grant g = { .end_ms = credit->end_ms, .amount = credit->amount, .id = id };
     if (t->run->err == ERR_OK) (void)run_note(t->run, credits_add_grant(&t->credits, g));
 }
 
@@ -78,7 +88,7 @@ void terms_add_credit(struct terms *t, const struct credit *credit)
     t->have_changed = true;
     if (credit->end_ms == 0) return;
     t->exist = true;
-    add_grant(t, request_key_id(credit->request), credit);
+    add_grant(t, hash_request(credit->request), credit);
     t->credits.topups_added = run_count_field(r, run_key(r, t->name, PART_SUMS), "expiring");
 }
 
@@ -87,8 +97,8 @@ static void restore_grant(void *context, struct scored_member member)
     struct terms *t = context;
     struct credit credit;
     if (history_parse_credit(member.name, &credit) && credit.end_ms > t->run->now_ms &&
-        credit.end_ms > t->credits.dropped_until_ms && !credits_have_grant(&t->credits, grant_id(credit.request)))
-        add_grant(t, credit.request, &credit);
+        credit.end_ms > t->credits.dropped_until_ms && !credits_have_grant(&t->credits, credit.hash))
+        add_grant(t, credit.hash, &credit);
 }
 
 /* --- The allowance --- */

@@ -16,6 +16,7 @@ struct credit {
     struct bytes request; /* the name of its key */
     decimal amount;
     int64_t end_ms; /* 0: it does not expire */
+    int64_t hash;   /* of the request; only history_parse_credit sets it */
 };
 
 struct terms {
