@@ -37,13 +37,13 @@ return reply
 """
 
 
-def released_source():
+def released_source(commit=RELEASE):
     """A shallow clone has to fetch the commit."""
     git = [needs("git"), "-c", f"safe.directory={ROOT}", "-C", ROOT]
-    show = [*git, "show", f"{RELEASE}:{SCRIPT.relative_to(ROOT)}"]
+    show = [*git, "show", f"{commit}:{SCRIPT.relative_to(ROOT)}"]
     if subprocess.run(show, capture_output=True).returncode != 0:
-        if subprocess.run([*git, "fetch", "--depth=1", "origin", RELEASE], capture_output=True).returncode != 0:
-            missing(f"this folder is not a git clone with commit {RELEASE}")
+        if subprocess.run([*git, "fetch", "--depth=1", "origin", commit], capture_output=True).returncode != 0:
+            missing(f"this folder is not a git clone with commit {commit}")
     return subprocess.check_output(show, text=True)
 
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The built-in budgets: QUIPU.BUDGET, /v1/budgets and `quipu budget`. test_holds.py covers their script's rules."""
+"""The built-in budgets: the syntax and the replies of QUIPU.BUDGET and /v1/budgets, permissions, shards and retries."""
 import contextlib
 import itertools
 import random
@@ -14,11 +14,11 @@ from cluster import Cluster
 from holds import SOURCE, Holds, keys_of, released_source
 from http_client import NoAnswer
 from sharding import slot_of, start_shards
+from support.budgets import MINUTE, fails, protocol  # noqa: F401 (fixture)
 from support.cli import output_at, run_quipu
 from support.levels import REFUSED, TOLERANT, connect, wait_strict
+from support.voters import wait_probes
 from waiting import eventually
-
-MINUTE = 60_000
 
 
 def budget(client, *words):
@@ -194,7 +194,75 @@ def test_bad_http_requests_are_explained(node):
     assert node.redis().dbsize() == 0
 
 
-# --- The command line
+# --- Both protocols
+
+def test_a_request_cannot_be_refunded_more_than_it_was_charged(node, protocol):  # noqa: F811
+    api = protocol(node)
+    api.topup("a", "pay", 10)
+    api.settle("a", "charged", 6)
+    api.settle("a", "cheap", 1)
+    for request in "released", "open":
+        api.reserve("a", request, 1, MINUTE)
+    api.release("a", "released")
+    for request in "released", "open", "cheap":
+        with fails("^ERR cannot refund 4, since the request with this id was charged"):
+            api.refund("a", request, 4)
+    assert api.balance("a") == (7, 1, 2)
+
+
+def test_a_step_without_a_cap_keeps_the_stored_one(node, protocol):  # noqa: F811
+    api = protocol(node)
+    api.reserve("a", "job", 10, MINUTE, cap=1000)
+    api.settle("a", "job", 10)
+    assert [api.reserve("a", "probe", 0, MINUTE), api.charge("a", "free", 0)] == ["held", "charged"]
+    assert [api.reserve("a", "more", 1, MINUTE), api.charge("a", "more", 1)] == ["refused"] * 2
+    assert api.fields("a", "available", "cap") == (990, 1000)
+
+
+def test_a_prefix_covers_the_budget_of_its_name_and_no_other(cluster, protocol):  # noqa: F811
+    users = cluster.folder / "users"
+    logins = [(name, run_quipu("create-token", users, name, role, *prefixes).stdout.strip())
+              for name, role, *prefixes in [("r", "reader", "acme:"), ("w", "writer", "acme:"), ("all", "writer")]]
+    node = cluster.new("--users-file", users).start()
+    node.wait_ready()
+    reader, writer, anyone = (protocol(node, login) for login in logins)
+    reads = ("info",), ("history",)
+    writes = [("set", 9, "day"), ("topup", "pay", 1), ("reserve", "job", 1, MINUTE), ("renew", "job", MINUTE),
+              ("settle", "job", 1), ("release", "job"), ("refund", "job", 1), ("charge", "fee", 1), ("delete",)]
+    for name in "acm", "acme2", "acme:ann":
+        anyone.topup(name, "pay", 5)
+    for step, *operands in writes:
+        with fails("^NOPERM"):
+            reader.call(step, "acme", *operands)
+        assert writer.call(step, "acme", *operands) not in ("refused", "absent")
+        assert all(reader.call(read, "acme") for read, in reads)
+        if step != "delete":
+            assert [row["name"] for row in reader.list(limit=1)] == ["acme", "acme:ann"]
+    for (step, *operands), name in itertools.product([*writes, *reads], ["acm", "acme2"]):
+        with fails("^NOPERM"):
+            writer.call(step, name, *operands)
+    with fails("^NOPERM"):
+        writer.charge("acme:ann", "fee", 1, budgets=[{"name": "acme2"}])
+    assert [(row["name"], row["available"]) for row in anyone.list()] == [
+        ("acm", "5"), ("acme2", "5"), ("acme:ann", "5")]
+
+
+def test_a_shard_keeps_and_lists_its_own_budgets(cluster, protocol):  # noqa: F811
+    shards = start_shards(cluster, 2, 1)
+    nodes = wait_probes([shard.nodes[0] for shard in shards])
+    apis, names = [protocol(node) for node in nodes], [f"{{{shard.key()}}}" for shard in shards]
+    for api, name, foreign in zip(apis, names, reversed(names)):
+        api.set(name, 10, "month")
+        assert (api.topup(name, "pay", 5, ttl_ms=MINUTE), api.charge(name, "fee", 1)) == ("credited", "charged")
+        assert [row["name"] for row in api.list()] == [name] and api.history(name)[0]["id"] == "pay"
+        for step, *operands in ("set", 1, "day"), ("charge", "fee", 1), ("info",), ("history",), ("delete",):
+            with fails("^(MOVED|307) "):
+                api.call(step, foreign, *operands)
+            with fails("needs a {hash tag}"):
+                api.call(step, shards[names.index(name)].key(), *operands)
+    assert [api.delete(name) for api, name in zip(apis, names)] == ["deleted"] * 2
+    assert [node.redis().dbsize() for node in nodes] == [0, 0]
+
 
 # --- Failures
 

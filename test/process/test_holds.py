@@ -10,6 +10,7 @@ import redis
 
 from holds import HARNESS, SOURCE, Clock, Holds, in_harness, keys_of, released_source
 from sharding import start_shards
+from support.budgets import each_memory_limit
 from waiting import eventually
 
 A, BOTH = ["a"], ["a", "b"]
@@ -160,19 +161,7 @@ def test_budget_of_the_released_script_keeps_its_balance_and_ids(node, holds):
     assert holds.run(keys_of(A), ["balance", ""]) == ["9", "0", "241", "0"]
 
 
-def fill_ids(client):
-    client.eval("for i = 1, 40000 do redis.pcall('INCREX', 'filler', 'ID', i) end", 0)
-
-
-def fill_keys(client):
-    with pytest.raises(redis.ResponseError, match="maxmemory"):
-        for number in itertools.count():
-            client.set(f"filler:{number}", "x" * 50_000)
-    client.eval("#!lua flags=allow-oom\nfor i = 1, 10 do redis.call('SET', i, string.rep('x', 50000)) end", 0)
-
-
-@pytest.mark.parametrize("flags, fill", [(("--id-memory", 1 << 20), fill_ids), (("--max-memory", 16 << 20), fill_keys)],
-                         ids=["ids", "keys"])
+@each_memory_limit
 def test_full_node_refuses_new_holds_and_ends_granted_ones(cluster, flags, fill):
     holds = Holds(cluster.start(1, "--data-dir", "none", *flags)[0])
     holds.step("pay", A, "topup", 10)

@@ -85,6 +85,8 @@ def body_for(path):
     """A budget's request becomes a command, and so a write, only if its body is valid."""
     if not path.startswith("/v1/budgets"):
         return {}
+    if path.endswith("}"):
+        return {"allowance": 1, "period": "day"}
     fields = {"reserve": ("amount", "ttl_ms"), "renew": ("ttl_ms",), "release": ()}
     return {"id": "a"} | dict.fromkeys(fields.get(path.split("/")[-1], ("amount",)), 1)
 

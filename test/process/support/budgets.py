@@ -1,0 +1,173 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The built-in budgets through either protocol, and nodes whose clock a test moves."""
+import contextlib
+import itertools
+import time
+from datetime import datetime
+from urllib.parse import quote, urlencode
+
+import pytest
+import redis
+
+from cluster import PRELOAD, Cluster
+from support.levels import TOLERANT, connect, wait_strict
+from support.voters import wait_voters
+
+MINUTE, HOUR, DAY = 60_000, 3_600_000, 86_400_000
+OPERANDS = {"charge": ("id", "amount"), "reserve": ("id", "amount", "ttl_ms"), "renew": ("id", "ttl_ms"),
+            "release": ("id",), "settle": ("id", "amount"), "topup": ("id", "amount"), "refund": ("id", "amount"),
+            "set": ("allowance", "period")}
+FLAGS = (*Cluster.QUICK, *TOLERANT, "--peer-timeout-ms", 3000)
+
+
+class Failure(Exception):
+    """Its text is the error's code in the Redis protocol, and the message."""
+
+
+class Budgets:
+    """`api.reserve("a", "job", 1, MINUTE, cap=5, budgets=[{"name": "b"}])` returns the state, also `refused`."""
+
+    def __getattr__(self, step):
+        if step not in (*OPERANDS, "info", "delete"):
+            raise AttributeError(step)
+        return lambda name, *operands, **options: self.call(step, name, *operands, **options)
+
+    def fields(self, name, *fields, **options):
+        """As numbers."""
+        row = self.info(name, **options)
+        return tuple(float(row[field]) for field in fields)
+
+    def balance(self, name, **options):
+        return self.fields(name, "spent", "held", "available", **options)
+
+    def available(self, name, **options):
+        return self.balance(name, **options)[2]
+
+    def list(self, **options):
+        return read_pages([self], "list", None, **options)
+
+    def history(self, name, **options):
+        return read_pages([self], "history", name, **options)
+
+
+class RespBudgets(Budgets):
+    def __init__(self, node, login=None):
+        self.connection = node.redis(decode_responses=True, socket_timeout=30).connection_pool.get_connection("AUTH")
+        self.connection._parser.parse_error = Failure  # redis-py would drop some codes
+        if login:
+            self.send("AUTH", *login)
+
+    def send(self, *words):
+        self.connection.send_command(*words)
+        reply = self.connection.read_response()
+        if isinstance(reply, Failure):
+            raise reply
+        return reply
+
+    def call(self, step, name, *operands, budgets=(), **options):
+        pairs = [*options.items(), *(("budget" if key == "name" else key, value)
+                                     for budget in budgets for key, value in budget.items())]
+        reply = self.send("QUIPU.BUDGET", step, *[name] * (name is not None), *operands, *itertools.chain(*pairs))
+        if step in ("list", "history"):
+            return reply[0], [dict(zip(row[::2], row[1::2])) for row in reply[1]]
+        return dict(zip(reply[::2], reply[1::2])) if step in ("info", "set") else reply[0]
+
+
+class HttpBudgets(Budgets):
+    CODES = {400: "ERR", 403: "NOPERM", 409: "ERR", 422: "IDREUSED", 424: "UNCONFIRMED", 503: "NOREPLICAS", 507: "OOM"}
+
+    def __init__(self, node, login=None):
+        self.http = node.new_http(30)
+        if login:
+            self.http.headers = {"Authorization": f"Bearer {login[1]}"}
+
+    def call(self, step, name, *operands, **options):
+        path = "/v1/budgets" + ("" if name is None else f"/{quote(name, safe='')}")
+        path += "" if step in ("info", "set", "delete", "list") else f"/{step}"
+        query, body = options, None
+        if step in OPERANDS:
+            query = {key: options.pop(key) for key in ["consistency"] if key in options}
+            body = dict(zip(OPERANDS[step], operands), **options)
+        method = {"set": "PUT", "delete": "DELETE"}.get(step, "POST" if body else "GET")
+        answer = self.http(method, f"{path}?{urlencode(query, quote_via=quote)}", body)
+        self.reply = reply = answer.json
+        if "state" in reply or answer.status in (402, 404):
+            return {402: "refused", 404: "absent"}.get(answer.status) or reply["state"]
+        if answer.status != 200:
+            raise Failure(f"{self.CODES.get(answer.status, answer.status)} {reply.get('detail')}")
+        if step in ("list", "history"):
+            return reply.get("cursor", ""), reply["budgets" if step == "list" else step]
+        return reply
+
+
+@pytest.fixture(params=[RespBudgets, HttpBudgets], ids=["resp", "http"])
+def protocol(request):
+    return request.param
+
+
+def read_pages(apis, step, name, **options):
+    """Asks the clients in turn."""
+    rows, paging = [], {}
+    for api in itertools.cycle(apis):
+        paging["cursor"], page = api.call(step, name, **options, **paging)
+        assert len(page) <= options.get("limit", 100)
+        rows += page
+        if not paging["cursor"]:
+            return rows
+
+
+def run_many(node, steps):
+    """Pipelines these arguments of QUIPU.BUDGET, all of which must succeed."""
+    with contextlib.closing(connect(node)) as client:
+        replies = set(client.ask_all((("QUIPU.BUDGET", *step) for step in steps), batch=1000))
+    assert all(reply.startswith(b"*1\r\n") for reply in replies), replies
+
+
+def fails(pattern):
+    return pytest.raises(Failure, match=pattern)
+
+
+def start(cluster, count, *flags, **options):
+    nodes = cluster.start(count, *FLAGS, *flags, **options)
+    return wait_voters(wait_strict(nodes))
+
+
+def fill_ids(client):
+    client.eval("for i = 1, 40000 do redis.pcall('INCREX', 'filler', 'ID', i) end", 0)
+
+
+def fill_keys(client):
+    with pytest.raises(redis.ResponseError, match="maxmemory"):
+        for number in itertools.count():
+            client.set(f"filler:{number}", "x" * 50_000)
+    client.eval("#!lua flags=allow-oom\nfor i = 1, 10 do redis.call('SET', i, string.rep('x', 50000)) end", 0)
+
+
+each_memory_limit = pytest.mark.parametrize("flags, fill", [
+    (("--id-memory", 1 << 20), fill_ids), (("--max-memory", 16 << 20), fill_keys)], ids=["ids", "keys"])
+
+
+class Clock:
+    """The wall clock of the nodes that have its `environment`. It runs on from the time to which it was moved."""
+
+    def __init__(self, folder, now):
+        self.file = folder / "clock"
+        self.environment = {"LD_PRELOAD": str(PRELOAD.with_name("libclock.so")), "QUIPU_CLOCK_FILE": str(self.file),
+                            "ASAN_OPTIONS": "verify_asan_link_order=0"}
+        self.move_to(now)
+
+    def move_to(self, utc):
+        self.ahead_s = int(datetime.fromisoformat(f"{utc}+00:00").timestamp()) - int(time.time())
+        self.advance(0)
+
+    def advance(self, ms):
+        self.ahead_s += ms // 1000
+        draft = self.file.with_suffix(".new")
+        draft.write_text(str(self.ahead_s))
+        draft.replace(self.file)
+
+
+@pytest.fixture
+def clock(tmp_path):
+    """It starts on a Wednesday."""
+    return Clock(tmp_path, "2031-01-15T12:10")
