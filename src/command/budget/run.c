@@ -159,8 +159,11 @@ void run_write_field(struct budget_run *r, struct key key, struct bytes field, i
 int64_t run_count_field(struct budget_run *r, struct key key, const char *field)
 {
     int64_t sum = 0;
-    if (r->err == ERR_OK) (void)run_note(r, command_field_add(r->context, key, bytes_of_text(field), 1, &sum));
-    return sum;
+    const enum err err = r->err != ERR_OK ? r->err : command_field_add(r->context, key, bytes_of_text(field), 1, &sum);
+    if (r->err != ERR_OK || (err != ERR_NOT_INTEGER && err != ERR_RANGE)) return run_note(r, err) ? sum : 0;
+    word_add_integer(run_text(r), 1); /* a client has damaged it, and the step has made its other writes */
+    run_write_field(r, key, bytes_of_text(field), 0);
+    return 1;
 }
 
 uint32_t run_count_scores(struct budget_run *r, struct key key, double low, double high, int64_t *ret_length)

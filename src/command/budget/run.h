@@ -77,7 +77,7 @@ struct read_result run_read_fields(struct budget_run *r, struct key key, struct 
                                    struct buffer *room);
 /* Sets the field to r->text. A ttl_ms of 0 leaves the hash's TTL as it is. */
 void run_write_field(struct budget_run *r, struct key key, struct bytes field, int64_t ttl_ms);
-/* Adds 1 to the field, and returns the sum. */
+/* Adds 1 to the field, and returns the sum. A field that cannot be incremented starts again at 1. */
 int64_t run_count_field(struct budget_run *r, struct key key, const char *field);
 
 /* The members with scores in this range. ret_length, unless NULL, gets the number of all. */
