@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Listing budgets, their history, their deletion, and what the audit log says about them."""
 import contextlib
+import itertools
 import json
 import socket
 import struct
@@ -12,6 +13,7 @@ from holds import Holds
 from raw_resp import encode
 from support.budgets import DAY, HOUR, MINUTE, RespBudgets, fails, read_pages, run_many, start
 from support.budgets import clock, protocol  # noqa: F401 (fixtures)
+from support.levels import PATIENT
 from support.slowness import running
 from waiting import eventually
 
@@ -168,12 +170,15 @@ def fill(node):
         ("CHARGE", "a", f"fee {number}", 1))])
 
 
-def test_a_large_budget_is_deleted_on_every_node(cluster, protocol):  # noqa: F811
-    nodes = start(cluster, 2, "--data-dir", "none", "--barrier-timeout-ms", 10_000, "--peer-timeout-ms", 20_000)
+@pytest.mark.parametrize("level", ["strict", "exact"])
+def test_a_large_budget_is_deleted_on_every_node_while_others_are_used(cluster, protocol, level):  # noqa: F811
+    nodes = start(cluster, 2, "--data-dir", "none", *PATIENT)
     fill(nodes[0])
-    assert protocol(nodes[1]).delete("a") == "deleted"
-    assert nodes[1].redis().dbsize() == 0 and protocol(nodes[0]).balance("a") == (0, 0, 0)
-    eventually(lambda: nodes[0].redis().dbsize() == 0)
+    other, ids = RespBudgets(nodes[0]), itertools.count()
+    with running(lambda: other.settle("b", next(ids), 1)):
+        assert protocol(nodes[1]).delete("a", consistency=level) == "deleted"
+    assert nodes[1].redis().keys("a:*") == []
+    eventually(lambda: nodes[0].redis().keys("a:*") == [])
 
 
 @pytest.mark.parametrize("request_", [encode(["QUIPU.BUDGET", "DELETE", "a"]),
