@@ -7,6 +7,7 @@ fuzz_targets = {
   'address': server,
   'beacon': server,
   'block': keyspace,
+  'budget': resp,
   'decimal': keyspace,
   'event_file': cli,
   'events': node,

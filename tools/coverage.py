@@ -69,6 +69,7 @@ PARSERS = {
     "src/keyspace/hyperloglog/redis_format.c": ["hyperloglog"],
     "src/keyspace/receipts/batch.c": ["receipts"],
     "src/node/identity.c": ["recovery"],
+    "src/command/budget/words.c": ["budget"],
     "src/command/glob.c": ["glob"],
     "src/command/meter/calendar.c": ["times"],
     "src/command/meter/time_zone.c": ["times"],

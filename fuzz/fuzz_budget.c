@@ -1,0 +1,138 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A budget's keys are ordinary keys, so a client can store anything in them. Each line of the input goes into one of
+ * those places, or is an argument. Every step must then reply, and one that fails must leave the balance as it was. */
+#include "command/budget/credits.h"
+#include "command/budget/record.h"
+#include "fuzz/harness.h"
+#include "test/unit/resp/resp_fixture.h"
+
+#include <stdio.h>
+
+/* A line starts with the letter of its place, and the rest of it is the command's last argument. */
+static const char *const places[] = {
+    "SET a:spent",
+    "HSET a:sums version",
+    "HSET a:sums cache",
+    "HSET a:sums credits",
+    "HSET a:sums cap",
+    "HSET a:sums terms",
+    "HSET a:sums allowance",
+    "HSET a:sums expiring",
+    "ZADD a:entries 1",
+    "ZADD a:entries 1e13",
+    "ZADD a:entries inf",
+    "ZADD a:entries:history 1",
+    "ZADD a:entries:history -1",
+    "HSET a:request:r reserve",
+    "HSET a:request:r settle",
+    "HSET a:request:r release",
+    "HSET a:request:r topup",
+    "HSET a:request:r others",
+    "QUIPU.BUDGET HISTORY a LIMIT 2 CURSOR",
+    "QUIPU.BUDGET LIST LIMIT 1 CURSOR",
+    "QUIPU.BUDGET SET a 5 month START",
+    "QUIPU.BUDGET SET a 5 hour TZ",
+};
+#define PLACES (sizeof places / sizeof *places) /* the next letter is the record of the ended request `e` */
+
+static const char *const steps[] = {
+    "HISTORY a",    "LIST",        "RENEW a r 9",  "RESERVE a r 1 9 CAP 2", "RELEASE a r", "SETTLE a r 3",
+    "SETTLE a e 1", "RELEASE a e", "REFUND a r 1", "CHARGE a c 1 BUDGET b", "TOPUP a t 4", "TOPUP a x 2 TTL_MS 9",
+    "SET a 7 week", "HISTORY a",   "DELETE a",
+};
+
+struct caller {
+    struct resp_session *session;
+    struct outcome outcome;
+};
+
+/* Sends the words, and `last` unless its ptr is NULL. The reply is valid until the next call. */
+static struct bytes ask(struct caller *c, const char *words, struct bytes last)
+{
+    struct buffer arguments = { 0 }, input = { 0 };
+    uint32_t count = 0;
+    for (struct bytes rest = bytes_of_text(words); rest.len > 0 || last.ptr; count++) {
+        struct bytes word = last;
+        if (rest.len > 0)
+            word = word_take(&rest);
+        else
+            last.ptr = NULL;
+        buffer_printf(&arguments, "$%zu\r\n", word.len);
+        buffer_bytes(&arguments, word);
+        buffer_text(&arguments, "\r\n");
+    }
+    buffer_printf(&input, "*%u\r\n", count);
+    buffer_bytes(&input, buffer_view(&arguments));
+    REQUIRE(buffer_end(&arguments) == ERR_OK && buffer_end(&input) == ERR_OK);
+    buffer_clear(&c->outcome.out);
+    c->outcome.consumed = 0;
+    resp_feed_all(c->session, fence_copy(0, buffer_view(&input)), &c->outcome);
+    REQUIRE(!c->outcome.close && c->outcome.out.len > 0 && !keyspace_in_section());
+    buffer_release(&arguments);
+    buffer_release(&input);
+    return buffer_view(&c->outcome.out);
+}
+
+static struct bytes run_step(struct caller *c, const char *step)
+{
+    char words[64];
+    snprintf(words, sizeof words, "QUIPU.BUDGET %s", step);
+    return ask(c, words, bytes_of(NULL, 0));
+}
+
+static void check_parsers(struct bytes text)
+{
+    struct credits first, second = { 0 };
+    struct buffer once = { 0 }, twice = { 0 };
+    if (credits_decode(text, &first) == ERR_OK) {
+        credits_encode(&first, &once);
+        REQUIRE(credits_decode(buffer_view(&once), &second) == ERR_OK && second.count == first.count);
+        credits_encode(&second, &twice);
+        REQUIRE(bytes_equal(buffer_view(&once), buffer_view(&twice)));
+    }
+    buffer_clear(&once);
+    (void)others_decode(text, &once);
+    credits_release(&first);
+    credits_release(&second);
+    buffer_release(&once);
+    buffer_release(&twice);
+}
+
+static void store_lines(struct caller *c, struct bytes input)
+{
+    char ended[64];
+    REQUIRE(bytes_starts_with(run_step(c, "SETTLE a e 1"), "*1"));
+    const struct bytes fields = ask(c, "HKEYS a:entries:ended:0", bytes_of(NULL, 0));
+    REQUIRE(bytes_starts_with(fields, "*1\r\n$16\r\n"));
+    snprintf(ended, sizeof ended, "HSET a:entries:ended:0 %.16s", (const char *)fields.ptr + strlen("*1\r\n$16\r\n"));
+    while (input.len > 1) {
+        const size_t place = (uint8_t)(input.ptr[0] - 'a') % (PLACES + 1);
+        const uint8_t *end = memchr(input.ptr + 1, '\n', input.len - 1);
+        const struct bytes text = bytes_of(input.ptr + 1, (end ? (size_t)(end - input.ptr) : input.len) - 1);
+        check_parsers(fence_copy(1, text));
+        (void)ask(c, place < PLACES ? places[place] : ended, text);
+        input = bytes_after(input, 1 + text.len + (end != NULL));
+    }
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct resp_fixture f;
+    resp_fixture_init(&f);
+    struct caller c = { .session = resp_session_new(&f.service, &f.peer) };
+    struct buffer before = { 0 };
+    REQUIRE(c.session);
+    store_lines(&c, bytes_of(data, size));
+    for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
+        buffer_clear(&before);
+        buffer_bytes(&before, run_step(&c, "INFO a"));
+        if (bytes_starts_with(run_step(&c, steps[i]), "-"))
+            REQUIRE(bytes_equal(buffer_view(&before), run_step(&c, "INFO a")));
+    }
+    REQUIRE(bytes_equal(ask(&c, "EXISTS a:spent a:entries a:sums", bytes_of(NULL, 0)), bytes_of_text(":0\r\n")));
+    resp_session_free(c.session);
+    buffer_release(&before);
+    buffer_release(&c.outcome.out);
+    resp_fixture_release(&f);
+    return 0;
+}
