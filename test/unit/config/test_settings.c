@@ -85,14 +85,15 @@ static const char *show(const struct settings *s, const char *flag)
     if (strcmp(flag, "--log-level") == 0) {
         return (const char *[]){ "error", "warn", "info", "debug" }[s->log_level];
     }
-    uint64_t number = strcmp(flag, "--workers") == 0           ? s->workers
-                      : strcmp(flag, "--max-memory") == 0      ? s->max_memory
-                      : strcmp(flag, "--discover-port") == 0   ? s->discover_port
-                      : strcmp(flag, "--heartbeat-ms") == 0    ? s->heartbeat_ms
-                      : strcmp(flag, "--peer-timeout-ms") == 0 ? s->peer_timeout_ms
-                      : strcmp(flag, "--backoff-min-ms") == 0  ? s->backoff_ms_min
-                      : strcmp(flag, "--backoff-max-ms") == 0  ? s->backoff_ms_max
-                                                               : 0;
+    uint64_t number = strcmp(flag, "--budget-id-retention") == 0 ? s->budget_ids_ms
+                      : strcmp(flag, "--workers") == 0           ? s->workers
+                      : strcmp(flag, "--max-memory") == 0        ? s->max_memory
+                      : strcmp(flag, "--discover-port") == 0     ? s->discover_port
+                      : strcmp(flag, "--heartbeat-ms") == 0      ? s->heartbeat_ms
+                      : strcmp(flag, "--peer-timeout-ms") == 0   ? s->peer_timeout_ms
+                      : strcmp(flag, "--backoff-min-ms") == 0    ? s->backoff_ms_min
+                      : strcmp(flag, "--backoff-max-ms") == 0    ? s->backoff_ms_max
+                                                                 : 0;
     if (strcmp(flag, "--max-memory") != 0) assert_true(number > 0);
     snprintf(text, sizeof text, "%" PRIu64, number);
     return text;
@@ -185,6 +186,12 @@ static const struct {
       { "500", "600000" },
       { "9", "600001", "1_000" },
       "10 to 600000" },
+    { "--budget-id-retention",
+      "QUIPU_BUDGET_ID_RETENTION",
+      "86400000",
+      { "1000", "63158400000" },
+      { "999", "732d", "-1", "long" },
+      "1s to 731d" },
     { "--insecure", "QUIPU_INSECURE", "0", { "1", "0" }, { "maybe", "01", "2" }, "0, 1" },
     { "--allow-origin",
       "QUIPU_ALLOW_ORIGIN",
