@@ -210,7 +210,8 @@ static void test_limits_are_independent_of_read_boundaries(void **state)
 /* Every command */
 
 /* Commands that reveal keys not named in their arguments, yet do not need RIGHT_READ_ALL. */
-static const char *const keyless[] = { "scan", "keys", "subscribe", "psubscribe", "dbsize", "quipu.receipts" };
+static const char *const keyless[] = { "scan",   "keys",           "subscribe",        "psubscribe",
+                                       "dbsize", "quipu.receipts", "quipu.budget|list" };
 
 static bool is_among(const char *name, const char *const *list, size_t count)
 {
