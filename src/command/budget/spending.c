@@ -117,19 +117,18 @@ static enum budget_state reserve(struct spending *s)
     if (!has_step(s, RECORDED_RESERVE) || !ledger_is_held(s->ledgers, hold)) admit_cost(s);
     if (!check_available(s)) return BUDGET_IS_REFUSED;
     record_add_reservation(&s->record, call->amount, call->ttl_ms);
-    FOR_EACH_LEDGER(s, l) ledger_hold(l, hold, s->run->now_ms + call->ttl_ms);
+    FOR_EACH_LEDGER (s, l) ledger_hold(l, hold, s->run->now_ms + call->ttl_ms);
     return BUDGET_IS_HELD;
 }
 
 static enum budget_state renew(struct spending *s)
 {
     if (has_ended(s)) return ended_state(s);
-    FOR_EACH_LEDGER(s, l)
-    {
+    FOR_EACH_LEDGER (s, l) {
         if (!has_step(s, RECORDED_RESERVE) || !ledger_is_held(l, hold_of(s))) return BUDGET_IS_EXPIRED;
     }
     record_retain(&s->record, s->call->ttl_ms);
-    FOR_EACH_LEDGER(s, l) ledger_hold(l, hold_of(s), s->run->now_ms + s->call->ttl_ms);
+    FOR_EACH_LEDGER (s, l) ledger_hold(l, hold_of(s), s->run->now_ms + s->call->ttl_ms);
     return BUDGET_IS_HELD;
 }
 
@@ -137,7 +136,7 @@ static enum budget_state renew(struct spending *s)
 static void end_holds(struct spending *s)
 {
     if (!has_step(s, RECORDED_RESERVE)) return;
-    FOR_EACH_LEDGER(s, l) ledger_end_hold(l, hold_of(s));
+    FOR_EACH_LEDGER (s, l) ledger_end_hold(l, hold_of(s));
 }
 
 static enum budget_state release(struct spending *s)
@@ -152,8 +151,8 @@ static enum budget_state release(struct spending *s)
 static void add_cost(struct spending *s)
 {
     const decimal cost = s->call->amount, cost_max = decimal_make(INT64_MAX, 0);
-    FOR_EACH_LEDGER(s, l)(void) run_note(s->run, l->cost > cost_max - cost ? ERR_RANGE : ERR_OK);
-    FOR_EACH_LEDGER(s, l) ledger_add_cost(l, s->record.key.name, cost);
+    FOR_EACH_LEDGER (s, l) (void)run_note(s->run, l->cost > cost_max - cost ? ERR_RANGE : ERR_OK);
+    FOR_EACH_LEDGER (s, l) ledger_add_cost(l, s->record.key.name, cost);
     record_end(&s->record, RECORDED_SETTLE, cost);
 }
 
@@ -183,8 +182,7 @@ static enum budget_state charge(struct spending *s)
 
 static void add_credit(struct spending *s, const struct credit *credit)
 {
-    FOR_EACH_LEDGER(s, l)
-    {
+    FOR_EACH_LEDGER (s, l) {
         if (!ledger_has_credit(l, credit)) ledger_add_credit(l, credit);
     }
 }
@@ -197,8 +195,7 @@ static enum budget_state topup(struct spending *s)
                                    .end_ms = ttl_ms > 0 ? r->now_ms + ttl_ms : 0 };
     check_same_amount(s, RECORDED_TOPUP);
     if (ttl_ms > 0) spending_require_terms(r);
-    FOR_EACH_LEDGER(s, l)
-    {
+    FOR_EACH_LEDGER (s, l) {
         if (ledger_has_credit(l, &credit)) continue;
         run_require_memory(r);
         if (ttl_ms > 0 && !credits_make_room(&l->terms.credits))
@@ -216,8 +213,7 @@ static enum budget_state refund(struct spending *s)
     const struct credit credit = { "refund", s->record.key.name, .amount = s->call->amount };
     const bool is_of_request = has_step(s, RECORDED_RESERVE) || has_ended(s);
     const decimal cost = s->record.steps[RECORDED_SETTLE].amount;
-    FOR_EACH_LEDGER(s, l)
-    {
+    FOR_EACH_LEDGER (s, l) {
         if (ledger_has_credit(l, &credit)) continue;
         if (credit.amount > l->cost - l->refunds)
             (void)run_refuse(s->run, REFUSAL_INVALID, "cannot refund %s, since budget %d has spent only %s",
