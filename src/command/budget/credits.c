@@ -209,7 +209,9 @@ enum err credits_set_allowance(struct credits *t, const struct allowance *a, int
 {
     if (reserve_grant(t) != ERR_OK) return ERR_NOMEM;
     struct grant *current = credits_current_period(t);
-    const struct span_ms period = period_at(a, zone, now_ms);
+    /* A node whose clock is ahead may have begun the period. If this one went back, the period would begin again. */
+    const bool is_behind = t->period_start_ms > now_ms && t->period_start_ms - now_ms <= (int64_t)MINUTE_MS;
+    const struct span_ms period = period_at(a, zone, is_behind ? t->period_start_ms : now_ms);
     const decimal used = current ? remove_grant(t, current).used : 0;
     if (!current) t->period_base = t->spent;
     if (!current) t->recent = 0;

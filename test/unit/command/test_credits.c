@@ -257,6 +257,9 @@ STORY(test_a_refund_returns_to_the_period_that_paid_the_debt,
 
 STORY(test_a_clock_that_is_behind_renews_nothing,
       { 0, PLAN, 10, 10, 10, 0 }, { 60, COST, 4, 6, 6, 0 }, { 59, COST, 1, 5, 5, 0 }, { 61, READ, 0, 5, 5, 0 })
+
+STORY(test_setting_the_allowance_on_a_clock_that_is_behind_renews_nothing,
+      { 0, PLAN, 10, 10, 10, 0 }, { 60, COST, 4, 6, 6, 0 }, { 59, PLAN, 10, 6, 6, 0 }, { 61, READ, 0, 6, 6, 0 })
 /* clang-format on */
 
 /* --- Against the model --- */
@@ -342,6 +345,7 @@ int main(void)
         cmocka_unit_test(test_a_refund_of_credit_that_has_ended_lapses),
         cmocka_unit_test(test_a_refund_returns_to_the_period_that_paid_the_debt),
         cmocka_unit_test(test_a_clock_that_is_behind_renews_nothing),
+        cmocka_unit_test(test_setting_the_allowance_on_a_clock_that_is_behind_renews_nothing),
         cmocka_unit_test(test_late_division_equals_paying_each_cost_at_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
