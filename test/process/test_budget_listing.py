@@ -5,6 +5,7 @@ import itertools
 import json
 import socket
 import struct
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 
 import pytest
@@ -195,6 +196,28 @@ def test_a_deletion_that_has_begun_ends_without_its_client(node, request_):
         leaver.sendall(request_)
         eventually(lambda: any(not client.exists("a:spent") for _ in range(1000)), 15)
     eventually(lambda: client.dbsize() == others, 15)
+
+
+def test_a_budget_with_many_ended_requests_loses_all_their_ids_at_once(cluster, protocol):  # noqa: F811
+    """A client creates the budget again as soon as it reads as deleted, whether or not the deletion has answered."""
+    nodes = start(cluster, 2, "--data-dir", "none", *PATIENT)
+    client, count = RespBudgets(nodes[0]), 40_000
+
+    def charge_all(ids):
+        pipeline = nodes[0].redis().pipeline(transaction=False)
+        for id in ids:
+            pipeline.execute_command("QUIPU.BUDGET", "CHARGE", "a", id, 1, "CAP", count)
+        assert all(reply == [b"charged"] for reply in pipeline.execute())
+
+    charge_all(range(count))
+    old_and_new = range(count - 100, count + 100)
+    with ThreadPoolExecutor(1) as pool:
+        deletion = pool.submit(protocol(nodes[1]).delete, "a")
+        eventually(lambda: any(nodes[0].redis().exists("a:spent") == 0 for _ in range(200)), 15)
+        charge_all(old_and_new)
+        assert deletion.result() == "deleted"
+    charge_all(old_and_new)
+    assert client.available("a") == count - len(old_and_new)
 
 
 def test_no_reader_sees_more_credit_while_a_large_budget_is_deleted(node, api):

@@ -4,7 +4,7 @@
  * The caller fills in the request, has it checked, routes it by the first name, admits it at its level, and runs it.
  *
  *  (1) A step that fails changes no balance, unless an allocation has failed.
- *  (2) One commit takes all writes of a step, except for the deletion of a large budget.
+ *  (2) One commit takes all writes of a step, except for a deletion with over a slice of holds or credits.
  *  (3) Under `strict`, a hold or a charge never exceeds what its budgets have available. */
 #ifndef QUIPU_COMMAND_BUDGET_CALL_H
 #define QUIPU_COMMAND_BUDGET_CALL_H

@@ -7,6 +7,7 @@
 #define ENDED_FIELD_BYTES 16u /* the step's initial, and 90 bits of the id's hash */
 #define ENDING_STEPS RECORDED_RESERVE
 #define NO_AMOUNT "-"
+#define SKEW_MS_MAX 2000u /* a node reports a larger one */
 
 const char *const recorded_step_names[RECORDED_STEPS] = { "settle", "release", "topup", "reserve" };
 
@@ -14,6 +15,12 @@ static int64_t retention_ms(const struct record *q)
 {
     const uint64_t ms = q->run->context->service->budget_id_retention_ms;
     return ms > 0 ? (int64_t)ms : BUDGET_RETENTION_MS_DEFAULT;
+}
+
+/* Rule (4). */
+static int64_t margin_ms(const struct record *q)
+{
+    return (int64_t)lesser((uint64_t)retention_ms(q) / 8, SKEW_MS_MAX);
 }
 
 void record_init(struct record *q, struct budget_run *r)
@@ -185,6 +192,7 @@ void record_load(struct record *q)
     bool is_valid = load_hash(q, &text);
     for (uint32_t i = 0; i < ENDED_KEYS; i++) {
         q->ended[i] = run_read_fields(r, run_key(r, q->budget, PART_ENDED + i), fields, ENDING_STEPS, &text);
+        if (q->ended[i].expires_ms > 0 && (int64_t)q->ended[i].expires_ms <= r->now_ms + margin_ms(q)) continue;
         for (enum recorded_step step = 0; step < ENDING_STEPS; step++)
             is_valid = is_valid && (!fields[step].text.ptr || take_ended(q, step, fields[step].text));
     }
@@ -203,11 +211,7 @@ static int64_t ttl_to_last(const struct record *q, const struct read_result *key
 
 void record_retain(struct record *q, int64_t ttl_ms)
 {
-    struct budget_run *r = q->run;
-    const struct change change = { CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .any_type = true,
-                                   .at_ms = (uint64_t)ttl_to_last(q, &q->hash, ttl_ms + retention_ms(q)) };
-    if (r->err == ERR_OK && change.at_ms > 0)
-        (void)run_note(r, command_apply(r->context, q->key, &change, &(struct changed){ 0 }));
+    run_set_ttl(q->run, q->key, ttl_to_last(q, &q->hash, ttl_ms + retention_ms(q)));
 }
 
 /* Starts the value of a field of the hash. */
@@ -240,13 +244,13 @@ void record_add_reservation(struct record *q, decimal amount, int64_t ttl_ms)
 }
 
 /* Rule (2): the key that lasts longest, or a new one if that would end too soon. */
-static uint32_t choose_ended_key(const struct record *q)
+static uint32_t choose_ended_key(const struct record *q, int64_t retention)
 {
     uint32_t longest = 0;
     for (uint32_t i = 1; i < ENDED_KEYS; i++) {
         if (q->ended[i].expires_ms > q->ended[longest].expires_ms) longest = i;
     }
-    for (uint32_t i = 0; i < ENDED_KEYS && ttl_to_last(q, &q->ended[longest], retention_ms(q)) > 0; i++) {
+    for (uint32_t i = 0; i < ENDED_KEYS && ttl_to_last(q, &q->ended[longest], retention) > 0; i++) {
         if (!q->ended[i].exists) return i;
     }
     return longest;
@@ -269,8 +273,8 @@ void record_end(struct record *q, enum recorded_step step, decimal amount)
     if (has_others) buffer_printf(text, "%s %s", was_reserved ? "" : " " NO_AMOUNT, digest.text);
     if (has_others && was_reserved && step == RECORDED_RELEASE)
         add_others(q, PART_SPENT + 1, text); /* for a late cost */
-    const uint32_t index = choose_ended_key(q);
-    const int64_t retention = retention_ms(q), open_ms = retention / (ENDED_KEYS - 1) + 1;
+    const int64_t retention = retention_ms(q) + margin_ms(q), open_ms = retention / (ENDED_KEYS - 1) + 1;
+    const uint32_t index = choose_ended_key(q, retention);
     uint8_t field[ENDED_FIELD_BYTES];
     run_write_field(r, run_key(r, q->budget, PART_ENDED + index), ended_field(q, step, field),
                     ttl_to_last(q, &q->ended[index], retention) > 0 ? retention + open_ms : 0);

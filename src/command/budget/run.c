@@ -215,6 +215,13 @@ struct scored_member run_write_member(struct budget_run *r, struct key key, stru
     return member;
 }
 
+void run_set_ttl(struct budget_run *r, struct key key, int64_t ttl_ms)
+{
+    const struct change change = { CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = (uint64_t)ttl_ms, .any_type = true };
+    if (r->err == ERR_OK && ttl_ms > 0)
+        (void)run_note(r, command_apply(r->context, key, &change, &(struct changed){ 0 }));
+}
+
 bool run_delete_key(struct budget_run *r, struct key key)
 {
     static const struct change deletion = { .kind = CHANGE_DELETE, .any_type = true };

@@ -91,6 +91,8 @@ void run_remove_first(struct budget_run *r, struct key key, uint32_t count);
 /* Returns the member with the results of the write. */
 struct scored_member run_write_member(struct budget_run *r, struct key key, struct score_write write, struct bytes name,
                                       double score);
+/* Does nothing for a ttl_ms of 0. */
+void run_set_ttl(struct budget_run *r, struct key key, int64_t ttl_ms);
 /* Returns whether the key existed. */
 bool run_delete_key(struct budget_run *r, struct key key);
 

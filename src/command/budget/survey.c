@@ -30,6 +30,7 @@ struct survey {
 
     /* Of a deletion. */
     bool is_deleted;
+    int64_t gone_ms; /* when the keys expire that were left to do so */
 
     /* Of a list. `names` has room for two pages, and is cut to the first one whenever it is full. */
     struct buffer pattern;
@@ -205,32 +206,39 @@ enum err survey_list(struct budget_run *r)
 
 /* --- Deleting --- */
 
-static void delete_part(struct budget_run *r, struct bytes name, enum budget_part part)
+/* A large key of ended requests expires instead, which takes one write (record.h). */
+static void delete_part(struct survey *s, struct budget_run *r, enum budget_part part, bool is_large)
 {
-    if (run_delete_key(r, run_key(r, name, part))) r->call->state = BUDGET_IS_DELETED;
+    const struct key key = run_key(r, name_view(&s->name), part);
+    if (is_large && part >= PART_ENDED) {
+        run_set_ttl(r, key, 1);
+        s->gone_ms = r->now_ms + 1;
+    } else if (!run_delete_key(r, key)) {
+        return;
+    }
+    r->call->state = BUDGET_IS_DELETED;
 }
 
-/* One commit deletes all keys that fit a slice. The others are left to jobs, which cannot run in a section. If the
- * entries or the sums are among those, `spent` stays until they are gone, so that no client sees more credit than the
- * budget had. Returns whether `spent` is gone. */
-static bool delete_parts(struct budget_run *r, struct bytes name)
+/* One commit deletes the budget and its ids. Holds, credits and history that exceed a slice go before that, in jobs,
+ * which cannot run in a section. `spent` stays meanwhile, so that no client sees more credit than the budget had.
+ * Returns whether it is gone. */
+static bool delete_parts(struct survey *s, struct budget_run *r)
 {
-    bool is_large[PARTS] = { false };
+    const struct bytes name = name_view(&s->name);
+    bool is_large[PARTS] = { false }, is_whole = true;
     run_begin(r, parts_locks(r->context, name, PARTS), true);
     for (enum budget_part part = 0; part < PARTS && r->err == ERR_OK; part++) {
         struct read_result key;
         if (!run_note(r, command_stat(r->context, run_key(r, name, part), &key)) || !key.exists) continue;
         (void)run_note(r, key.type == part_types[lesser(part, PART_ENDED)] ? ERR_OK : ERR_WRONG_TYPE);
         is_large[part] = part != PART_SPENT && key.value > KEY_ATOMIC_MEMBERS_MAX;
+        is_whole &= !is_large[part] || part >= PART_ENDED;
     }
-    const bool is_whole = !is_large[PART_ENTRIES] && !is_large[PART_SUMS];
-    for (enum budget_part part = 0; part < PARTS && is_whole; part++) {
-        if (!is_large[part]) delete_part(r, name, part);
-    }
+    for (enum budget_part part = 0; part < PARTS && is_whole; part++) delete_part(s, r, part, is_large[part]);
     if (run_end(r) != ERR_OK) return false;
     key_locks_take(r->context->service, LOCKS_ALL);
-    for (enum budget_part part = 0; part < PARTS; part++) {
-        if (is_large[part] && (is_whole || part <= PART_SUMS)) delete_part(r, name, part);
+    for (enum budget_part part = 0; part < PART_ENDED; part++) {
+        if (is_large[part]) delete_part(s, r, part, true);
     }
     return is_whole;
 }
@@ -262,10 +270,11 @@ enum err survey_delete(struct budget_run *r)
     }
     if (!run_note(r, command_step_jobs(c))) return r->err;
     if (!s->is_deleted) {
-        s->is_deleted = delete_parts(r, name_view(&s->name));
+        s->is_deleted = delete_parts(s, r);
         if (s->is_deleted && call->state == BUDGET_IS_DELETED)
             command_audit_key(c, AUDIT_BUDGET_DELETED, c->db, name_view(&s->name), bytes_of(NULL, 0));
     }
-    if (r->err == ERR_OK && s->is_deleted && !c->jobs && !s->has_scanned) scan_slice(s, r, delete_request);
-    return r->err != ERR_OK || (s->has_scanned && !c->jobs) ? r->err : ERR_PARTIAL;
+    if (r->err == ERR_OK && s->is_deleted && !s->has_scanned) scan_slice(s, r, delete_request);
+    const bool is_due = (int64_t)keyspace_clock_ms(c->service->keyspace) + 1 == s->gone_ms;
+    return r->err != ERR_OK || (s->has_scanned && !c->jobs && !is_due) ? r->err : ERR_PARTIAL;
 }
