@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* budget call: one step on budgets, for any protocol (docs/internals/BUDGETS.md).
  *
- * The caller fills in the request, has it checked, routes it by the first name, admits it at its level, and runs it.
+ * The caller routes the request by its first name, fills it in, has it checked, admits it at its level, and runs it.
  *
  *  (1) A step that fails changes no balance, unless an allocation has failed.
  *  (2) One commit takes all writes of a step, except for a deletion with over a slice of holds or credits.

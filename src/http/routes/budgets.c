@@ -122,16 +122,14 @@ static void run_slice(struct exchange *x)
         answer_call(x, call, err);
 }
 
-/* Routes and admits the call. False: the exchange was answered or deferred. */
+/* False: the exchange was answered or deferred. */
 static bool admit_call(struct exchange *x, struct budget_call *call)
 {
     uint32_t times;
     (void)query_find(x->request->query, bytes_of_text("consistency"), &times);
     if (times == 0) x->level = CONSISTENCY_STRICT;
     call->level = x->level;
-    if (call->count > 0 && x->service->shard_table)
-        key_route_add(&x->keys, x->service->shard_table, call->budgets[0].name);
-    if (!exchange_owns_keys(x) || !exchange_admit(x, true)) return false;
+    if (!exchange_admit(x, true)) return false;
     if (call->count > 0) command_record_request(x->context, call->budgets[0].name);
     return true;
 }
@@ -242,6 +240,9 @@ void route_budget(struct exchange *x)
     if (call.step->names != NAMES_NONE) {
         if (!exchange_decode(x, x->segment, false, &name)) return;
         call.budgets[call.count++].name = bytes_of(name.ptr, name.len);
+        if (x->service->shard_table && budget_is_permitted(x->context, call.budgets[0].name))
+            key_route_add(&x->keys, x->service->shard_table, call.budgets[0].name);
+        if (!exchange_owns_keys(x)) return;
     }
     if (call.step->required ? read_body(x, &body, &call) : read_query(x, rooms, &call)) {
         if (call.arguments[ARGUMENT_TTL].ptr) /* it may have been written as 6e4 */
