@@ -321,6 +321,11 @@ void run_converge(struct run *r, const char *phase)
     /* merged divergent histories are larger than either */
     const uint64_t transfer_all_ms = agreed ? 0 : sim_transfer_ms(s);
     if (transfer_all_ms > transfer_ms) agreed = sim_run_until(s, has_converged, transfer_all_ms - transfer_ms);
+    /* The limit is for what clients see. GC goes on rewriting entries after the values agree, and each rewrite keeps a
+     * disk busy and a peer behind, so it gets as long again. */
+    char problem[PROBLEM_BYTES];
+    if (!agreed && s->options.has_gc && oracle_values_agree(s, problem))
+        agreed = sim_run_until(s, has_converged, limit_ms);
     oracle_check_quiescent(s);
     oracle_check_members(s);
     REQUIRE(agreed);

@@ -150,6 +150,13 @@ bool oracle_is_quiescent(struct sim *s, char problem[PROBLEM_BYTES])
     return vectors_agree(s, first, problem) && values_agree(s, first, problem);
 }
 
+bool oracle_values_agree(struct sim *s, char problem[PROBLEM_BYTES])
+{
+    uint32_t first = 0;
+    while (first < s->options.nodes && !takes_part(sim_machine(s, first))) first++;
+    return first == s->options.nodes || values_agree(s, first, problem);
+}
+
 bool oracle_catches_up(const struct sim *s, uint32_t node)
 {
     const struct machine *m = sim_machine(s, node);

@@ -8,6 +8,8 @@
 
 /* oracle_quiescent.c */
 bool oracle_is_quiescent(struct sim *s, char problem[PROBLEM_BYTES]);
+/* The part of that which clients can see. */
+bool oracle_values_agree(struct sim *s, char problem[PROBLEM_BYTES]);
 /* An order-independent hash of names, values and entries. */
 struct replicas;
 struct entries_sum {
