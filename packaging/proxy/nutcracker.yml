@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# twemproxy 0.5 in front of independent Quipu groups; see docs/internals/CLIENTS.md.
+# twemproxy 0.5 in front of independent Quipu groups; see docs/reference/routing.md.
 quipu:
   listen: 127.0.0.1:22121
   redis: true

@@ -40,7 +40,7 @@ void crash_loop_run(uint64_t seed, struct tally *tally)
     struct client client;
     random_init(&r.random, seed * 49979687 + 11);
     cluster_draw(&r, run_draw(&r, 2) == 0 ? 3 : 2 + run_draw(&r, CLIENT_NODES_MAX - 1), &client);
-    client.follows_readiness = true; /* a barrier would end the probation (COMPOUND_FAULTS.md) */
+    client.follows_readiness = true; /* a barrier would end the probation (compound-faults.md) */
     struct sim *s = r.sim;
     s->options.grace_ms = 1250u << run_draw(&r, 4);
     struct crash_loop loop = crash_loop_draw(&r, run_draw(&r, s->options.nodes));

@@ -300,7 +300,7 @@ static struct sim_options draw_options(uint64_t seed, uint32_t nodes_min)
     return options;
 }
 
-/* A node that merges a backlog cannot relay in time (docs/internals/COMPOUND_FAULTS.md). */
+/* A node that merges a backlog cannot relay in time (docs/reference/compound-faults.md). */
 static void await_backlogs(struct exact *e)
 {
     struct sim *s = e->sim;

@@ -206,7 +206,7 @@ static void note_retired(struct sim *s, uint32_t node, uint32_t origin, uint64_t
     entry->is_retired = true;
     sim_trace(s, node, "retires: origin, seq", origin, seq);
     if (!owner || owner->own != origin || owner->ended == END_LOST) return;
-    s->registry.counters[entry->counter].is_untracked = true; /* the owner may restore it (COMPOUND_FAULTS.md) */
+    s->registry.counters[entry->counter].is_untracked = true; /* the owner may restore it (compound-faults.md) */
 }
 
 /* Without retirement, only a version that its owner has replaced with a tombstone may be removed. */
@@ -382,7 +382,7 @@ void oracle_check_version(struct sim *s, uint32_t node, uint32_t origin)
     l->versions[origin] = known;
 }
 
-/* Whether a disk was lost, and no node is left that can tell this deletion from a lost entry (COMPOUND_FAULTS.md). */
+/* Whether a disk was lost, and no node is left that can tell this deletion from a lost entry (compound-faults.md). */
 static bool is_deletion_lost(struct sim *s, uint32_t origin, uint64_t tombstone)
 {
     for (uint32_t i = 0; i < s->options.nodes; i++) {

@@ -219,7 +219,7 @@ void commands_end(struct run *r)
     const struct replicas *replicas = node_replicas(sim_node(s, 0));
     for (uint32_t i = 1; i < replicas_count(replicas); i++) {
         if (is_provisional_everywhere(s, replicas_id(replicas, i))) return;
-        /* Its owner was lost during a transfer (COMPOUND_FAULTS.md). */
+        /* Its owner was lost during a transfer (compound-faults.md). */
         const struct replica_version *version = replicas_version(replicas, i);
         if (version->complete < version->known && has_ownerless) return;
     }

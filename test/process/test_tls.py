@@ -505,7 +505,7 @@ def test_warning_about_an_expiring_ca(cluster, authority, tmp_path, days, expect
 @pytest.mark.skipif(os.geteuid() != 0, reason="running the node as another user needs root")
 def test_recipe_gives_files_that_the_service_can_read(cluster):
     blocks = [re.search(r"```sh\n(.*?)```", (ROOT / "docs" / page).read_text().split(heading)[1], re.DOTALL)[1]
-              for page, heading in (("internals/OPERATIONS.md", "### Create certificates"), ("SECURITY.md", "## TLS"))]
+              for page, heading in (("reference/security.md", "## Create certificates"), ("SECURITY.md", "## TLS"))]
     with tempfile.TemporaryDirectory() as folder:  # that user cannot enter tmp_path
         os.chmod(folder, 0o755)
         recipe = "".join(blocks).replace("/etc/quipu", f"{folder}/etc").replace("-g quipu", "-g nogroup")

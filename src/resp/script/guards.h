@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* guards: wrappers for the stock library functions that some arguments would crash, or that keep state between
- * scripts. docs/internals/OPERATIONS.md lists the advisories behind them. */
+ * scripts. docs/reference/security.md lists the advisories behind them. */
 #ifndef QUIPU_RESP_SCRIPT_GUARDS_H
 #define QUIPU_RESP_SCRIPT_GUARDS_H
 
