@@ -34,12 +34,14 @@ bool gunzip_feed(struct gunzip *g, struct bytes chunk, gunzip_sink *sink, void *
         return g->state == GUNZIP_AFTER_MEMBER || fail(g, "the gzip data is truncated; get the complete file");
     if (g->state == GUNZIP_NEW && inflateInit2(&g->stream, GZIP_WINDOW_BITS) != Z_OK)
         return fail(g, err_text(ERR_NOMEM));
-    g->stream.next_in = chunk.ptr;
-    g->stream.avail_in = (uInt)chunk.len;
-    while (g->stream.avail_in > 0) {
+    while (chunk.len > 0) {
+        if (g->state == GUNZIP_AFTER_MEMBER && bytes_take_byte(&chunk, 0)) continue; /* padding to a block size */
+        g->stream.next_in = chunk.ptr;
+        g->stream.avail_in = (uInt)chunk.len;
         if (g->state == GUNZIP_AFTER_MEMBER) REQUIRE(inflateReset(&g->stream) == Z_OK);
         g->state = GUNZIP_IN_MEMBER;
         if (!inflate_member(g, sink, context)) return false;
+        chunk = bytes_of(g->stream.next_in, g->stream.avail_in);
     }
     return true;
 }
