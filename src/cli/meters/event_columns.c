@@ -91,6 +91,16 @@ static enum column_role usual_role(struct bytes title)
     return ROLES;
 }
 
+/* Also as the end of a path, such as amount.currency or lineItem/CurrencyCode. */
+static bool names_currency(struct bytes title)
+{
+    size_t start = title.len;
+    while (start > 0 && title.ptr[start - 1] != '.' && title.ptr[start - 1] != '/') start--;
+    return start < title.len && text_is_listed(text_trim(bytes_after(title, start)),
+                                               "currency currencycode currency_code amount_currency billingcurrency "
+                                               "billing_currency billingcurrencycode line_item_currency_code ");
+}
+
 static void assign(struct column_layout *layout, enum column_role role, size_t column)
 {
     if (layout->columns[role] == NO_COLUMN) {
@@ -118,7 +128,7 @@ static void assign_chosen(struct column_layout *layout, enum column_role role, s
 
 struct column_layout column_layout_find(const struct column_options *o, struct row_cells titles)
 {
-    struct column_layout layout = { .rival = NO_COLUMN, .absent_role = ROLES };
+    struct column_layout layout = { .currency = NO_COLUMN, .rival = NO_COLUMN, .absent_role = ROLES };
     for (enum column_role role = 0; role < ROLES; role++) {
         layout.columns[role] = NO_COLUMN;
         if (o->titles[role].len == 0) continue;
@@ -127,6 +137,7 @@ struct column_layout column_layout_find(const struct column_options *o, struct r
     }
     for (size_t i = 0; i < titles.count; i++) {
         const struct row_cell *cell = &titles.items[i];
+        if (layout.currency == NO_COLUMN && names_currency(cell->title)) layout.currency = i;
         const enum column_role role = cell->is_nested || cell->kind == CELL_NULL ? ROLES : usual_role(cell->title);
         if (role == ROLES || o->titles[role].ptr || column_layout_uses(&layout, i)) continue;
         /* A chosen time column needs a date only if it has times of day. */

@@ -37,6 +37,7 @@ bool column_options_are_given(const struct column_options *o);
 
 struct column_layout {
     size_t columns[ROLES];        /* indexes in the row, or NO_COLUMN */
+    size_t currency;              /* it has no role, so it stays part of a derived id */
     size_t rival;                 /* a second column ... */
     enum column_role rival_role;  /* ... for this role */
     enum column_role absent_role; /* a chosen column that the row lacks; ROLES if there is none */

@@ -8,10 +8,13 @@
 
 #include <ctype.h>
 #include <inttypes.h>
+#include <math.h>
 #include <stdio.h>
 
 #define ROUNDED "was rounded by a spreadsheet; open the original with this column as text"
 #define NOT_A_NUMBER "is not a number such as 1250 or -0.25"
+#define LOOKS_LIKE_SUM "has no time and looks like a sum of other rows; remove it, or give it a time"
+#define SUM_TOLERANCE 0.01 /* a report rounds its rows and its totals separately */
 #define TIME_BYTES_MAX 128
 #define LISTED_BYTES_MAX 4096
 
@@ -19,7 +22,9 @@ struct event_room {
     struct row_cells row;
     struct bytes cells[ROLES]; /* an absent one has a NULL pointer */
     uint8_t name[NAME_BYTES_MAX], id[NAME_BYTES_MAX];
-    struct cell_number amount;
+    struct cell_number money, amount;
+    struct bytes currency; /* in the amount's cell */
+    bool has_time;         /* of its own */
     struct decimal_text exact;
 };
 
@@ -118,6 +123,13 @@ static uint64_t hash_title(struct bytes title, uint64_t hash)
     return hash;
 }
 
+/* Whether a column or an option gives the value. */
+static bool has_source(const struct event_reader *r, const struct column_layout *layout, enum column_role role)
+{
+    return layout->columns[role] != NO_COLUMN || (role == ROLE_AMOUNT && r->default_amount.len > 0) ||
+           (role == ROLE_TIME && r->default_time.len > 0 && layout->columns[ROLE_DATE] == NO_COLUMN);
+}
+
 static bool read_titles(struct input *in, struct row_cells row)
 {
     struct event_reader *r = event_reader_of(in);
@@ -132,7 +144,8 @@ static bool read_titles(struct input *in, struct row_cells row)
                  column_role_option(r->layout.rival_role));
         return input_reject(with_columns(r), what, row.items[r->layout.rival].title, reason);
     }
-    if (r->layout.absent_role < ROLE_PART) return refuse_absent_column(r, r->layout.absent_role);
+    for (enum column_role role = r->layout.absent_role; role < ROLE_PART; role++)
+        if (o->titles[role].len > 0 && !has_source(r, &r->layout, role)) return refuse_absent_column(r, role);
     report_layout(r, row);
     read_title_zone(r, row);
     buffer_clear(&r->title_hashes);
@@ -269,11 +282,15 @@ static void warn_of_lookalike(struct event_reader *r, struct bytes name, uint64_
 /* Amounts and times */
 
 /* Spreadsheets in regions with a decimal comma write 1.234 for 1234, in files with semicolons or tabs. */
-static const char *read_table_amount(struct event_reader *r, struct bytes cell, struct cell_number *room,
+static const char *read_table_amount(struct event_reader *r, struct bytes cell, bool is_money, struct cell_number *room,
                                      struct bytes *ret_amount)
 {
-    if (r->decimal_mark) return cell_read_grouped(cell, r->decimal_mark, room, ret_amount);
-    const bool points_may_group = r->input.has_semicolons || r->input.format == FILE_TSV || r->has_decimal_commas;
+    if (r->decimal_mark) {
+        const char *reason = cell_read_grouped(cell, r->decimal_mark, room, ret_amount);
+        return reason && !cell_is_numeric(cell) ? NOT_A_NUMBER : reason;
+    }
+    const bool points_may_group =
+        is_money || r->input.has_semicolons || r->input.format == FILE_TSV || r->has_decimal_commas;
     const char *reason = cell_read_decimal(cell, points_may_group, room, ret_amount);
     r->has_decimal_commas |= !reason && memchr(cell.ptr, ',', cell.len);
     if (reason && (!cell_read_grouped(cell, '.', room, ret_amount) || !cell_read_grouped(cell, ',', room, ret_amount)))
@@ -299,8 +316,11 @@ static bool read_amount(struct event_reader *r, struct bytes cell, struct event_
         return row->amount.len > 0 ||
                input_fail(with_columns(r),
                           "the amount is missing; fill in a column titled amount, or pass --amount-column or --amount");
-    const char *reason = in->format == FILE_JSONL ? read_json_amount(cell, &room->exact, &row->amount)
-                                                  : read_table_amount(r, cell, &room->amount, &row->amount);
+    const struct bytes number = cell_strip_money(cell, &room->money, &room->currency);
+    const bool is_money = number.ptr != cell.ptr;
+    const char *reason = in->format == FILE_JSONL && !is_money
+                             ? read_json_amount(cell, &room->exact, &row->amount)
+                             : read_table_amount(r, number, is_money, &room->amount, &row->amount);
     return !reason || input_reject(in, "the amount", cell, reason);
 }
 
@@ -344,7 +364,7 @@ static bool read_time(struct event_reader *r, const struct bytes *cells, struct 
         text = bytes_of(joined, date.len + 1 + text.len);
     }
     if (text.len == 0 && bytes_equal_folded(row->name, "total"))
-        return input_reject(in, "the row", row->name, "has no time and looks like a sum of other rows; remove it");
+        return input_reject(in, "the row", row->name, LOOKS_LIKE_SUM);
     if (text.len == 0 && date.len == 0) text = r->default_time;
     if (text.len == 0)
         return input_fail(with_columns(r),
@@ -363,6 +383,72 @@ static bool read_time(struct event_reader *r, const struct bytes *cells, struct 
         input_warn(in, WARN_NO_SECONDS, "the time", text,
                    "has no seconds; if a spreadsheet dropped them, events that were recorded with them count again");
     row->at_ms = time.ms;
+    return true;
+}
+
+/* The line of the meter's first currency, if that is another one; or else 0. */
+static uint32_t other_currency_line(struct event_reader *r, uint64_t key, struct bytes currency)
+{
+    if (currency.len == 0) return 0;
+    struct row_entry *first = row_table_add(&r->names, row_table_hash(bytes_of_text("currency"), key));
+    const uint32_t hash = (uint32_t)hash_title(currency, 1);
+    if (first->line == 0) row_entry_set(first, r->input.line, hash);
+    return first->value == hash ? 0 : first->line;
+}
+
+/* A column of currencies only gives a warning, since the amounts may be quantities and not money. */
+static bool check_currency(struct event_reader *r, const struct event_room *room, uint64_t meter)
+{
+    struct input *in = &r->input;
+    const size_t column = r->layout.currency;
+    const struct bytes code = column < room->row.count ? cell_value(in, room->row.items[column].text) : bytes_of("", 0);
+    const uint32_t by_amount = other_currency_line(r, meter, room->currency);
+    const uint32_t line = by_amount > 0 ? by_amount : other_currency_line(r, meter + 1, code);
+    if (line == 0) return true;
+    char reason[160];
+    snprintf(reason, sizeof reason,
+             "differs from this meter's in %s %" PRIu32 "; convert the amounts, or give each currency its own meter",
+             row_unit(in->has_items), line);
+    if (by_amount == 0) input_warn(in, WARN_CURRENCY, "the currency", code, reason);
+    return by_amount == 0 || input_reject(in, "the currency", room->currency, reason);
+}
+
+/* Totals */
+
+/* The clearest label that is not known to be a name. In a row with a time, only the cells of the name count. */
+static enum total_label find_total_label(const struct event_reader *r, const struct event_room *room,
+                                         struct bytes *ret_text)
+{
+    enum total_label best = TOTAL_NONE;
+    for (size_t i = 0; i < (room->has_time ? 1 + r->options.parts : room->row.count); i++) {
+        const struct bytes text =
+            room->has_time ? room->cells[i == 0 ? ROLE_NAME : ROLE_PART + i - 1] : room->row.items[i].text;
+        const enum total_label label = cell_total_label(text);
+        if (label <= best || row_table_find(&r->names, row_table_hash(text, r->seed + 2))->line > 0) continue;
+        best = label;
+        *ret_text = text;
+    }
+    return best;
+}
+
+/* A customer or product may be called Total too, as a row that is no sum shows. So only a row that has no time and
+ * equals the rows above is refused, and other suspicious rows get a warning. */
+static bool check_total(struct event_reader *r, const struct event_room *room, const struct event_row *row)
+{
+    decimal exact = 0;
+    struct bytes text = { 0 };
+    if (room->cells[ROLE_AMOUNT].len > 0) REQUIRE(decimal_parse(row->amount, &exact) == ERR_OK);
+    const double amount = (double)exact, tolerance = fabs(amount) * SUM_TOLERANCE;
+    const bool adds_up = fabs(amount - r->sum) < tolerance || fabs(amount - r->subtotal) < tolerance;
+    const enum total_label label = find_total_label(r, room, &text);
+    const bool is_total = label != TOTAL_NONE && adds_up, is_bare_label = label == TOTAL_ALONE && !room->has_time;
+    r->sum += is_total ? 0 : amount;
+    r->subtotal = is_total ? 0 : r->subtotal + amount;
+    if (is_total && is_bare_label) return input_reject(&r->input, "the row", text, LOOKS_LIKE_SUM);
+    if (is_total || is_bare_label)
+        input_warn(&r->input, WARN_TOTAL, "the row", text, "may be a sum of other rows, but is read as an event");
+    if (label != TOTAL_NONE && !adds_up)
+        row_entry_set(row_table_add(&r->names, row_table_hash(text, r->seed + 2)), row->line, 0);
     return true;
 }
 
@@ -398,6 +484,21 @@ static void derive_id(struct event_reader *r, struct event_room *room, uint64_t 
     REQUIRE(id_is_valid(row->id));
 }
 
+/* After the warning, this needs no more memory. */
+static void warn_of_reused_id(struct event_reader *r, uint64_t meter, struct bytes id, uint64_t minute)
+{
+    if (r->input.warned & 1U << WARN_REPEATED) return;
+    struct row_entry *first = row_table_add(&r->earlier, row_table_hash(id, meter + 1));
+    if (first->line == 0) row_entry_set(first, r->input.line, (uint32_t)minute);
+    if (first->value == (uint32_t)minute) return;
+    char reason[160];
+    snprintf(reason, sizeof reason,
+             "is also in %s %" PRIu32
+             ", in another minute, so both rows count; if they are one event, give them the same time",
+             row_unit(r->input.has_items), first->line);
+    input_warn(&r->input, WARN_REPEATED, "the id", id, reason);
+}
+
 /* Invariant (3). */
 static bool check_id(struct event_reader *r, uint64_t meter, struct event_row *row)
 {
@@ -409,6 +510,7 @@ static bool check_id(struct event_reader *r, uint64_t meter, struct event_row *r
         row_table_add(&r->earlier, row_table_hash(row->id, row_table_hash(bytes_of(&minute, sizeof minute), meter)));
     row->is_repeat = entry->line > 0;
     if (!row->is_repeat) row_entry_set(entry, row->line, amount);
+    warn_of_reused_id(r, meter, row->id, minute);
     if (entry->value == amount) return true;
     char reason[160];
     snprintf(reason, sizeof reason,
@@ -429,15 +531,26 @@ static bool read_event(struct input *in, struct row_cells cells)
     r->has_contradiction = false;
     if (!select_cells(r, &room)) return false;
     row.id = room.cells[ROLE_ID];
+    room.currency = bytes_of_text("");
+    room.has_time = room.cells[ROLE_TIME].len > 0 || room.cells[ROLE_DATE].len > 0;
     if (!build_name(r, &room, &row.name) || !read_text(in, "the id", room.id, &row.id) ||
-        !read_time(r, room.cells, &row) || !read_amount(r, room.cells[ROLE_AMOUNT], &room, &row))
-        return false;
+        !read_time(r, room.cells, &row) || !read_amount(r, room.cells[ROLE_AMOUNT], &room, &row)) {
+        struct bytes label = { 0 }; /* empty cells in a row of totals are not the cause */
+        room.has_time &=
+            cell_total_label(room.cells[room.cells[ROLE_TIME].len > 0 ? ROLE_TIME : ROLE_DATE]) == TOTAL_NONE;
+        const bool is_total = !room.has_time && r->sum != 0 && find_total_label(r, &room, &label) == TOTAL_ALONE;
+        return is_total && input_reject(in, "the row", label, LOOKS_LIKE_SUM);
+    }
+    for (enum column_role role = 0; role < ROLE_PART + r->options.parts; role++)
+        r->filled_roles |= (uint32_t)(room.cells[role].len > 0 || role == ROLE_NAME) << role;
     if (row.at_ms < r->from_ms) return true;
-    if (!row_table_reserve(&r->earlier, 1) || !row_table_reserve(&r->names, 2))
+    if (!row_table_reserve(&r->earlier, 2) || !row_table_reserve(&r->names, 5))
         return input_fail(in, "%s", err_text(ERR_NOMEM));
     const uint64_t meter = row_table_hash(row.name, r->seed);
     if (row.id.len == 0) derive_id(r, &room, meter, &row);
+    if (!check_total(r, &room, &row)) return false;
     if (in->line <= in->skip) return true;
+    if (!check_currency(r, &room, meter)) return false;
     warn_of_lookalike(r, row.name, meter);
     return (row.has_derived_id || check_id(r, meter, &row)) && r->consume(in->context, &row);
 }
@@ -457,6 +570,37 @@ static bool read_object(struct input *in, struct bytes json)
     return r->titles_hash != 0 && read_event(in, row);
 }
 
+/* An object is an event if it has a name or a chosen column, or if the options supply all that it lacks. */
+static bool is_event(struct input *in, struct bytes json)
+{
+    struct event_reader *r = event_reader_of(in);
+    const struct column_options *o = &r->options;
+    struct row_cells row;
+    if (json_cells_read(&r->json, json, &row) != ERR_OK) return false;
+    const struct column_layout layout = column_layout_find(o, row);
+    for (enum column_role role = 0; role < ROLES; role++)
+        if (layout.columns[role] != NO_COLUMN && (role == ROLE_NAME || o->titles[role].ptr)) return true;
+    const bool has_time = has_source(r, &layout, ROLE_TIME) || has_source(r, &layout, ROLE_DATE);
+    if (!o->name_template.ptr || (o->parts > 0 && !o->fallbacks[0].ptr) || !has_time ||
+        !has_source(r, &layout, ROLE_AMOUNT))
+        return false;
+    input_warn(in, WARN_WRAPPER, "the object", json,
+               "is read as one event; if its array holds the events, name one of their members in an option, such as "
+               "--amount-column");
+    return true;
+}
+
+/* A default would hide a misspelled title. */
+static void warn_of_empty_columns(struct input *in)
+{
+    struct event_reader *r = event_reader_of(in);
+    _Static_assert(WARN_NO_VALUE + ROLES <= 32, "each warning has a bit");
+    for (enum column_role role = 0; role < ROLES && r->filled_roles != 0; role++)
+        if (r->options.titles[role].len > 0 && !(r->filled_roles & 1U << role))
+            input_warn(with_columns(r), WARN_NO_VALUE + role, "the column", r->options.titles[role],
+                       "has no value in any row, so all rows got the default; check its title");
+}
+
 static bool refuse_row(struct input *in)
 {
     return in->line <= in->skip ||
@@ -465,8 +609,8 @@ static bool refuse_row(struct input *in)
 
 void event_reader_start(struct event_reader *r)
 {
-    static const struct event_handlers handlers = { is_header,  read_titles, refuse_header,
-                                                    read_event, read_object, refuse_row };
+    static const struct event_handlers handlers = { is_header,   read_titles, refuse_header, read_event,
+                                                    read_object, refuse_row,  is_event,      warn_of_empty_columns };
     REQUIRE(r->source.len <= EVENT_SOURCE_BYTES_MAX);
     r->input.events = &handlers;
     r->input.reads_all_types = true; /* allows longer rows */

@@ -8,7 +8,8 @@
  *      With column options, AMOUNT is followed by "/" and a hash of the row's other cells, if it has any. That hash
  *      ignores empty cells, and the order of the columns.
  *  (3) Rows with the same meter, id and minute are one event. Those whose amount differs from the first are refused. A
- *      node would refuse them within its id window, but ignore them later.
+ *      node would refuse them within its id window, but ignore them later. In another minute, the id is a new event,
+ *      with a warning.
  *  (4) Rows that are skipped still count towards N, so that the others have the same ids as without skipping. */
 #ifndef QUIPU_CLI_METERS_EVENT_READER_H
 #define QUIPU_CLI_METERS_EVENT_READER_H
@@ -47,7 +48,9 @@ struct event_reader {
     bool has_decimal_commas, has_listed_columns;
     struct row_table
         earlier; /* by meter, id and minute, a hash of the amount; without an id, the number of identical rows */
-    struct row_table names; /* and their lower-case forms */
+    struct row_table names; /* and their lower-case forms and currencies, and labels that are no totals */
+    double sum, subtotal;   /* of the rows so far, and of those since the last row of totals */
+    uint32_t filled_roles;  /* a bit for each that had a value in an event */
     struct json_cells json;
     struct buffer name;
 

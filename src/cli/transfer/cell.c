@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <math.h>
 #include <stdlib.h>
+#include <strings.h>
 #include <time.h>
 
 #define SPACE_BYTES_MAX 3
@@ -16,6 +17,11 @@
 #define MINUS_SIGN "\xe2\x88\x92"
 #define EXPONENT_MAX 14 /* a double holds 15 digits */
 #define YEAR_10000_MS INT64_C(253402300800000)
+
+static const char currencies[] =
+    "$ US$ A$ AU$ C$ CA$ HK$ MX$ NT$ NZ$ R$ S$ € £ ¥ ￥ CN¥ 円 元 ₹ ₩ ₽ ₺ ₪ ₫ ₴ ₦ ₱ "
+    "฿ zł Kč kr AED ARS AUD BRL CAD CHF CLP CNY COP CZK DKK EGP EUR GBP HKD HUF IDR ILS INR JPY KRW MXN MYR "
+    "NGN NOK NZD PHP PLN RON RUB SAR SEK SGD THB TRY TWD UAH USD VND ZAR ";
 
 static bool is_one_of(uint8_t byte, const char *set)
 {
@@ -47,6 +53,13 @@ struct bytes text_trim(struct bytes text)
     return text;
 }
 
+bool text_is_listed(struct bytes word, const char *list)
+{
+    for (size_t len; (len = strcspn(list, " ")) > 0; list += len + 1)
+        if (len == word.len && strncasecmp(list, (const char *)word.ptr, len) == 0) return true;
+    return false;
+}
+
 static struct bytes without_sign(struct bytes text)
 {
     const size_t len =
@@ -71,6 +84,23 @@ bool cell_is_rounded(struct bytes text)
 {
     return text.len >= strlen("1E+11") && isdigit(text.ptr[0]) && is_one_of(text.ptr[1], ".,E") &&
            memcmp(text.ptr + text.len - strlen("E+11"), "E+", 2) == 0 && cell_is_numeric(text);
+}
+
+enum total_label cell_total_label(struct bytes text)
+{
+    bool has_total = false, has_other = false, has_space = false;
+    for (size_t start = 0, end = 0; end <= text.len; end++) {
+        if (end < text.len && (isalnum(text.ptr[end]) || !isascii(text.ptr[end]))) continue;
+        const struct bytes word = bytes_of(end > start ? text.ptr + start : NULL, end - start);
+        const bool is_total =
+            word.len >= strlen("total") && text_is_listed(word, "total totals subtotal subtotals grandtotal ");
+        has_total |= is_total;
+        has_other = has_other || (word.len > 0 && !is_total && !text_is_listed(word, "sub grand "));
+        has_space |= end < text.len && text.ptr[end] == ' ';
+        start = end + 1;
+    }
+    if (has_total && !has_other) return TOTAL_ALONE;
+    return has_total && has_space ? TOTAL_IN_NAME : TOTAL_NONE; /* not a key such as requests:total */
 }
 
 bool cell_is_formula(struct bytes text)
@@ -235,6 +265,40 @@ const char *cell_read_grouped(struct bytes text, uint8_t mark, struct cell_numbe
     if (separators > 0 && digits != 3) return misplaced;
     for (; at < text.len; at++) plain[len++] = text.ptr[at] == mark ? '.' : text.ptr[at];
     return cell_read_decimal(bytes_of(plain, len), false, room, ret_text);
+}
+
+/* Removes a currency from either end. */
+static struct bytes without_currency(struct bytes text, struct bytes *currency)
+{
+    text = text_trim(text);
+    for (int is_end = 0; is_end < 2; is_end++) {
+        size_t len = 0;
+        while (len < text.len && !is_one_of(text.ptr[is_end ? text.len - 1 - len : len], "0123456789.()+- ")) len++;
+        const struct bytes word = text_trim(bytes_of(text.ptr + (is_end ? text.len - len : 0), len));
+        if (word.len == 0 || !text_is_listed(word, currencies)) continue;
+        const bool is_pair = (currency->len == 1 && isalpha(word.ptr[0])) ||
+                             (word.len == 1 && currency->len > 1 && isalpha(currency->ptr[0]));
+        if (currency->len > 0 && !is_pair) break; /* as in $5 USD */
+        if (word.len > currency->len) *currency = word;
+        text = text_trim(is_end ? bytes_of(text.ptr, text.len - len) : bytes_after(text, len));
+    }
+    return text;
+}
+
+struct bytes cell_strip_money(struct bytes text, struct cell_number *room, struct bytes *ret_currency)
+{
+    *ret_currency = bytes_of_text("");
+    struct bytes rest = without_currency(text, ret_currency);
+    if (rest.len == 0 || rest.len >= sizeof room->text) return text;
+    if (ret_currency->len > 0 && bytes_equal(rest, bytes_of_text("-"))) return bytes_of_text("0"); /* in accounting */
+    const uint8_t last = rest.ptr[rest.len - 1];
+    const bool ends_negative = last == '-' || (last == ')' && bytes_take_byte(&rest, '('));
+    const struct bytes magnitude = ends_negative ? bytes_of(rest.ptr, rest.len - 1) : without_sign(rest);
+    room->text[0] = ends_negative || (magnitude.len < rest.len && rest.ptr[0] != '+') ? '-' : '+';
+    rest = without_currency(magnitude, ret_currency);
+    if (ret_currency->len == 0 && !ends_negative) return text;
+    memcpy(room->text + 1, rest.ptr, rest.len);
+    return bytes_of(room->text, rest.len + 1);
 }
 
 /* Redis writes large scores as 1e+20. Spreadsheets round them, and write 1E+20. */

@@ -7,10 +7,15 @@
 
 /* Also removes the no-break and other Unicode spaces that come with text copied from web pages. */
 struct bytes text_trim(struct bytes text);
+/* Whether the list, in which a space follows each word, has this word in any letter case. */
+bool text_is_listed(struct bytes word, const char *list);
 /* Whether the text is meant as a number, even if cell_read_integer rejects it. */
 bool cell_is_numeric(struct bytes text);
 /* Whether it has the form 1.23457E+17, which a spreadsheet gives to a long run of digits. */
 bool cell_is_rounded(struct bytes text);
+/* Total, Subtotal and Grand total are labels of sums. "Acme total" may be one, but so may "Total Energies". */
+enum total_label { TOTAL_NONE, TOTAL_IN_NAME, TOTAL_ALONE };
+enum total_label cell_total_label(struct bytes text);
 /* Whether a spreadsheet could evaluate the text, once leading apostrophes and spaces are removed. */
 bool cell_is_formula(struct bytes text);
 /* Whether the text is not UTF-8, or has control characters that a CSV file must not hold as they are. */
@@ -28,6 +33,9 @@ const char *cell_read_decimal(struct bytes text, bool groups_by_points, struct c
 const char *cell_read_score(struct bytes text, bool groups_by_points, struct cell_number *room, struct bytes *ret_text);
 /* For a number whose decimal mark is known to be this point or comma. It may have thousands separators. */
 const char *cell_read_grouped(struct bytes text, uint8_t mark, struct cell_number *room, struct bytes *ret_text);
+/* Turns money, such as -$5, 5 EUR, ($5) or 5-, into a number for the functions above, and returns other text as it is.
+ * *ret_currency is its code, or else its sign, or empty. */
+struct bytes cell_strip_money(struct bytes text, struct cell_number *room, struct bytes *ret_currency);
 const char *cell_read_time(struct bytes text, int64_t *ret_unix_ms);
 
 /* RFC 3339, which spreadsheets leave alone; they round a 13-digit number. After the year 9999: Unix milliseconds. */

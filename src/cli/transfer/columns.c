@@ -322,7 +322,7 @@ static bool emit(struct input *in, const struct bytes *cells, struct value_room 
         if (cells[column].len > 0 && !read_expiry(in, column, cells[column], &row)) return false;
     decimal amount = decimal_make(row.value, 0);
     const bool is_amount = row.has_text ? decimal_parse(row.text, &amount) == ERR_OK : row.type != DATA_SET;
-    if (in->rows++ > 1 && is_amount && amount == in->sum && bytes_equal_folded(row.name, "total"))
+    if (in->rows++ > 1 && is_amount && amount == in->sum && cell_total_label(row.name) != TOTAL_NONE)
         input_warn(in, WARN_TOTAL, "the row", row.name, "is the sum of the rows above, but is read as a counter");
     if (__builtin_add_overflow(in->sum, amount, &in->sum)) in->sum = DECIMAL_MAX;
     return in->consume(in->context, &row);

@@ -40,7 +40,10 @@ enum input_warning {
     WARN_NO_SECONDS,
     WARN_LINE_END,
     WARN_LOOKALIKE,
-    WARN_ZONE
+    WARN_ZONE,
+    WARN_WRAPPER,
+    WARN_CURRENCY,
+    WARN_NO_VALUE /* comes last, since a column's role is added to it */
 };
 
 #define INPUT_ERROR_BYTES 512
@@ -68,7 +71,9 @@ struct event_handlers {
     /* These two take the place of `consume`, and also get the rows that `skip` omits. */
     bool (*read_row)(struct input *in, struct row_cells row);
     bool (*read_object)(struct input *in, struct bytes json);
-    bool (*refuse)(struct input *in); /* reports in->error; false stops */
+    bool (*refuse)(struct input *in);                      /* reports in->error; false stops */
+    bool (*is_event)(struct input *in, struct bytes json); /* or else the object may be a wrapper; see json_items.h */
+    void (*finish)(struct input *in);                      /* after the last row */
 };
 
 /* The state that the parsers of all formats share. */

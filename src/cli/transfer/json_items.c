@@ -5,12 +5,60 @@
 #include "cli/transfer/jsonl.h"
 
 #include <ctype.h>
+#include <jansson.h>
 
-bool json_items_detect(struct bytes line)
+#define ARRAY_NAMES "events data items records rows results value usage counters keys "
+
+static void follow_byte(struct json_items *j, uint8_t byte)
+{
+    if (j->token == ITEMS_IN_STRING)
+        j->token = byte == '\\' ? ITEMS_IN_ESCAPE : byte == '"' ? ITEMS_IN_STRUCTURE : ITEMS_IN_STRING;
+    else if (j->token == ITEMS_IN_ESCAPE || byte == '"')
+        j->token = ITEMS_IN_STRING;
+    else if (byte == '{')
+        j->depth++;
+    else if (byte == '}')
+        j->depth--;
+}
+
+/* The offset of the object's first array that may hold rows, or 0. The text may be only the object's start. */
+static size_t find_array(struct bytes object)
+{
+    struct json_items scan = { 0 };
+    struct bytes name = { 0 };
+    for (size_t at = 0; at < object.len; follow_byte(&scan, object.ptr[at++])) {
+        if (scan.token == ITEMS_IN_STRING && object.ptr[at] != '"') name.len++;
+        if (scan.token != ITEMS_IN_STRUCTURE) continue;
+        if (object.ptr[at] == '"' || object.ptr[at] == ',') name = bytes_of(object.ptr + at + 1, 0);
+        if (object.ptr[at] != '[' || scan.depth != 1 || !text_is_listed(name, ARRAY_NAMES)) continue;
+        const struct bytes rest = text_trim(bytes_after(object, at + 1));
+        if (rest.len == 0 || rest.ptr[0] == '{' || rest.ptr[0] == ']') return at;
+    }
+    return 0;
+}
+
+/* Like find_array, but 0 for a row. The members before the array also show that of a row that is cut off. */
+static size_t find_wrapped_array(struct input *in, struct bytes object)
+{
+    const size_t at = find_array(object);
+    if (at == 0) return 0;
+    struct buffer head = { 0 };
+    buffer_bytes(&head, bytes_of(object.ptr, at));
+    buffer_text(&head, "null}");
+    const bool is_row = head.failed || jsonl_is_row(in, object) || jsonl_is_row(in, buffer_view(&head));
+    buffer_release(&head);
+    return is_row ? 0 : at;
+}
+
+bool json_items_detect(struct input *in, struct bytes line)
 {
     const struct bytes text = text_trim(line);
     if (bytes_equal(text, bytes_of_text("[]"))) return true;
-    return jsonl_detect(line) && (text.ptr[0] == '[' || text.len == 1);
+    in->line++; /* for a warning */
+    const bool has_items =
+        jsonl_detect(line) && (text.ptr[0] == '[' || text.len == 1 || find_wrapped_array(in, text) > 0);
+    in->line--;
+    return has_items;
 }
 
 static bool read_between_objects(struct json_items *j, struct input *in, uint8_t byte)
@@ -27,7 +75,12 @@ static bool read_between_objects(struct json_items *j, struct input *in, uint8_t
     } else if (byte == ',' && j->place == ITEMS_AFTER_OBJECT) {
         j->place = ITEMS_AFTER_COMMA;
     } else if (byte == ']' && j->place != ITEMS_OUTSIDE) {
+        j->depth = j->wrapper.len > 0;
+        in->line += j->depth > 0 && j->place == ITEMS_AFTER_BRACKET; /* an empty wrapper is an item for --skip */
         j->place = ITEMS_OUTSIDE;
+        buffer_clear(&j->object);
+        buffer_bytes(&j->object, buffer_view(&j->wrapper));
+        buffer_text(&j->object, "null");
     } else {
         in->line++;
         return input_reject(in, "the character", bytes_of(&byte, 1),
@@ -38,21 +91,47 @@ static bool read_between_objects(struct json_items *j, struct input *in, uint8_t
     return true;
 }
 
+/* Reads the buffered text again, from the array at this offset. */
+static bool open_wrapper(struct json_items *j, struct input *in, size_t at)
+{
+    struct buffer text = j->object;
+    *j = (struct json_items){ .wrapper = j->wrapper };
+    buffer_bytes(&j->wrapper, bytes_of(text.ptr, at));
+    in->line--;
+    const bool ok = j->wrapper.failed ? input_fail(in, "%s", err_text(ERR_NOMEM))
+                                      : json_items_feed(j, in, bytes_after(buffer_view(&text), at));
+    buffer_release(&text);
+    return ok;
+}
+
+/* j->object is the wrapper without its array. */
+static bool close_wrapper(struct json_items *j, struct input *in)
+{
+    json_error_t error;
+    json_t *root = json_loadb((const char *)j->object.ptr, j->object.len, JSON_DECODE_INT_AS_REAL, &error);
+    if (!root) return input_fail(in, "invalid JSON around the array: %s", error.text);
+    j->has_more = json_is_true(json_object_get(root, "has_more"));
+    json_decref(root);
+    buffer_clear(&j->wrapper);
+    return find_array(buffer_view(&j->object)) == 0 ||
+           input_fail(in, "the object has a second array that may hold rows; put each array in a file of its own");
+}
+
 static bool read_in_object(struct json_items *j, struct input *in, uint8_t byte)
 {
-    if (j->object.len == input_row_mib_max(in) << 20)
-        return input_fail(in, "the object is longer than %u MiB; write one per row", input_row_mib_max(in));
     buffer_u8(&j->object, byte);
     if (j->object.failed) return input_fail(in, "%s", err_text(ERR_NOMEM));
-    if (j->token == ITEMS_IN_STRING)
-        j->token = byte == '\\' ? ITEMS_IN_ESCAPE : byte == '"' ? ITEMS_IN_STRUCTURE : ITEMS_IN_STRING;
-    else if (j->token == ITEMS_IN_ESCAPE || byte == '"')
-        j->token = ITEMS_IN_STRING;
-    else if (byte == '{')
-        j->depth++;
-    else if (byte == '}')
-        j->depth--;
-    return j->depth > 0 || jsonl_read_line(in, buffer_view(&j->object));
+    follow_byte(j, byte);
+    const bool is_too_long = j->object.len > input_row_mib_max(in) << 20, is_outside = j->place == ITEMS_OUTSIDE;
+    if (j->depth > 0 && !is_too_long) return true;
+    const bool may_wrap = is_outside && j->wrapper.len == 0 && !j->has_bare_rows;
+    const size_t at = may_wrap ? find_wrapped_array(in, buffer_view(&j->object)) : 0;
+    if (at > 0) return open_wrapper(j, in, at);
+    if (is_too_long)
+        return input_fail(in, "the object is longer than %u MiB; write one per row", input_row_mib_max(in));
+    if (is_outside && j->wrapper.len > 0) return close_wrapper(j, in);
+    j->has_bare_rows |= j->wrapper.len == 0;
+    return jsonl_read_line(in, buffer_view(&j->object));
 }
 
 bool json_items_feed(struct json_items *j, struct input *in, struct bytes text)
@@ -64,6 +143,8 @@ bool json_items_feed(struct json_items *j, struct input *in, struct bytes text)
 
 bool json_items_finish(const struct json_items *j, struct input *in)
 {
+    if (j->has_more)
+        input_warn(in, WARN_WRAPPER, "the member", bytes_of_text("has_more"), "is true, so the file lacks later pages");
     if (j->depth == 0 && j->place == ITEMS_OUTSIDE) return true;
     if (j->depth == 0) in->line++;
     return input_fail(in, "the file ends before %s is closed; it may be incomplete",
@@ -73,4 +154,5 @@ bool json_items_finish(const struct json_items *j, struct input *in)
 void json_items_release(struct json_items *j)
 {
     buffer_release(&j->object);
+    buffer_release(&j->wrapper);
 }

@@ -2,6 +2,9 @@
 /* json_items: splits JSON whose rows are not lines: an array of objects, or objects that span lines. It only finds
  * where each object ends, so that a file of any size needs little memory; jsonl.h parses the object.
  *
+ * The array may be in a wrapper, such as {"data":[...],"has_more":false}: an object that is no row itself, and is the
+ * first of the file or follows another wrapper.
+ *
  * One line may hold many rows, so in->line counts the objects instead. */
 #ifndef QUIPU_CLI_TRANSFER_JSON_ITEMS_H
 #define QUIPU_CLI_TRANSFER_JSON_ITEMS_H
@@ -17,10 +20,13 @@ struct json_items {
     enum items_token token; /* in the object */
     size_t depth;           /* open braces */
     struct buffer object;
+    struct buffer wrapper; /* its text before the array, until the wrapper ends */
+    bool has_bare_rows;    /* so no wrapper can follow */
+    bool has_more;         /* the last wrapper says that a page follows */
 };
 
 /* Whether a file that starts with this line is such JSON. */
-bool json_items_detect(struct bytes line);
+bool json_items_detect(struct input *in, struct bytes line);
 MUST_USE bool json_items_feed(struct json_items *j, struct input *in, struct bytes text);
 MUST_USE bool json_items_finish(const struct json_items *j, struct input *in);
 void json_items_release(struct json_items *j);

@@ -119,6 +119,19 @@ static bool read_object(struct input *in, struct bytes line)
     return ok;
 }
 
+bool jsonl_is_row(struct input *in, struct bytes json)
+{
+    if (in->events) return in->events->is_event(in, json);
+    json_t *root = load(json, NULL);
+    bool has_name = false;
+    for (void *at = json_object_iter(root); at; at = json_object_iter_next(root, at)) {
+        const enum column column = column_find(in, bytes_of_text(json_object_iter_key(at)));
+        has_name |= column == COLUMN_NAME || column == COLUMN_NAME_BASE64;
+    }
+    json_decref(root);
+    return has_name;
+}
+
 bool jsonl_read_line(struct input *in, struct bytes line)
 {
     if (text_trim(line).len == 0 || jsonl_is_comment(line)) return true;

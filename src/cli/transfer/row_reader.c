@@ -96,7 +96,7 @@ static bool starts_items(struct row_reader *r, struct bytes line)
     if (r->has_content) return false;
     line = without_bom(bytes_of(line.ptr, line.len < line_bytes_max(r) ? line.len : line_bytes_max(r)));
     r->has_content = text_trim(line).len > 0 && !jsonl_is_comment(line);
-    return (r->in->format == FILE_DETECT || r->in->format == FILE_JSONL) && json_items_detect(line);
+    return (r->in->format == FILE_DETECT || r->in->format == FILE_JSONL) && json_items_detect(r->in, line);
 }
 
 static bool read_items(struct row_reader *r, struct bytes text)
@@ -196,8 +196,11 @@ static bool feed_text(void *reader, struct bytes chunk)
     if (r->text.failed) return input_fail(r->in, "%s", err_text(ERR_NOMEM));
     if (!read_lines(r, is_end && is_valid)) return false;
     if (!is_valid) return input_fail(next_line(r), "the text is not valid %s; save the file as UTF-8", r->encoding);
-    if (is_end && r->in->has_items) return json_items_finish(&r->items, r->in);
-    return !is_end || r->in->format == FILE_JSONL || delimited_finish(&r->table);
+    if (!is_end) return true;
+    if (r->in->has_items && !json_items_finish(&r->items, r->in)) return false;
+    if (r->in->format != FILE_JSONL && !delimited_finish(&r->table)) return false;
+    if (r->in->events) r->in->events->finish(r->in);
+    return true;
 }
 
 static bool feed_gzip(struct row_reader *r, struct bytes chunk)
