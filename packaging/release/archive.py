@@ -37,7 +37,7 @@ Their source code, and that of Quipu, is in {sources}, which is distributed with
 If you pass this archive on, pass that one on too.
 
 You may replace a library in lib/quipu with your own build of it. To replace a static (.a) library, which is linked into
-the program, rebuild Quipu as described in share/doc/quipu/docs/internals/RELEASING.md.
+the program, rebuild Quipu as described in share/doc/quipu/docs/reference/installation.md.
 """
 
 
