@@ -125,6 +125,7 @@ INCLUDE = re.compile(r'^[ \t]*#[ \t]*include[ \t]*([<"])([^>"]+)[>"]', re.MULTIL
 ERR_PROTOTYPE = re.compile(r"[^;{}]*\benum\s+err\s+\w+\s*\(")
 MANUAL = re.compile(r"README\.md|docs/(?:guides/)?[^/]+\.md")
 GUARANTEES = "docs/GUARANTEES.md"
+GUARANTEE_DETAILS = "docs/reference/guarantees.md"
 GUARANTEE_TESTS = "docs/internals/GUARANTEE_TESTS.md"
 ROUTES, DESCRIPTION = "src/http/router.c", "src/http/routes/openapi.json"
 ROUTE = re.compile(r'^ *\{ "(/[^"]*)", STYLE_\w+,([^}]*)\}', re.MULTILINE)
@@ -467,6 +468,10 @@ def check_guarantees(root: Path, every: list[Source]) -> Iterator[Finding]:
     for number, row, _ in guarantees:
         if row not in tested:
             yield Finding(GUARANTEES, number, "guarantee", f"{GUARANTEE_TESTS} names no test for this row")
+    cases = {case for _, (_, case), cells in table_rows(every, GUARANTEE_TESTS) if len(cells) > 1}
+    for number, (_, case), _ in table_rows(every, GUARANTEE_DETAILS):  # under other headings than their tests
+        if case not in cases:
+            yield Finding(GUARANTEE_DETAILS, number, "guarantee", f"{GUARANTEE_TESTS} names no test for this row")
 
 
 def check_routes(root: Path, every: list[Source]) -> Iterator[Finding]:

@@ -163,13 +163,15 @@ def test_guarantee_without_a_test_that_exists_is_found(tmp_path):
     head, tests = "| When | Text |\n|---|---|\n", "docs/internals/GUARANTEE_TESTS.md"
     assert findings(tmp_path, {
         "docs/GUARANTEES.md": head + "| [a](#a) | x |\n| b | x |\n| c | x |\n| d | x |\n",
+        "docs/reference/guarantees.md": head + "| f | x |\n| i | x |\n",
         tests: head + "| a | `test_there`, `SIM-1` |\n| b | `SIM-2` |\n| c | nothing |\n| e | `SIM-1` |\n"
                       "| f | x | `test_there` |\n| g | x | nothing |\n| h | x | `test_gone` |\n",
         "test/process/test_a.py": "# SPDX-License-Identifier: Apache-2.0\ndef test_there():\n    pass\n",
         "sim/meson.build": "# SPDX-License-Identifier: Apache-2.0\nfiles('scenarios/scenarios.c')\n",
         "sim/scenarios/scenarios.c": SPDX + '{ "SIM-1", "a story", scenario_a },\n',
     }) == ["docs/GUARANTEES.md:5: guarantee", "docs/GUARANTEES.md:6: guarantee", f"{tests}:4: guarantee",
-           f"{tests}:6: guarantee", f"{tests}:8: guarantee", f"{tests}:9: guarantee"]
+           f"{tests}:6: guarantee", f"{tests}:8: guarantee", f"{tests}:9: guarantee",
+           "docs/reference/guarantees.md:4: guarantee"]
 
 
 def test_route_that_is_not_described_is_found(tmp_path):
