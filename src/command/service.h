@@ -32,6 +32,7 @@ struct service_info {
     uint64_t journal_bytes, snapshot_bytes;
     bool durability_sync, data_dir_none, is_cluster_mode;
     uint64_t journal_sync_p99_us;
+    const char *certificate; /* tls_context_state */
 };
 
 /* A digest of all names and visible values, equal on converged nodes. */

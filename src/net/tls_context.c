@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "base/lock.h"
+#include "os/clock.h"
 #include "os/log.h"
 
 #include <stdio.h>
@@ -18,10 +19,14 @@ struct tls_context {
     enum tls_demand demand; /* for clients */
     bool is_tls_only;
     struct spinlock lock;
-    struct tls_keys *keys;         /* under the lock */
-    time_t remind_at;              /* under the lock */
-    _Atomic uint64_t version_read; /* of the files, before they were last read */
-    uint64_t version_seen;         /* at the last check; the main thread's */
+    struct tls_keys *keys;       /* under the lock */
+    _Atomic(const char *) state; /* tls_context_state */
+    /* The rest is the main thread's. */
+    time_t remind_at;
+    uint64_t version_read;       /* of the files, before they were last read */
+    uint64_t version_seen;       /* at the last check */
+    struct tls_validity refused; /* of the chain that the last reload refused for its dates; otherwise zero */
+    bool has_reload_failed, was_trusted;
 };
 
 /* Changes when a file is written, replaced or removed, or a symbolic link leads to another one. */
@@ -69,16 +74,32 @@ void tls_context_close(struct tls_context *c)
     mem_free(c);
 }
 
+static bool is_valid_now(struct tls_validity validity)
+{
+    const time_t now = (time_t)(clock_wall_us() / 1000000);
+    return validity.start <= now && (validity.end < 0 || now < validity.end);
+}
+
 enum err tls_context_reload(struct tls_context *c, char ret_error[TLS_KEYS_ERROR_BYTES])
 {
     struct tls_keys *keys = NULL;
     c->version_read = files_version(&c->files);
-    const enum err err = tls_keys_read(&c->files, &keys, ret_error);
+    c->refused = (struct tls_validity){ 0 };
+    enum err err = tls_keys_read(&c->files, &keys, ret_error);
+    if (err == ERR_OK && !is_valid_now(tls_keys_validity(keys)) && is_valid_now(tls_keys_validity(c->keys))) {
+        c->refused = tls_keys_validity(keys);
+        tls_keys_drop(keys);
+        const bool is_early = c->refused.start > (time_t)(clock_wall_us() / 1000000);
+        (void)snprintf(ret_error, TLS_KEYS_ERROR_BYTES, "a certificate in %s %s", c->files.cert,
+                       is_early ? "is not valid yet; the node loads the file once it is" : "has expired");
+        err = ERR_INVALID;
+    }
+    c->has_reload_failed = err != ERR_OK;
     if (err != ERR_OK) return err;
+    c->remind_at = 0;
     spinlock_take(&c->lock);
     struct tls_keys *old = c->keys;
     c->keys = keys;
-    c->remind_at = 0;
     spinlock_give(&c->lock);
     tls_keys_drop(old);
     return ERR_OK;
@@ -89,7 +110,7 @@ bool tls_context_has_new_files(struct tls_context *c)
     const uint64_t version = files_version(&c->files);
     const bool is_stable = version == c->version_seen;
     c->version_seen = version;
-    return is_stable && version != c->version_read && version != VERSION_UNWATCHED;
+    return is_stable && (version != c->version_read || is_valid_now(c->refused)) && version != VERSION_UNWATCHED;
 }
 
 static void warn_ca_expiry(const char *path, time_t expiry, time_t now)
@@ -105,16 +126,10 @@ static void warn_ca_expiry(const char *path, time_t expiry, time_t now)
                   log_number("days", (int)((expiry - now) / DAY_S)));
 }
 
-void tls_context_warn_expiry(struct tls_context *c, time_t now)
+static void warn_expiry(const struct tls_context *c, time_t now)
 {
-    spinlock_take(&c->lock);
-    struct tls_keys *keys = now < c->remind_at ? NULL : tls_keys_hold(c->keys);
-    if (keys) c->remind_at = now + DAY_S;
-    spinlock_give(&c->lock);
-    if (!keys) return;
-    const time_t end = tls_keys_expiry(keys);
-    warn_ca_expiry(c->files.ca, tls_keys_ca_expiry(keys), now);
-    tls_keys_drop(keys);
+    const time_t end = tls_keys_validity(c->keys).end;
+    warn_ca_expiry(c->files.ca, tls_keys_ca_expiry(c->keys), now);
     if (end < 0 || end - now >= REMIND_DAYS * DAY_S) return;
     if (end <= now)
         log_event(LOG_ERROR, "TLS certificate {path} has expired, so peers and clients refuse this node: replace it",
@@ -125,12 +140,47 @@ void tls_context_warn_expiry(struct tls_context *c, time_t now)
                   log_number("days", (int)((end - now) / DAY_S)));
 }
 
+/* A chain that has never passed may come from another CA on purpose, for example on a single node whose --tls-ca is for
+ * its clients. If peers refuse such a chain, the node has never joined them, which the status shows anyway. */
+void tls_context_check(struct tls_context *c, time_t now)
+{
+    char reason[TLS_KEYS_REASON_BYTES];
+    const struct tls_validity validity = tls_keys_validity(c->keys);
+    const bool is_valid = is_valid_now(validity), is_early = !is_valid && now < validity.start;
+    const bool is_untrusted = is_valid && c->files.ca[0] && !tls_keys_verify(c->keys, reason);
+    c->was_trusted |= is_valid && !is_untrusted;
+    const char *state = is_untrusted ? "untrusted" : "ok";
+    if (c->has_reload_failed) state = "reload_failed";
+    if (is_untrusted && c->was_trusted) state = "no_longer_trusted";
+    if (!is_valid) state = is_early ? "not_yet_valid" : "expired";
+    const char *previous = atomic_exchange(&c->state, state);
+    if (now < c->remind_at && strcmp(state, previous) == 0) return;
+    c->remind_at = now + DAY_S;
+    warn_expiry(c, now);
+    if (is_early)
+        log_event(LOG_ERROR,
+                  "TLS certificate {path} is not valid yet, so peers and clients refuse this node: check its dates and "
+                  "the clock",
+                  log_kind("certificate_not_yet_valid"), log_text("path", c->files.cert));
+    if (is_untrusted)
+        log_event(c->was_trusted ? LOG_ERROR : LOG_WARN,
+                  "the chain in {path} fails against {ca}, so peers and clients with those CAs refuse this node; check "
+                  "its issuer and intermediate certificates: {detail}",
+                  log_kind("certificate_untrusted"), log_text("path", c->files.cert), log_text("ca", c->files.ca),
+                  log_text("detail", reason));
+}
+
+const char *tls_context_state(const struct tls_context *c)
+{
+    return c ? atomic_load(&c->state) : NULL;
+}
+
 struct tls_expiry tls_context_expiry(struct tls_context *c)
 {
     spinlock_take(&c->lock);
     struct tls_keys *keys = tls_keys_hold(c->keys);
     spinlock_give(&c->lock);
-    const struct tls_expiry expiry = { tls_keys_expiry(keys), tls_keys_ca_expiry(keys) };
+    const struct tls_expiry expiry = { tls_keys_validity(keys).end, tls_keys_ca_expiry(keys) };
     tls_keys_drop(keys);
     return expiry;
 }

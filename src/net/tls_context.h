@@ -14,16 +14,21 @@ MUST_USE enum err tls_context_open(const struct settings *settings, struct tls_c
                                    char ret_error[TLS_KEYS_ERROR_BYTES]);
 void tls_context_close(struct tls_context *c); /* NULL is fine */
 
-/* Rereads the files. After an error the old keys stay in use. */
+/* Main thread. Rereads the files. After an error the old keys stay in use. ERR_INVALID also if the old chain is within
+ * its validity period and the new one is not. */
 MUST_USE enum err tls_context_reload(struct tls_context *c, char ret_error[TLS_KEYS_ERROR_BYTES]);
 /* Main thread, every few seconds. Whether the files have changed since the last attempt to read them, but not since the
- * previous call. That lets a writer finish: a chain that lacks its last certificate would load without error. */
+ * previous call. That lets a writer finish: a chain that lacks its last certificate would load without error.
+ * Also true once a chain that was refused for its dates has become valid. */
 bool tls_context_has_new_files(struct tls_context *c);
 
-/* Logs once a day if the certificate or a CA certificate expires soon. */
-void tls_context_warn_expiry(struct tls_context *c, time_t now);
+/* Main thread, every few seconds. Checks the chain's dates, and verifies it against the CAs. Logs a problem or an
+ * approaching expiry when it appears, and then once a day. */
+void tls_context_check(struct tls_context *c, time_t now);
+/* The result of the last check, as the field `certificate` in openapi.json. NULL before the first, or if c is NULL. */
+const char *tls_context_state(const struct tls_context *c);
 
-/* For the current keys; see tls_keys_expiry and tls_keys_ca_expiry. */
+/* For the current keys; see tls_keys_validity and tls_keys_ca_expiry. */
 struct tls_expiry {
     time_t certificate, ca;
 };

@@ -19,6 +19,9 @@ struct tls_keys {
     atomic_uint holders;
     gnutls_certificate_credentials_t credentials;
     gnutls_priority_t priorities;
+    gnutls_x509_crt_t *chain; /* this process's certificate comes first */
+    unsigned chain_count;
+    struct tls_validity validity;
     time_t ca_expiry;
 };
 
@@ -42,6 +45,18 @@ static gnutls_datum_t datum(const struct buffer *text)
     return (gnutls_datum_t){ .data = text->ptr, .size = (unsigned)text->len };
 }
 
+static struct tls_validity chain_validity(const struct tls_keys *keys)
+{
+    struct tls_validity all = { -1, -1 };
+    for (unsigned i = 0; i < keys->chain_count; i++) {
+        const time_t start = gnutls_x509_crt_get_activation_time(keys->chain[i]);
+        const time_t end = gnutls_x509_crt_get_expiration_time(keys->chain[i]);
+        if (start > all.start) all.start = start;
+        if (end >= 0 && (all.end < 0 || end < all.end)) all.end = end;
+    }
+    return all;
+}
+
 static enum err add_pair(struct tls_keys *keys, const struct tls_files *files, char ret_error[TLS_KEYS_ERROR_BYTES])
 {
     struct buffer cert = { 0 }, key = { 0 };
@@ -49,9 +64,12 @@ static enum err add_pair(struct tls_keys *keys, const struct tls_files *files, c
     if (err == ERR_OK) err = read_pem("TLS key", files->key, &key, ret_error);
     if (err == ERR_OK) {
         const gnutls_datum_t cert_text = datum(&cert), key_text = datum(&key);
-        const int status = gnutls_certificate_set_x509_key_mem2(keys->credentials, &cert_text, &key_text,
-                                                                GNUTLS_X509_FMT_PEM, NULL, 0);
+        int status = gnutls_certificate_set_x509_key_mem2(keys->credentials, &cert_text, &key_text, GNUTLS_X509_FMT_PEM,
+                                                          NULL, 0);
+        if (status >= 0)
+            status = gnutls_certificate_get_x509_crt(keys->credentials, 0, &keys->chain, &keys->chain_count);
         if (status < 0) {
+            keys->chain_count = 0;
             (void)snprintf(ret_error, TLS_KEYS_ERROR_BYTES, "TLS certificate %s with key %s: %s", files->cert,
                            files->key, gnutls_strerror(status));
             err = ERR_INVALID;
@@ -117,6 +135,7 @@ enum err tls_keys_read(const struct tls_files *files, struct tls_keys **ret_keys
         gnutls_priority_init(&keys->priorities, PRIORITIES, NULL) < 0)
         err = ERR_NOMEM;
     if (err == ERR_OK && files->cert[0]) err = add_pair(keys, files, ret_error);
+    keys->validity = chain_validity(keys);
     if (err == ERR_OK && files->ca[0]) err = add_authorities(keys, files, ret_error);
     if (err == ERR_OK && !files->ca[0] && files->trusts_system && !add_system_authorities(keys)) {
         (void)snprintf(ret_error, TLS_KEYS_ERROR_BYTES,
@@ -142,28 +161,32 @@ void tls_keys_drop(struct tls_keys *keys)
     if (!keys || atomic_fetch_sub(&keys->holders, 1) > 1) return;
     if (keys->credentials) gnutls_certificate_free_credentials(keys->credentials);
     if (keys->priorities) gnutls_priority_deinit(keys->priorities);
+    for (unsigned i = 0; i < keys->chain_count; i++) gnutls_x509_crt_deinit(keys->chain[i]);
+    gnutls_free(keys->chain);
     mem_free(keys);
 }
 
-static time_t expiry_of(const gnutls_datum_t *der)
+struct tls_validity tls_keys_validity(const struct tls_keys *keys)
 {
-    gnutls_x509_crt_t cert;
-    if (gnutls_x509_crt_init(&cert) < 0) return -1;
-    const time_t end =
-        gnutls_x509_crt_import(cert, der, GNUTLS_X509_FMT_DER) < 0 ? -1 : gnutls_x509_crt_get_expiration_time(cert);
-    gnutls_x509_crt_deinit(cert);
-    return end;
+    return keys->validity;
 }
 
-time_t tls_keys_expiry(const struct tls_keys *keys)
+bool tls_keys_verify(const struct tls_keys *keys, char ret_reason[TLS_KEYS_REASON_BYTES])
 {
-    time_t first = -1;
-    gnutls_datum_t der;
-    for (unsigned i = 0; gnutls_certificate_get_crt_raw(keys->credentials, 0, i, &der) >= 0; i++) {
-        const time_t end = expiry_of(&der);
-        if (end >= 0 && (first < 0 || end < first)) first = end;
-    }
-    return first;
+    gnutls_typed_vdata_st purpose = { .type = GNUTLS_DT_KEY_PURPOSE_OID,
+                                      .data = (void *)(uintptr_t)GNUTLS_KP_TLS_WWW_SERVER };
+    gnutls_x509_trust_list_t trusted;
+    gnutls_datum_t text = { 0 };
+    unsigned status = 0;
+    gnutls_certificate_get_trust_list(keys->credentials, &trusted);
+    int error =
+        gnutls_x509_trust_list_verify_crt2(trusted, keys->chain, keys->chain_count, &purpose, 1, 0, &status, NULL);
+    if (error == 0 && status == 0) return true;
+    if (error == 0) error = gnutls_certificate_verification_status_print(status, GNUTLS_CRT_X509, &text, 0);
+    (void)snprintf(ret_reason, TLS_KEYS_REASON_BYTES, "%s",
+                   error < 0 ? gnutls_strerror(error) : (const char *)text.data);
+    gnutls_free(text.data);
+    return false;
 }
 
 time_t tls_keys_ca_expiry(const struct tls_keys *keys)

@@ -10,6 +10,7 @@
 #include <time.h>
 
 #define TLS_KEYS_ERROR_BYTES 8192 /* two paths and a reason */
+#define TLS_KEYS_REASON_BYTES 256
 
 /* Paths of PEM files; empty: none. */
 struct tls_files {
@@ -27,8 +28,13 @@ MUST_USE enum err tls_keys_read(const struct tls_files *files, struct tls_keys *
                                 char ret_error[TLS_KEYS_ERROR_BYTES]);
 struct tls_keys *tls_keys_hold(struct tls_keys *keys); /* returns it */
 void tls_keys_drop(struct tls_keys *keys);             /* NULL is fine */
-/* The earliest expiry time in this process's certificate chain. -1: unknown. */
-time_t tls_keys_expiry(const struct tls_keys *keys);
+/* The period in which all certificates of this process's chain are valid. -1: unknown. */
+struct tls_validity {
+    time_t start, end;
+};
+struct tls_validity tls_keys_validity(const struct tls_keys *keys);
+/* Whether a peer with the same CAs would accept this process's chain now. One thread at a time. */
+bool tls_keys_verify(const struct tls_keys *keys, char ret_reason[TLS_KEYS_REASON_BYTES]);
 /* The earliest expiry time in the CA file. -1: there is no such file. */
 time_t tls_keys_ca_expiry(const struct tls_keys *keys);
 

@@ -329,9 +329,9 @@ static void on_report(uv_async_t *async)
     }
 }
 
-static void warn_certificate_expiry(const struct serve *s)
+static void check_certificates(const struct serve *s)
 {
-    if (s->server.tls) tls_context_warn_expiry(s->server.tls, (time_t)(clock_wall_us() / 1000000));
+    if (s->server.tls) tls_context_check(s->server.tls, (time_t)(clock_wall_us() / 1000000));
 }
 
 static void on_sighup(uv_signal_t *signal, int number)
@@ -340,14 +340,14 @@ static void on_sighup(uv_signal_t *signal, int number)
     struct serve *s = signal->data;
     if (s->phase != SERVE_RUNNING) return;
     if (reload_files(s->server.settings, s->guards)) server_service_ops.end_killed(&s->server);
-    warn_certificate_expiry(s);
+    check_certificates(s);
 }
 
 static void on_housekeeping(uv_timer_t *timer)
 {
     struct serve *s = timer->data;
     reload_changed_certificates(s->guards);
-    warn_certificate_expiry(s);
+    check_certificates(s);
     scaling_tick(&s->scaling);
     log_report_suppressed();
 }

@@ -80,6 +80,7 @@ static void service_info(void *server, struct service_info *ret_info)
         .is_cluster_mode = s->settings->is_cluster_mode || s->settings->shard_table,
         .data_dir_none = s->settings->data_dir_none,
         .journal_sync_p99_us = writer_sync_p99_us(s->writer),
+        .certificate = tls_context_state(s->tls),
     };
     const struct flush_state journal = flush_state(writer_queue(s->writer));
     ret_info->journal_bytes = journal.bytes;

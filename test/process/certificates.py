@@ -2,6 +2,7 @@
 """Certificates made for a test by openssl: an authority, and files of those for whom it vouches."""
 import ssl
 import subprocess
+import time
 from pathlib import Path
 from typing import NamedTuple, Optional
 
@@ -39,6 +40,24 @@ class Authority:
         self.openssl("x509", "-req", "-in", request, "-CA", self.ca, "-CAkey", self.key, "-CAcreateserial",
                      "-days", days,
                      "-extfile", extensions, "-out", pair.cert)
+        return pair
+
+    def issue(self, name: str, start_s: int = -60, end_s: int = 86400, issuer: Optional[Pair] = None,
+              is_ca: bool = False) -> Pair:
+        """Valid between two offsets from now. The issuer is an intermediate CA, which the file does not include."""
+        pair = Pair(self.folder / f"{name}.pem", self.folder / f"{name}.key")
+        request, config, index = (self.folder / f"{name}.{suffix}" for suffix in ("csr", "cnf", "index"))
+        extensions = ("basicConstraints=critical,CA:TRUE\nkeyUsage=critical,keyCertSign" if is_ca else
+                      "subjectAltName=DNS:localhost,IP:127.0.0.1\nextendedKeyUsage=serverAuth")
+        index.write_text("")
+        config.write_text(f"[ca]\ndefault_ca=own\n[own]\ndatabase={index}\nserial={index}.serial\npolicy=names\n"
+                          f"default_md=sha256\nx509_extensions=added\n[names]\ncommonName=supplied\n"
+                          f"[added]\n{extensions}\n")
+        self.openssl("req", *self.new_key(pair.key), "-out", request, "-subj", f"/CN={name}")
+        start, end = (time.strftime("%y%m%d%H%M%SZ", time.gmtime(time.time() + s)) for s in (start_s, end_s))
+        cert, key = issuer or (self.ca, self.key)
+        self.openssl("ca", "-batch", "-notext", "-rand_serial", "-config", config, "-outdir", self.folder, "-cert",
+                     cert, "-keyfile", key, "-startdate", start, "-enddate", end, "-in", request, "-out", pair.cert)
         return pair
 
 

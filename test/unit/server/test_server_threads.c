@@ -178,6 +178,7 @@ static bool request_over_tls(int fd, const char *request)
 /* Reconnects repeatedly, sometimes posing as a peer, while the node's keys are reloaded. */
 static void *tls_client(void *unused)
 {
+    static atomic_bool is_reloading; /* a node reloads on one thread only */
     char error[TLS_KEYS_ERROR_BYTES];
     for (uint32_t i = 0; !atomic_load(&world.is_over); i++) {
         int fd = client_connect();
@@ -186,7 +187,10 @@ static void *tls_client(void *unused)
         if (!is_peer) atomic_fetch_add(&world.attempted, 1);
         const bool is_acknowledged = request_over_tls(fd, is_peer ? "QUIPU/1\nno frame at all" : "INCR c\r\n");
         if (is_acknowledged) atomic_fetch_add(&world.acknowledged, 1);
-        if (i % 8 == 0) assert_ok(tls_context_reload(world.tls, error));
+        if (i % 8 == 0 && !atomic_exchange(&is_reloading, true)) {
+            assert_ok(tls_context_reload(world.tls, error));
+            atomic_store(&is_reloading, false);
+        }
         close(fd);
     }
     return unused;
