@@ -225,7 +225,7 @@ def test_cluster_as_a_node_sees_it(nodes):
     first, second, third = nodes
     seen = first.http.get("/v1/cluster").json
     assert set(seen) == {"node", "replica", "cluster", "clock", "clock_ahead_ms", "members", "contacts", "version",
-                         "clock_skew_ms", "waits", "disk_full", "memory_high",
+                         "clock_skew_ms", "waits", "disk_full", "memory_high", "id_memory_high", "connections_high",
                          "counters", "keys", "memory_bytes", "initial_sync", "strict"}
     assert seen["node"] == first.id and seen["cluster"] == first.cluster.name
     assert re.fullmatch("[0-9a-f]{32}", seen["replica"])

@@ -5,8 +5,9 @@ from datetime import datetime, timedelta, timezone
 import pytest
 import redis
 
-from cluster import ROOT, Cluster
+from cluster import ROOT, Cluster, wait_mesh
 from power import PoweredNode
+from support.budgets import fill_ids
 from support.cli import output_at, run_at
 from support.levels import EXACT, STRICT, TOLERANT, ask, start, wait_strict
 from waiting import eventually
@@ -63,6 +64,37 @@ def test_oom(cluster):
     client.execute_command(*documented("CONFIG SET maxmemory 4gb").split())
     assert client.mset({f"new:{i}": 1 for i in range(500)})
     assert run_at(node, "status", "--check").returncode == 0
+
+
+@pytest.mark.parametrize("remedy", [("--id-memory", "8mb"), ("--id-window-ms", 1000)], ids=["memory", "window"])
+def test_full_id_memory(cluster, remedy):
+    nodes = cluster.start(2, "--id-memory", "1mb")
+    assert run_at(nodes[0], "status", "--check").returncode == 0
+    fill_ids(nodes[0].redis())
+    assert b"no room for more ids" in ask(nodes[0], "INCREX", "n", "ID", "a")
+    for node in nodes:
+        eventually(lambda: f"{node.id} uses over 90 % of --id-memory" in run_at(nodes[1], "status").stderr)
+    assert run_at(nodes[1], "status").returncode == 0
+    assert remedy[0] in output_at(nodes[1], "status", "--check", status=1)
+    for node in nodes:
+        node.stop()
+        node.start(*remedy).wait_ready()
+    wait_mesh(nodes)
+    eventually(lambda: run_at(nodes[1], "status", "--check").returncode == 0, 20)
+    for node in nodes:
+        assert not ask(node, "INCREX", "n", "ID", node.id).startswith(b"-")
+
+
+def test_nearly_all_connections_in_use(cluster):
+    node = cluster.new(prefix=["prlimit", "--nofile=200:200"]).start()
+    clients = [node.connect() for _ in range(int(node.metric("quipu_clients_limit")) - 3)]
+    for client in clients:
+        client.sendall(b"PING\r\n")
+        assert client.recv(16) == b"+PONG\r\n"
+    assert f"{node.id} uses over 90 % of its client connections" in output_at(node, "status", "--check", status=1)
+    for client in clients:
+        client.close()
+    eventually(lambda: run_at(node, "status", "--check").returncode == 0)
 
 
 def test_incomplete_invoice(cluster):

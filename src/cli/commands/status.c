@@ -193,10 +193,42 @@ static bool warn_of_limits(const struct output *out, const char *node, const jso
 {
     const bool has_full_disk = json_is_true(json_object_get(report, "disk_full"));
     const bool has_high_memory = json_is_true(json_object_get(report, "memory_high"));
+    const bool has_high_ids = json_is_true(json_object_get(report, "id_memory_high"));
+    const bool has_high_connections = json_is_true(json_object_get(report, "connections_high"));
     if (has_full_disk) output_error(out, "the disk of %s is full, so it refuses writes", node);
     if (has_high_memory)
         output_error(out, "%s uses over 90 %% of --max-memory; at the limit it refuses new keys", node);
-    return has_full_disk || has_high_memory;
+    if (has_high_ids)
+        output_error(out,
+                     "%s uses over 90 %% of --id-memory; at the limit it refuses new ids. Restore any absent member, "
+                     "or restart each node with a larger --id-memory or a shorter --id-window-ms",
+                     node);
+    if (has_high_connections)
+        output_error(out,
+                     "%s uses over 90 %% of its client connections; at the limit it refuses new ones. Check the "
+                     "clients' pool sizes and the node's open file limit",
+                     node);
+    return has_full_disk || has_high_memory || has_high_ids || has_high_connections;
+}
+
+static bool warn_of_certificate(const struct output *out, const char *node, const json_t *report)
+{
+    static const struct {
+        const char *state, *text;
+    } problems[] = {
+        { "expired", "has expired, so peers and clients refuse it; replace it" },
+        { "not_yet_valid", "is not valid yet, so peers and clients refuse it; check its dates and the clock" },
+        { "no_longer_trusted", "now fails against --tls-ca, so peers may be unable to reconnect; see that node's log" },
+        { "reload_failed", "could not be reloaded; correct the TLS files that its log names before it restarts" },
+    };
+    if (ask_text_is(report, "certificate", "untrusted")) /* may be intended, so --check passes */
+        output_error(out, "warning: the certificate of %s fails against --tls-ca; see that node's log", node);
+    for (size_t i = 0; i < sizeof problems / sizeof *problems; i++) {
+        if (!ask_text_is(report, "certificate", problems[i].state)) continue;
+        output_error(out, "the certificate of %s %s", node, problems[i].text);
+        return true;
+    }
+    return false;
 }
 
 static bool warn_of_relay(const struct output *out, const char *self, const char *node, const char *relay)
@@ -229,6 +261,7 @@ static bool warn_of_reports(const struct output *out, const char *self, json_t *
         const json_t *report = json_object_iter_value(at), *waits = json_object_get(report, "waits");
         warned |= warn_of_clock(out, node, report);
         warned |= warn_of_limits(out, node, report);
+        warned |= warn_of_certificate(out, node, report);
         if (self) warned |= warn_of_other_relays(out, self, node, report);
         for (size_t i = 0; i < json_array_size(waits); i++) {
             const char *warning = ask_text(json_array_get(waits, i), "warning");

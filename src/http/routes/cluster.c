@@ -111,6 +111,11 @@ static void write_figures(struct buffer *out, const struct service *service, con
     const bool is_memory_high = info.max_memory > 0 && status_key_bytes(service) > info.max_memory / 10 * 9;
     buffer_printf(out, ",\"disk_full\":%s,\"memory_high\":%s",
                   status_writes_refused(service) == ERR_FULL ? "true" : "false", is_memory_high ? "true" : "false");
+    const struct id_stats ids = status_ids(service);
+    buffer_printf(out, ",\"id_memory_high\":%s,\"connections_high\":%s",
+                  ids.bytes - ids.exempt_bytes > ids.bytes_max / 10 * 9 ? "true" : "false",
+                  info.clients_max > 0 && info.clients * 10 > info.clients_max * 9 ? "true" : "false");
+    if (info.certificate) buffer_printf(out, ",\"certificate\":\"%s\"", info.certificate);
     buffer_printf(out, ",\"initial_sync\":{\"state\":\"%s\",\"percent\":%" PRIu32 "}",
                   sync_state_text(view->sync_state), view->sync_percent);
 }

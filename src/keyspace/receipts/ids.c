@@ -20,6 +20,7 @@ struct id_stats keyspace_id_stats(const struct keyspace *k)
     spinlock_take(&r->lock);
     struct id_stats stats = r->stats;
     stats.count = r->by_id.count;
+    stats.exempt_bytes = r->kept_bytes;
     spinlock_give(&r->lock);
     return stats;
 }

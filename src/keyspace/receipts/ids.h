@@ -30,6 +30,7 @@ bool keyspace_has_id(struct keyspace *k, uint64_t hash, struct bytes name, struc
 
 struct id_stats {
     uint64_t count, bytes, bytes_max;
+    uint64_t exempt_bytes;       /* of bytes, those that do not count against bytes_max */
     uint64_t waiting, corrected; /* duplicates */
     uint64_t stored;             /* ids that this node has handed over to their meters */
     uint64_t late_replays;       /* that only the ids in a meter have recognized */

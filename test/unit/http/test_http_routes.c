@@ -364,6 +364,7 @@ static void test_cluster_lists_members_with_their_state(void **state)
         "\"rtt_ms\":0.000,\"last_heard_ms\":0,\"ever_heard\":false,\"lag_entries\":0,\"lag_ms\":0}],\"contacts\":[],"
         "\"version\":\"0.1.0\",\"counters\":0,"
         "\"memory_bytes\":4096,\"keys\":0,\"disk_full\":false,\"memory_high\":false,"
+        "\"id_memory_high\":false,\"connections_high\":false,"
         "\"initial_sync\":{\"state\":\"idle\",\"percent\":0},\"clock_skew_ms\":0,\"waits\":[],"
         "\"strict\":{\"available\":true,\"voters_chosen\":false,\"used\":false,\"voters\":0,\"reachable\":0,"
         "\"failures_tolerated\":0}}\n");
