@@ -167,8 +167,8 @@ static const struct subcommand subcommands[] = {
       "slots.",
       "  quipu restore counters.tar /var/lib/quipu\n"
       "  quipu restore counters.tar /var/lib/quipu 0-8191\n" },
-    { "check", "DIR", subcommand_check, 1, 1, TAKES_JSON, "validate a stopped node's data directory",
-      "The exit status is 1 if it is corrupt.", "  quipu check /var/lib/quipu\n" },
+    { "check", "PATH", subcommand_check, 1, 1, TAKES_JSON, "validate a backup or a stopped node's directory",
+      "The exit status is 1 if it is corrupt.", "  quipu check /var/lib/quipu\n  quipu check counters.tar\n" },
     { "hash-password", "", subcommand_hash_password, 0, 0, 0, "hash a password from standard input for the users file",
       NULL, "  quipu hash-password < password.txt\n" },
     { "create-token", "USERS_FILE NAME ROLE [PREFIXES]", subcommand_create_token, 2, 4, TAKES_JSON | TAKES_REPLACE,

@@ -578,6 +578,31 @@ def test_check(cluster, archive):
     assert "No such file" in refused("check", cluster.folder / "no")
 
 
+def test_check_of_a_backup(cluster, archive):
+    node = cluster.new().start()
+    count_each(node, [f"name-{number}" for number in range(100)])
+    done("backup", archive, node=node)
+    assert f"{archive}: 100 counters" in done("check", archive)
+    assert json.loads(done("check", "--json", archive))["counters"] == 100
+    whole = archive.read_bytes()
+    for offset in 512 + 200, len(whole.rstrip(b"\0")) - 1:  # the second looks like a torn write
+        archive.write_bytes(whole[:offset] + bytes([whole[offset] ^ 1]) + whole[offset + 1:])
+        run = quipu("check", archive)
+        assert run.returncode == 1 and b"damaged: " in run.stdout and b"normal" not in run.stdout, run
+        assert quipu("check", "--json", archive).returncode == 1
+    for length in 100, 600, len(whole) - 1024:
+        archive.write_bytes(whole[:length])
+        assert "truncated" in refused("check", archive)
+    archive.write_bytes(whole[:-1024] + packed(("notes.txt", b"x")))
+    assert "unexpected file" in refused("check", archive)
+
+
+@pytest.mark.parametrize("kind", HOSTILE)
+def test_check_refuses_what_restore_refuses(tmp_path, kind):
+    (tmp_path / "x.tar").write_bytes(HOSTILE[kind][0])
+    assert "x.tar: " in refused("check", tmp_path / "x.tar")
+
+
 @pytest.mark.parametrize("forgets", [True, False])
 def test_a_lost_node_returns_beside_a_restored_one(cluster, forgets):
     """Its disk is newer than the backup from which the others began, and they may not have waited for it."""

@@ -16,6 +16,7 @@ from cluster import QUIPU, ROOT, clean_environment, wait_digests, wait_mesh
 from releases import release
 from sharding import SLOTS, Shard, all_nodes, new_shards, run_shards, start_shards
 from support.all_types import contents, fill
+from support.cli import run_quipu
 from test_cli import Stub, fails, http, out, quipu
 from waiting import SLOW, eventually
 
@@ -210,6 +211,23 @@ def test_one_node_down_then_a_whole_shard(cluster, tmp_path):
         run = quipu(*words, "--json", node=node)
         assert run.returncode == 1 and message in run.stderr.decode(), run
         assert json.loads(run.stdout) and not any(row.get("complete") for row in json.loads(run.stdout))
+
+
+def test_check_of_a_backup(shards, tmp_path):
+    archive = tmp_path / "all.tar"
+    out("backup", archive, node=shards[0].nodes[0])
+    labels = [label(shard) for shard in shards]
+    assert [line.split()[-1] for line in out("check", archive).splitlines()] == labels
+    assert [report["shard"] for report in json.loads(out("check", "--json", archive))["shards"]] == labels
+    whole = archive.read_bytes()
+    second = whole.index(f"shard-{labels[1]}.tar".encode())
+    for content, cause, reports in [(whole[:-3000], f"shard-{labels[2]}.tar: the backup is truncated", 2),
+                                    (whole[:second], "truncated", 1),
+                                    (whole[:second] + bytes(512) + whole[second + 512:], "lacks a shard", 1),
+                                    (whole[:1024] + b"x" * 300 + whole[1324:], f"shard-{labels[0]}.tar: ", 2)]:
+        archive.write_bytes(content)
+        run = run_quipu("check", archive)
+        assert run.returncode == 1 and cause in run.stderr and run.stdout.count("; cluster ") == reports, run
 
 
 def test_backup_and_restore(cluster, shards, tmp_path):

@@ -1,11 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* quipu check, and the report on a data directory. */
+/* quipu check, and the report on a data directory or backup. */
 #include "cli/commands/contents.h"
+#include "cli/commands/saving.h"
 #include "cli/dispatch.h"
+#include "node/routing.h"
+#include "os/tar.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 int contents_report_error(const struct output *out, const char *directory, const struct files *files,
                           const struct contents *contents, enum err err)
@@ -13,12 +19,12 @@ int contents_report_error(const struct output *out, const char *directory, const
     char text[INSPECT_TEXT_BYTES];
     inspect_refusal_text(files, &contents->journal, err, text);
     if (err == ERR_NOT_FOUND && !contents->journal.file[0])
-        (void)snprintf(text, sizeof text, "no journal found; check that this is a data directory");
+        (void)snprintf(text, sizeof text, "no journal found; check that this is a data directory or a backup");
     output_error(out, "%s: %s", directory, text);
     return EXIT_FAILED;
 }
 
-static void put_contents(struct output *out, const char *directory, const struct contents *contents)
+static void put_contents(struct output *out, const char *directory, const struct contents *contents, bool is_backup)
 {
     const struct journal_report *report = &contents->journal;
     output_shown(out, bytes_of_text(directory));
@@ -29,7 +35,9 @@ static void put_contents(struct output *out, const char *directory, const struct
     if (contents->slots[0]) buffer_text(&out->text, ", shard ");
     output_shown(out, bytes_of_text(contents->slots));
     buffer_text(&out->text, "\n");
-    if (report->torn_bytes > 0)
+    if (report->torn_bytes > 0 && is_backup)
+        buffer_text(&out->text, "damaged: the last records cannot be read\n");
+    else if (report->torn_bytes > 0)
         buffer_printf(&out->text,
                       "the journal ends with an incomplete write of %" PRIu64 " byte%s; this is normal after a crash\n",
                       report->torn_bytes, output_plural(report->torn_bytes));
@@ -48,7 +56,7 @@ void contents_put_corrupt_ranges(struct output *out, const struct journal_report
                       output_plural(report->corrupt_count - JOURNAL_CORRUPT_RANGES_MAX));
 }
 
-void contents_put_json(struct output *out, const struct contents *contents, const char *warning)
+static json_t *contents_json(struct output *out, const struct contents *contents, const char *warning)
 {
     const struct journal_report *report = &contents->journal;
     json_t *ranges = json_array();
@@ -63,38 +71,122 @@ void contents_put_json(struct output *out, const struct contents *contents, cons
                             (json_int_t)report->bytes, "torn_bytes", (json_int_t)report->torn_bytes, "damaged_places",
                             (json_int_t)report->corrupt_count, "holes", ranges, "warning", warning, "shard",
                             contents->slots[0] ? contents->slots : NULL);
-    output_json_new(out, all);
     json_decref(ranges);
+    return all;
 }
 
-struct files *contents_open_directory(const struct output *out, const char *directory)
+void contents_put_json(struct output *out, const struct contents *contents, const char *warning)
+{
+    output_json_new(out, contents_json(out, contents, warning));
+}
+
+static bool fail(const struct output *out, const char *name, const char *reason)
+{
+    output_error(out, "%s: %s", name, reason);
+    return false;
+}
+
+static bool fail_archive(const struct output *out, const char *name, enum err err)
+{
+    if (err == ERR_IO || err == ERR_NOMEM) return fail(out, name, err == ERR_IO ? strerror(errno) : err_text(err));
+    return fail(out, name,
+                err == ERR_PARTIAL ? "the backup is truncated, or this is not a backup"
+                                   : "not a backup, or corrupt; if it is compressed, decompress it first");
+}
+
+static bool visit_backup(const struct output *out, const char *path, int fd, contents_visitor *visitor, void *context)
+{
+    for (uint64_t offset = 0;;) {
+        struct tar_file first;
+        struct files *files = NULL;
+        char name[PATH_MAX + sizeof first.name + 2];
+        enum err err = tar_read_header(fd, offset, &first);
+        if (err == ERR_STALE && offset > 0) return true;
+        const bool is_shard = err == ERR_OK && bytes_starts_with(bytes_of_text(first.name), SHARD_BACKUP_PREFIX);
+        (void)snprintf(name, sizeof name, "%s%s%s", path, is_shard ? ": " : "", is_shard ? first.name : "");
+        if (err == ERR_OK) err = files_open_backup(fd, is_shard ? offset + TAR_BLOCK_BYTES : offset, &files);
+        if (err != ERR_OK) return fail_archive(out, name, err);
+        const bool ok = visitor(context, name, files, is_shard ? CONTENTS_SHARD : CONTENTS_BACKUP);
+        files_close(files);
+        if (!ok || !is_shard) return ok;
+        offset += TAR_BLOCK_BYTES + tar_padded(first.bytes);
+    }
+}
+
+static bool visit_directory(const struct output *out, const char *path, contents_visitor *visitor, void *context)
 {
     struct files *files = NULL;
     errno = 0;
-    const enum err err = files_open_read_only(directory, &files);
+    const enum err err = files_open_read_only(path, &files);
+    if (err == ERR_LOCKED) return fail(out, path, "in use by a running node; stop the node first");
+    if (err != ERR_OK) return fail(out, path, errno != 0 ? strerror(errno) : err_text(err));
+    const bool ok = visitor(context, path, files, CONTENTS_DIRECTORY);
+    files_close(files);
+    return ok;
+}
+
+bool contents_visit(const struct output *out, const char *path, contents_visitor *visitor, void *context)
+{
+    struct stat about;
+    if (stat(path, &about) != 0) return fail(out, path, strerror(errno));
+    if (S_ISDIR(about.st_mode)) return visit_directory(out, path, visitor, context);
+    if (!S_ISREG(about.st_mode)) return fail(out, path, "not a file or directory; save the backup to a file first");
+    const int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) return fail(out, path, strerror(errno));
+    const bool ok = visit_backup(out, path, fd, visitor, context);
+    (void)close(fd); /* it was only read */
+    return ok;
+}
+
+struct check {
+    struct output *out;
+    json_t *shards; /* their reports, for --json */
+    uint32_t slots; /* of the shards so far */
+    bool has_failed;
+};
+
+static void note_unexpected(void *has_unexpected, const char *name, uint64_t bytes)
+{
+    (void)bytes;
+    *(bool *)has_unexpected |= !journal_reads(name);
+}
+
+/* A backup must also meet the demands of restore. One damaged shard does not stop the check of the others. */
+static bool check_files(void *context, const char *name, struct files *files, enum contents_source source)
+{
+    struct check *c = context;
+    struct contents contents;
+    const struct storage storage = files_storage_read_only(files);
+    const bool is_backup = source != CONTENTS_DIRECTORY;
+    bool has_unexpected = false;
+    unsigned first = 0, last = 0;
+    enum err err = inspect(files, &contents);
+    if (source == CONTENTS_SHARD && sscanf(contents.slots, "%u-%u", &first, &last) == 2) c->slots += last - first + 1;
+    if (err == ERR_OK && is_backup)
+        err = contents.cluster[0] ? storage.ops->list(storage.disk, note_unexpected, &has_unexpected) : ERR_NOT_FOUND;
+    c->has_failed |= err != ERR_OK || has_unexpected || contents.journal.corrupt_count > 0 ||
+                     (is_backup && contents.journal.torn_bytes > 0);
     if (err != ERR_OK) {
-        const char *reason = err == ERR_LOCKED ? "in use by a running node; stop the node first" : NULL;
-        output_error(out, "%s: %s", directory, reason ? reason : errno != 0 ? strerror(errno) : err_text(err));
+        (void)contents_report_error(c->out, name, files, &contents, err);
+    } else if (has_unexpected) {
+        (void)fail(c->out, name, "not a backup: the archive contains an unexpected file");
+    } else if (c->out->json && source == CONTENTS_SHARD) {
+        if (json_array_append_new(c->shards, contents_json(c->out, &contents, NULL)) != 0) c->out->text.failed = true;
+    } else if (c->out->json) {
+        contents_put_json(c->out, &contents, NULL);
+    } else {
+        put_contents(c->out, name, &contents, is_backup);
+        contents_put_corrupt_ranges(c->out, &contents.journal);
     }
-    return files;
+    return true;
 }
 
 int subcommand_check(const struct options *o, struct output *out)
 {
-    const char *directory = o->words[0];
-    struct files *files = contents_open_directory(out, directory);
-    struct contents contents;
-    if (!files) return EXIT_FAILED;
-    const enum err err = inspect(files, &contents);
-    int status = contents.journal.corrupt_count > 0 ? EXIT_FAILED : EXIT_OK;
-    if (err != ERR_OK) {
-        status = contents_report_error(out, directory, files, &contents, err);
-    } else if (o->json) {
-        contents_put_json(out, &contents, NULL);
-    } else {
-        put_contents(out, directory, &contents);
-        contents_put_corrupt_ranges(out, &contents.journal);
-    }
-    files_close(files);
-    return status;
+    struct check c = { .out = out, .shards = json_array() };
+    bool ok = contents_visit(out, o->words[0], check_files, &c) && !c.has_failed;
+    if (ok && c.slots > 0 && c.slots != ROUTING_SLOTS) ok = fail(out, o->words[0], "the backup lacks a shard");
+    if (json_array_size(c.shards) > 0) output_json_new(out, json_pack("{s:O}", "shards", c.shards));
+    json_decref(c.shards);
+    return ok ? EXIT_OK : EXIT_FAILED;
 }
