@@ -295,6 +295,28 @@ def test_default_settings_do_not_affect_plain_clients(cluster):
     assert b"pong" in plain.ask("PING")
 
 
+@pytest.mark.parametrize("probe, reply, setting", [
+    ("CLUSTER SLOTS", b"-ERR This instance has cluster support disabled\r\n", ["--slot-map"]),
+    ("CLUSTER SHARDS", b"-ERR This instance has cluster support disabled\r\n", ["--slot-map"]),
+    ("CLUSTER NODES", b"-ERR This instance has cluster support disabled\r\n", ["--cluster-mode"]),
+    ("SENTINEL MASTERS", b"-ERR unknown command", ["--sentinel", "limits"]),
+    ("SENTINEL SENTINELS limits", b"-ERR No such master", ["--sentinel", "limits"]),
+    ("SENTINEL GET-MASTER-ADDR-BY-NAME limits", b"*-1\r\n", ["--sentinel", "limits"])])
+def test_log_names_the_setting_that_a_client_needs(cluster, probe, reply, setting):
+    node = cluster.new().start()
+    client = Raw(node.host, node.port)
+    client.ask_all([["CLUSTER", "INFO"], ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"]])
+    assert all(answer.startswith(reply) for answer in client.ask_all([probe.split()] * 50))
+    assert node.metric("quipu_unsupported_commands_total") == 0
+    node.stop()
+    lines = node.log_lines("start every node with")
+    assert len(lines) in (1, 2), "one line a minute"
+    assert all(setting[0] in line.text and probe in line.text for line in lines)
+    node.start(*setting).wait_ready()
+    eventually(lambda: not Raw(node.host, node.port).ask(*probe.split()).startswith((b"-", b"*-1")))
+    assert node.log_lines("start every node with") == lines
+
+
 def test_node_redis_leaves_a_silent_primary(cluster, stack):
     """It does not subscribe to +switch-master."""
     nodes = start_group(cluster, 3, *Cluster.QUICK, "--peer-timeout-ms", 1500)

@@ -36,6 +36,15 @@ void report_unsupported_lua(const struct resp_session *s, const char *library, c
     command_audit(&s->context, AUDIT_UNSUPPORTED_COMMAND, &word, 1);
 }
 
+void report_missing_setting(const struct resp_session *s, const struct request *q, enum audit_kind kind)
+{
+    static _Atomic uint64_t logged_minute[AUDIT_KIND_COUNT];
+    const uint64_t minute = status_clock_ms(s->service) / 60000;
+    if (atomic_exchange(&logged_minute[kind], minute) == minute) return;
+    const struct bytes words[] = { request_arg(q, 0), request_arg(q, 1), request_arg(q, q->argc - 1) };
+    command_audit(&s->context, kind, words, q->argc > 2 ? 3 : 2);
+}
+
 void report_non_integer(const struct resp_session *s, const struct request *q, struct bytes key)
 {
     const struct bytes words[] = { request_arg(q, 0), key };

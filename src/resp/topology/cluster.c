@@ -2,6 +2,7 @@
 /* CLUSTER, and the connection flags of cluster clients. */
 #include "resp/topology/commands.h"
 
+#include "resp/diagnostics/unsupported.h"
 #include "resp/handler.h"
 #include "resp/shared.h"
 #include "resp/topology/address.h"
@@ -134,10 +135,12 @@ static void put_info(struct reply *r, const struct slot_listing *l)
     reply_owned(r, &text);
 }
 
-static void reply_with_map(struct resp_session *s, void (*put)(struct reply *r, const struct slot_listing *l))
+static void reply_with_map(struct resp_session *s, const struct request *q,
+                           void (*put)(struct reply *r, const struct slot_listing *l))
 {
     struct slot_listing listing;
     if (!redirect_is_cluster(s->service) && !s->service->resp->has_slot_map) {
+        if (put != put_info) report_missing_setting(s, q, AUDIT_CLUSTER_CLIENT); /* monitoring tools send INFO */
         reply_error(&s->reply, DISABLED_ERROR);
         return;
     }
@@ -155,26 +158,22 @@ static void reply_with_map(struct resp_session *s, void (*put)(struct reply *r, 
 
 void cluster_slots(struct resp_session *s, const struct request *q)
 {
-    (void)q;
-    reply_with_map(s, put_slots);
+    reply_with_map(s, q, put_slots);
 }
 
 void cluster_shards(struct resp_session *s, const struct request *q)
 {
-    (void)q;
-    reply_with_map(s, put_shards);
+    reply_with_map(s, q, put_shards);
 }
 
 void cluster_nodes(struct resp_session *s, const struct request *q)
 {
-    (void)q;
-    reply_with_map(s, put_nodes);
+    reply_with_map(s, q, put_nodes);
 }
 
 void cluster_info(struct resp_session *s, const struct request *q)
 {
-    (void)q;
-    reply_with_map(s, put_info);
+    reply_with_map(s, q, put_info);
 }
 
 void cluster_keyslot(struct resp_session *s, const struct request *q)

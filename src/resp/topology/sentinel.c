@@ -5,6 +5,7 @@
 
 #include "command/admin.h"
 #include "node/routing.h"
+#include "resp/diagnostics/unsupported.h"
 #include "resp/handler.h"
 #include "resp/shared.h"
 #include "resp/topology/address.h"
@@ -45,14 +46,15 @@ static bool check_name(struct resp_session *s, const struct request *q)
 {
     const char *name = failover_name(&s->service->resp->failover);
     if (bytes_equal(request_arg(q, 2), bytes_of_text(name))) return true;
+    report_missing_setting(s, q, AUDIT_SENTINEL_CLIENT);
     reply_errorf(&s->reply, "ERR No such master with that name; use %s, or set the name with --sentinel", name);
     return false;
 }
 
 void sentinel_masters(struct resp_session *s, const struct request *q)
 {
-    (void)q;
     if (!s->service->resp->failover.name) {
+        report_missing_setting(s, q, AUDIT_SENTINEL_CLIENT);
         reply_error(&s->reply,
                     "ERR unknown command 'SENTINEL': to enable MASTERS, start every node with --sentinel NAME");
         return;
@@ -103,10 +105,12 @@ static void put_address(struct resp_session *s)
 void sentinel_address(struct resp_session *s, const struct request *q)
 {
     const struct failover *f = &s->service->resp->failover;
-    if (!bytes_equal(request_arg(q, 2), bytes_of_text(failover_name(f))))
+    if (!bytes_equal(request_arg(q, 2), bytes_of_text(failover_name(f)))) {
+        report_missing_setting(s, q, AUDIT_SENTINEL_CLIENT);
         reply_null_array(&s->reply);
-    else if (atomic_load(&f->is_undecided) && !s->context.is_atomic)
+    } else if (atomic_load(&f->is_undecided) && !s->context.is_atomic) {
         session_block(s, command_await_clear(&s->context, &f->is_undecided, UNDECIDED_WAIT_MS), put_address);
-    else
+    } else {
         put_address(s);
+    }
 }

@@ -18,6 +18,16 @@ static struct audit_channel {
                             "non_integer",
                             "write refused: the amount is not an integer; use INCRBYFLOAT or HINCRBYFLOAT",
                             { .place = "non-integer values" } },
+    [AUDIT_CLUSTER_CLIENT] = { LOG_WARN,
+                               "cluster_client_refused",
+                               "a client was refused the Redis Cluster slot map; if it cannot work without one, start "
+                               "every node with --slot-map or --cluster-mode",
+                               { .place = "cluster clients" } },
+    [AUDIT_SENTINEL_CLIENT] = { LOG_WARN,
+                                "sentinel_client_refused",
+                                "a Sentinel client was refused; start every node with --sentinel NAME, where NAME is "
+                                "the client's master name",
+                                { .place = "Sentinel clients" } },
     [AUDIT_IDS_FULL] = { LOG_WARN,
                          "ids_full",
                          "id refused: no room for more ids; raise --id-memory or shorten --id-window-ms, or if a "
