@@ -446,3 +446,15 @@ tests:
             exp_annotations:
               summary: >-
                 Budgets and strict commands are refused. Start the voters that quipu status names, or forget them.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_strict_refusals_total{instance="bad"}', values: '0+50x60' }
+      - { series: 'quipu_strict_refusals_total{instance="good"}', values: '50x60' }
+      - { series: 'quipu_strict_refusals_total{instance="brief"}', values: '0x56 50x3' }
+    alert_rule_test:
+      - alertname: QuipuStrictRefused
+        eval_time: 59m
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: critical }
+            exp_annotations:
+              summary: Budgets and strict commands keep failing with NOREPLICAS. The node's /readyz/strict says why.

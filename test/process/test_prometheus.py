@@ -18,6 +18,7 @@ from waiting import eventually
 
 FOLDER = ROOT / "packaging" / "monitoring"
 DASHBOARD = json.loads((FOLDER / "grafana-dashboard.json").read_text())
+METRIC = r"\b(?:quipu|process)_\w+"
 
 
 def rules():
@@ -34,6 +35,12 @@ def test_every_rule_has_a_passing_test():
     promtool("test", "rules", "alerts_test.yml")
     tested = re.findall(r"alertname: (\w+)", (FOLDER / "alerts_test.yml").read_text())
     assert set(tested) == {rule["alert"] for rule in rules()}
+
+
+def test_every_metric_of_an_alert_has_a_panel():
+    shown = " ".join(target["expr"] for panel in DASHBOARD["panels"] for target in panel.get("targets", []))
+    for rule in rules():
+        assert set(re.findall(METRIC, rule["expr"])) <= set(re.findall(METRIC, shown)), rule["alert"]
 
 
 @pytest.fixture
@@ -99,7 +106,7 @@ def test_dashboard_and_alerts_work_on_scraped_data(nodes, query):
     assert not {"403", "429"} & {series["code"] for series in query(errors)}, "a limit's rejections are no errors"
     promtool("check", "metrics", stdin=nodes[0].http.get("/metrics").body)
     for rule in rules():
-        for name in re.findall(r"\b(?:quipu|process)_\w+", rule["expr"]):
+        for name in re.findall(METRIC, rule["expr"]):
             assert query(name), f"{rule['alert']} uses {name}, which no node exports"
 
     def alerts(state):
@@ -107,3 +114,14 @@ def test_dashboard_and_alerts_work_on_scraped_data(nodes, query):
     eventually(lambda: alerts("firing") == {"QuipuCertificateExpiresSoon", "QuipuCertificateExpiring"}, 10)
     nodes[1].kill()
     eventually(lambda: alerts("pending") >= {"QuipuDown", "QuipuPeerDown"}, 20)
+
+    def rising(title):
+        [panel] = [panel for panel in DASHBOARD["panels"] if panel["title"] == title]
+        return [target["legendFormat"] for target in panel["targets"] if query(f"{target['expr']} > 0")]
+    client = Raw(nodes[0].host, nodes[0].port)
+    assert client.ask_all([["QUIPU.CONSISTENCY", "exact"], ["INCR", "b"]])[1] == b":1\r\n"
+    eventually(lambda: "{{instance}} fallbacks" in rising("Region lock"), 10)
+    client.ask("QUIPU.CONSISTENCY", "strict")
+    eventually(lambda: client.ask("GET", "b").startswith(b"-NOREPLICAS"), 10)
+    eventually(lambda: "{{instance}} refused" in rising("Strict requests"), 10)
+    eventually(lambda: "QuipuStrictRefused" in alerts("pending"), 10)

@@ -29,6 +29,13 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Budgets and strict commands are refused. Start the voters that quipu status names, or forget them.
+      - alert: QuipuStrictRefused
+        # The wait is longer than the range, so that the refusals of one restart do not count.
+        expr: rate(quipu_strict_refusals_total[3m]) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Budgets and strict commands keep failing with NOREPLICAS. The node's /readyz/strict says why.
       - alert: QuipuClockSkewed
         expr: quipu_clock_off == 1
         for: 2m
