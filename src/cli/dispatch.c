@@ -69,10 +69,11 @@ static const struct subcommand subcommands[] = {
       "minute. An id without a time lasts only ten minutes (--id-window-ms). After ten minutes, a replay's amount is "
       "not compared. A file has the columns name, amount, time and optionally id, unless options name others, and "
       "needs --tz for times without an offset. Loading it again with the same options records nothing twice. The exit "
-      "status is 1 if any row was refused.",
+      "status is 1 if any row was refused. Load a corrected file with --replace, and --month or --from.",
       "  quipu record usage:acme 250 --id order-17\n"
       "  quipu record storage:acme 0.25 --at 2026-12-01T09:30:00Z\n"
       "  quipu record --file events.csv --tz Europe/Berlin --dry-run\n"
+      "  quipu record --file corrected.csv --replace --month 2026-11\n"
       "  quipu record --file a.jsonl.gz --name 'ai:{subject}' --amount-column data.n\n" },
     { "usage", "[GLOB]", subcommand_usage, 0, INT_MAX, ON_KEYS, "print the sums of meters over a range of time",
       "TIME is a date, RFC 3339 or Unix milliseconds, and a whole minute unless --round is given. With --complete, "

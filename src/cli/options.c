@@ -65,6 +65,7 @@ static const struct option_row *find_row(const struct options *o, const char *wo
     for (const struct option_row *row = option_table; row->name; row++) {
         if (is_own ? !subcommand_is(o, row->subcommand) : row->subcommand != NULL) continue;
         if (row->traits == TAKES_MATCH && has_own_options(o)) continue; /* import and export have their own */
+        if (row->traits == TAKES_REPLACE && subcommand_is(o, "record")) continue;
         const size_t len = row->value_name ? strcspn(word, "=") : strlen(word);
         if (bytes_equal(bytes_of(word, len), bytes_of_text(row->name))) return row;
     }

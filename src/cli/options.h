@@ -29,7 +29,7 @@ struct option_flags {
     const char *tag_budgets;
     bool merge, allow_overlap;
     const char *name, *amount_column, *time_column, *id_column;
-    bool dry_run, growing, complete, set, single_shard;
+    bool dry_run, growing, replace, complete, set, single_shard;
     /* budget */
     const char *cap, *consistency, *start;
     /* bench */

@@ -22,9 +22,10 @@ enum subcommand_trait {
     TAKES_SORT = 1 << 12,
     /* A common option has one of the traits above, and applies to the subcommands that have it too. The following are
      * for a subcommand's own options. */
-    ONLY_ONCE = 1 << 13,  /* repeating it is an error; otherwise the last value is used */
-    NEEDS_FILE = 1 << 14, /* it applies only if the input is a file */
-    NEEDS_URL = 1 << 15,  /* it applies only if the input is a Redis URL */
+    ONLY_ONCE = 1 << 13,     /* repeating it is an error; otherwise the last value is used */
+    NEEDS_FILE = 1 << 14,    /* it applies only if the input is a file */
+    NEEDS_URL = 1 << 15,     /* it applies only if the input is a Redis URL */
+    NEEDS_REPLACE = 1 << 16, /* it applies only with record --replace */
 };
 
 struct subcommand {

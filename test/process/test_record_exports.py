@@ -163,7 +163,7 @@ def test_an_event_with_an_array_is_no_wrapper(node):  # noqa: F811
     for number, text in enumerate((json.dumps(event), json.dumps(event, indent=1))):
         assert load(node, text, "--source", number)[0] == (1, 0, 0)
     assert load(node, json.dumps({"items": [{"n": 4}, {"n": 8}]}), "--name", "m", "--amount-column", "items.0.n",
-                "--at", AT) == ((1, 0, 0), "")
+                "--at", MS + 3_600_000) == ((1, 0, 0), "")  # in an hour of its own, which no other file has filled
     assert load(node, '{"name":"m","items":[{"n"\n' + json_lines(EVENTS[:1]))[0] == (1, 0, 1)
     counts, errors = load(node, json.dumps({"events": EVENTS}), "--name", "m", "--amount", 10, "--at", AT)
     assert counts == (1, 0, 0) and "line 1" in errors and "is read as one event" in errors

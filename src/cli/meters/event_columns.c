@@ -72,6 +72,20 @@ void name_template_put_literal(const struct column_options *o, uint32_t index, s
     }
 }
 
+bool name_template_put_glob(const struct column_options *o, struct buffer *glob)
+{
+    for (uint32_t part = 0; part <= o->parts; part++) {
+        const struct bytes literal = o->literals[part];
+        for (size_t i = 0; i < literal.len; i++) {
+            if (strchr("*?[]\\", literal.ptr[i])) buffer_u8(glob, '\\');
+            buffer_u8(glob, literal.ptr[i]);
+            i += literal.ptr[i] == '{' || literal.ptr[i] == '}';
+        }
+        if (part < o->parts) buffer_u8(glob, '*');
+    }
+    return o->parts > 0 && (glob->len > o->parts || glob->failed);
+}
+
 bool column_options_are_given(const struct column_options *o)
 {
     return o->titles[ROLE_NAME].ptr || o->titles[ROLE_AMOUNT].ptr || o->titles[ROLE_TIME].ptr || o->titles[ROLE_ID].ptr;

@@ -33,6 +33,8 @@ struct column_options {
 const char *name_template_parse(struct bytes text, struct column_options *o);
 /* Appends the literal with this index. */
 void name_template_put_literal(const struct column_options *o, uint32_t index, struct buffer *name);
+/* Appends a pattern for the names that the template can give. False unless it has both a literal and a column. */
+bool name_template_put_glob(const struct column_options *o, struct buffer *glob);
 bool column_options_are_given(const struct column_options *o);
 
 struct column_layout {

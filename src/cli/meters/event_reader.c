@@ -543,6 +543,7 @@ static bool read_event(struct input *in, struct row_cells cells)
     }
     for (enum column_role role = 0; role < ROLE_PART + r->options.parts; role++)
         r->filled_roles |= (uint32_t)(room.cells[role].len > 0 || role == ROLE_NAME) << role;
+    if (r->omit && (row.at_ms < r->from_ms || in->line <= in->skip)) r->omit(in->context, &row);
     if (row.at_ms < r->from_ms) return true;
     if (!row_table_reserve(&r->earlier, 2) || !row_table_reserve(&r->names, 5))
         return input_fail(in, "%s", err_text(ERR_NOMEM));

@@ -36,6 +36,7 @@ struct event_reader {
     struct input input;
     bool (*consume)(void *context, const struct event_row *row); /* the row is valid during the call; false stops */
     void (*inform)(void *context, const char *label, struct bytes text); /* about the columns; may be NULL */
+    void (*omit)(void *context, const struct event_row *row);            /* a valid row that is left out; may be NULL */
     struct column_options options;
     struct time_rules times;
     int64_t from_ms;                           /* earlier events are left out */

@@ -32,7 +32,7 @@ static void extend(struct line_range *range, uint64_t line)
     range->last = line;
 }
 
-static void report_refused(struct event_report *r)
+void event_report_flush(struct event_report *r)
 {
     const struct line_range range = r->refused;
     const char *unit = row_unit(r->input->has_items);
@@ -48,7 +48,7 @@ void event_report_add(struct event_report *r, uint64_t line, enum event_outcome 
 {
     REQUIRE(outcome != EVENT_PENDING);
     const bool is_first = r->counts[outcome]++ == 0;
-    if (outcome != EVENT_REFUSED || !have_same_cause(r->refusal, refusal)) report_refused(r);
+    if (outcome != EVENT_REFUSED || !have_same_cause(r->refusal, refusal)) event_report_flush(r);
     if (outcome == EVENT_REFUSED) {
         if (r->refused.rows == 0) snprintf(r->refusal, sizeof r->refusal, "%s", refusal);
         extend(&r->refused, line);
@@ -79,7 +79,7 @@ void event_report_end(struct event_report *r, bool is_finished)
     struct buffer *text = &r->out->text;
     const uint64_t recorded = r->counts[EVENT_RECORDED], duplicate = r->counts[EVENT_DUPLICATE],
                    refused = r->counts[EVENT_REFUSED];
-    report_refused(r);
+    event_report_flush(r);
     if (r->out->json) {
         buffer_printf(
             text, "{\"recorded\":%" PRIu64 ",\"duplicate\":%" PRIu64 ",\"refused\":%" PRIu64 ",\"finished\":%s%s}\n",

@@ -35,6 +35,7 @@ struct event_report {
 /* Rows are added in the order of the file. `refusal` is for EVENT_REFUSED, and `at_ms` for EVENT_RECORDED. */
 void event_report_add(struct event_report *r, uint64_t line, enum event_outcome outcome, int64_t at_ms,
                       const char *refusal);
+void event_report_flush(struct event_report *r); /* the message about the last refused rows */
 /* `is_finished`: every row of the file has been added. */
 void event_report_end(struct event_report *r, bool is_finished);
 

@@ -94,7 +94,7 @@ static bool connect_node(struct event_sender *s)
     return !s->node.failed;
 }
 
-static bool connect_next_node(struct event_sender *s)
+bool event_sender_reconnect(struct event_sender *s)
 {
     if (spans_shards(s->options))
         s->options->shards->items[s->node.last_shard].preferred++;
@@ -148,12 +148,12 @@ static bool is_node_error(const redisReply *reply)
            strstr(reply->str, refusal_text(ERR_CLOSED)) || strstr(reply->str, refusal_text(ERR_FENCED));
 }
 
-static const char *explain(const redisReply *error)
+const char *event_sender_refusal(const redisReply *reply)
 {
-    if (redis_reply_is_error(error, "WRONGTYPE")) return "the key exists and is not a meter";
-    if (redis_reply_is_error(error, "IDREUSED"))
-        return "the id was recorded with another amount; record the difference with a new id";
-    return redis_reply_is_error(error, "ERR ") ? error->str + strlen("ERR ") : error->str;
+    if (!redis_reply_is_error(reply, "") || is_node_error(reply)) return NULL;
+    if (redis_reply_is_error(reply, "WRONGTYPE")) return "the key exists and is not a meter";
+    if (redis_reply_is_error(reply, "IDREUSED")) return EVENT_ID_REUSED;
+    return redis_reply_is_error(reply, "ERR ") ? reply->str + strlen("ERR ") : reply->str;
 }
 
 static void take_check(struct event_sender *s, struct queued_event *event, bool is_retained)
@@ -177,7 +177,7 @@ static void take_reply(struct event_sender *s, struct queued_event *event, const
     else if (is_error ? is_node_error(reply) : reply->type != REDIS_REPLY_INTEGER)
         pipeline_reject(&s->node, "an event", reply);
     else if (is_error)
-        refuse(&s->sent, event, explain(reply));
+        refuse(&s->sent, event, event_sender_refusal(reply));
     else if (s->report->is_dry_run)
         take_check(s, event, reply->integer == 1);
     else if (event->outcome == EVENT_PENDING)
@@ -260,7 +260,7 @@ static bool await_outcomes(struct event_sender *s)
         if (!(s->node.failed ? may_retry_failure(s, &retry) : may_await_room(s, &retry, due))) return false;
         uv_sleep(retry.pause_ms);
         retry.pause_ms = 2 * retry.pause_ms < PAUSE_MS_MAX ? 2 * retry.pause_ms : PAUSE_MS_MAX;
-        if (!s->node.failed || connect_next_node(s)) send_due(s);
+        if (!s->node.failed || event_sender_reconnect(s)) send_due(s);
     }
 }
 
@@ -289,7 +289,14 @@ static bool complete_sent(struct event_sender *s)
         s->undated_duplicates += was_known && !e->has_derived_id && s->lacks_dated_ids;
         s->recorded_beyond_retention +=
             e->outcome == EVENT_RECORDED && (uint64_t)e->at_ms + s->id_retention_ms < now_ms;
-        event_report_add(s->report, e->line, e->outcome, e->at_ms, (const char *)text_of(batch, e->refusal).ptr);
+        const struct event_row row = { .line = e->line,
+                                       .refusal = (const char *)text_of(batch, e->refusal).ptr,
+                                       .name = text_of(batch, e->name),
+                                       .amount = text_of(batch, e->amount),
+                                       .at_ms = e->at_ms,
+                                       .is_repeat = e->is_repeat,
+                                       .has_derived_id = e->has_derived_id };
+        s->conclude(s->context, &row, e->outcome);
     }
     batch->count = 0;
     buffer_clear(&batch->text);
@@ -318,9 +325,9 @@ bool event_sender_open(struct event_sender *s)
            strcmp(nodes_at(s->options, s->address_index).text, s->address.text) != 0)
         s->address_index++;
     bool is_connected = connect_node(s);
-    for (uint32_t i = 1; !is_connected && i < s->options->nodes_count; i++) is_connected = connect_next_node(s);
+    for (uint32_t i = 1; !is_connected && i < s->options->nodes_count; i++) is_connected = event_sender_reconnect(s);
     if (is_connected) return true;
-    s->is_offline = s->report->is_dry_run;
+    s->is_offline = s->report->is_dry_run && !s->options->flags.replace;
     output_error(s->report->out, "%s%s", s->is_offline ? "warning: the rows are not checked against a node: " : "",
                  s->node.failure.text);
     return s->is_offline;

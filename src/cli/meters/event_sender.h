@@ -6,7 +6,7 @@
  *      make this safe. An event keeps its first outcome.
  *  (3) Events for which the node has no memory are sent again after a pause. Ids need most of theirs only during the
  *      id window, so a large backfill can fill a node for a while.
- *  (4) Rows reach the report in the order of the file, also those that the reader has refused.
+ *  (4) Rows reach `conclude` in the order of the file, also those that the reader has refused.
  *
  * In a sharded cluster, a batch is spread over one node of each shard, and (2) tries another node of the shard.
  *
@@ -19,6 +19,8 @@
 #include "cli/options.h"
 #include "cli/transfer/pipeline.h"
 
+#define EVENT_ID_REUSED "the id was recorded with another amount; record the difference with a new id"
+
 struct event_batch {
     struct queued_event *events;
     size_t count;
@@ -28,7 +30,9 @@ struct event_batch {
 /* The caller sets the first group. */
 struct event_sender {
     const struct options *options;
-    struct event_report *report;
+    const struct event_report *report;
+    void (*conclude)(void *context, const struct event_row *row, enum event_outcome outcome); /* without its id */
+    void *context;
     uint64_t failure_timeout_ms, room_timeout_ms; /* how long to try (2) and (3) without progress */
 
     struct endpoint address;
@@ -49,8 +53,13 @@ struct event_sender {
 /* Each is false after a message. Call event_sender_close in any case. */
 MUST_USE bool event_sender_open(struct event_sender *s);
 MUST_USE bool event_sender_add(struct event_sender *s, const struct event_row *row);
-MUST_USE bool event_sender_flush(struct event_sender *s); /* waits until all rows are in the report */
+MUST_USE bool event_sender_flush(struct event_sender *s); /* waits until all rows are concluded */
 void event_sender_warn(const struct event_sender *s);     /* of the rows whose outcome may be wrong */
 void event_sender_close(struct event_sender *s);
+
+/* For other commands on s->node, after a flush. */
+bool event_sender_reconnect(struct event_sender *s); /* to the next node; false if s->node has failed again */
+/* The cause of an error reply. NULL for another reply, and for an error about the node's state or version. */
+const char *event_sender_refusal(const redisReply *reply);
 
 #endif

@@ -6,8 +6,11 @@ cli_sources += files(
   'event_sender.c',
   'event_time.c',
   'json_cells.c',
+  'meter_sums.c',
+  'overlap_warning.c',
   'record.c',
   'record_file.c',
+  'replacement.c',
   'report.c',
   'usage.c',
 )

@@ -90,12 +90,16 @@ int subcommand_record(const struct options *o, struct output *out)
         output_error(out, "--file takes no NAME, AMOUNT or --id; they come from the file's columns");
         return EXIT_USAGE;
     }
-    if (o->flags.file) return record_file(o, out);
-    const char *misplaced = options_find_given(o, NEEDS_FILE);
-    if (misplaced) {
-        output_error(out, "%s needs --file", misplaced);
+    if (o->flags.replace && o->flags.growing) {
+        output_error(out, "--replace needs a finished file, so it takes no --growing");
         return EXIT_USAGE;
     }
+    const char *misplaced = options_find_given(o, !o->flags.file ? NEEDS_FILE : !o->flags.replace ? NEEDS_REPLACE : 0);
+    if (misplaced) {
+        output_error(out, "%s needs %s", misplaced, o->flags.file ? "--replace" : "--file");
+        return EXIT_USAGE;
+    }
+    if (o->flags.file) return record_file(o, out);
     const char *const words[] = { o->words[0], o->words_count > 1 ? o->words[1] : "1" };
     return record_one(o, out, words, o->flags.at);
 }

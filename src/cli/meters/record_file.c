@@ -3,7 +3,8 @@
 
 #include "cli/commands/saving.h"
 #include "cli/dispatch.h"
-#include "cli/meters/event_sender.h"
+#include "cli/meters/overlap_warning.h"
+#include "cli/meters/replacement.h"
 #include "cli/transfer/arguments.h"
 #include "cli/transfer/cell.h"
 #include "cli/transfer/row_reader.h"
@@ -36,6 +37,8 @@ struct recording {
     struct event_reader reader;
     struct event_sender sender;
     struct event_report report;
+    struct meter_sums sums;
+    struct replacement replacement;
 };
 
 /* Options. These return false after a message. */
@@ -67,7 +70,9 @@ static bool read_time_options(struct recording *r)
     if (a->zone) rules->zone = &r->zone;
     int64_t at_ms;
     if (a->at) r->reader.default_time = bytes_of_text(a->at);
-    return read_time_option(r, "--at", a->at, &at_ms) && read_time_option(r, "--from", a->from, &r->reader.from_ms);
+    if (!read_time_option(r, "--at", a->at, &at_ms)) return false;
+    return a->replace ? replacement_read_range(&r->replacement)
+                      : read_time_option(r, "--from", a->from, &r->reader.from_ms);
 }
 
 static bool read_column_options(struct recording *r)
@@ -134,7 +139,32 @@ static void inform(void *context, const char *label, struct bytes text)
 
 static bool take_row(void *context, const struct event_row *row)
 {
-    return event_sender_add(&((struct recording *)context)->sender, row);
+    struct recording *r = context;
+    if (!r->arguments->replace) return event_sender_add(&r->sender, row);
+    event_report_add(&r->report, row->line, row->refusal ? EVENT_REFUSED : EVENT_RECORDED, row->at_ms, row->refusal);
+    return row->refusal || replacement_add(&r->replacement, row);
+}
+
+/* Rows of earlier days share no period with those that are recorded. */
+static void omit_row(void *context, const struct event_row *row)
+{
+    struct recording *r = context;
+    const uint64_t ms = (uint64_t)row->at_ms;
+    if (!r->arguments->replace && ms / DAY_MS >= (uint64_t)r->reader.from_ms / DAY_MS)
+        meter_sums_add(&r->sums, row, SUM_OMITTED, 0);
+    if (r->arguments->replace && ms >= r->replacement.from_ms && ms < r->replacement.to_ms)
+        event_report_add(&r->report, row->line, EVENT_REFUSED, 0,
+                         "--skip omits this event, so --replace would remove its amount; delete the row instead");
+}
+
+static void conclude_row(void *context, const struct event_row *row, enum event_outcome outcome)
+{
+    struct recording *r = context;
+    event_report_add(&r->report, row->line, outcome, row->at_ms, row->refusal);
+    if (outcome == EVENT_REFUSED || row->is_repeat || r->report.is_dry_run) return;
+    const bool is_added = outcome == EVENT_RECORDED && row->has_derived_id;
+    struct summed_meter *m = meter_sums_add(&r->sums, row, is_added ? SUM_ADDED : SUM_IN_FILE, 0);
+    if (m) m->is_pending |= is_added;
 }
 
 static bool fail_io(const struct recording *r)
@@ -216,6 +246,7 @@ static bool check_times(const struct recording *r)
     c.reader.input.context = &c;
     c.reader.input.warn = NULL;
     c.reader.inform = NULL;
+    c.reader.omit = NULL;
     c.reader.consume = check_row;
     event_reader_start(&c.reader);
     row_reader_init(&rows, &c.reader.input, r->arguments->encoding);
@@ -230,6 +261,17 @@ static bool check_times(const struct recording *r)
     return !c.is_refused;
 }
 
+static bool replace(struct recording *r, bool is_read)
+{
+    const struct input *in = &r->reader.input;
+    event_report_flush(&r->report);
+    if (in->error[0])
+        output_error(r->out, "%s, %s %" PRIu64 ": %s", r->report.file, row_unit(in->has_items), in->line, in->error);
+    if (is_read && r->report.counts[EVENT_REFUSED] == 0) return replacement_run(&r->replacement);
+    output_error(r->out, "nothing was recorded, because --replace needs every row of the file");
+    return false;
+}
+
 static bool load(struct recording *r)
 {
     const struct input *in = &r->reader.input;
@@ -241,8 +283,10 @@ static bool load(struct recording *r)
     row_reader_release(&rows);
     event_reader_release(&r->reader);
     output_progress(NULL);
+    if (r->arguments->replace) return replace(r, is_finished);
     event_report_end(&r->report, is_finished);
     event_sender_warn(&r->sender);
+    if (!r->sender.has_failed) overlap_warn(&r->sums, r->out);
     if (is_finished && r->report.last_line == 0) output_error(r->out, "warning: %s has no events", r->report.file);
     if (in->error[0])
         output_error(r->out, "%s, %s %" PRIu64 ": %s; the rest of the file was not read", r->report.file,
@@ -275,11 +319,16 @@ int record_file(const struct options *o, struct output *out)
         .reader = { .input = { .warn = warn, .context = &r },
                     .consume = take_row,
                     .inform = inform,
+                    .omit = omit_row,
                     .seed = entropy_u64() },
-        .sender = { .options = o, .report = &r.report },
+        .sender = { .options = o, .report = &r.report, .conclude = conclude_row, .context = &r },
+        .sums = { .sender = &r.sender, .seed = entropy_u64() },
+        .replacement = { .flags = &o->flags, .columns = &r.reader.options, .out = out, .sums = &r.sums },
         .report = { .out = out, .input = &r.reader.input, .is_dry_run = o->flags.dry_run },
     };
     const int status = !read_options(&r) ? EXIT_USAGE : open_and_load(&r) ? EXIT_OK : EXIT_FAILED;
+    replacement_release(&r.replacement);
+    meter_sums_release(&r.sums);
     buffer_release(&r.zone_file);
     return status;
 }

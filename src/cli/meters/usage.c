@@ -4,6 +4,7 @@
 
 #include "cli/ask.h"
 #include "cli/meters/report.h"
+#include "cli/meters/usage.h"
 #include "cli/shard_set.h"
 #include "command/meter/calendar.h"
 #include "command/meter/usage_range.h"
@@ -35,14 +36,13 @@ struct usage_command {
 
 /* Arguments. These return false after a message. */
 
-static bool read_month(struct usage_command *u)
+bool usage_read_month(const struct output *out, const char *month, char ret_from[32], char ret_to[32])
 {
     struct parsed_time first;
-    const int len = snprintf(u->from_text, sizeof u->from_text, "%s-01", u->flags->month);
-    if (len != 10 || !calendar_parse(bytes_of_text(u->from_text), &first))
-        return output_refuse(u->out, "--month", u->flags->month, "YYYY-MM");
+    if (snprintf(ret_from, 32, "%s-01", month) != 10 || !calendar_parse(bytes_of_text(ret_from), &first))
+        return output_refuse(out, "--month", month, "YYYY-MM");
     const struct date_parts date = calendar_date(first.ms / (int64_t)DAY_MS);
-    snprintf(u->to_text, sizeof u->to_text, "%04d-%02d-01", date.year + date.month / 12, date.month % 12 + 1);
+    snprintf(ret_to, 32, "%04d-%02d-01", date.year + date.month / 12, date.month % 12 + 1);
     return true;
 }
 
@@ -97,7 +97,7 @@ static bool read_range(struct usage_command *u)
     if (u->from) return true;
     u->from = u->from_text;
     u->to = u->to_text;
-    return u->flags->month ? read_month(u) : read_last(u);
+    return u->flags->month ? usage_read_month(u->out, u->flags->month, u->from_text, u->to_text) : read_last(u);
 }
 
 static bool read_layout(struct usage_command *u)

@@ -1,0 +1,399 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/meters/replacement.h"
+
+#include "cli/meters/usage.h"
+#include "cli/transfer/row_writer.h"
+#include "command/bucket_text.h"
+#include "command/meter/calendar.h"
+#include "command/meter/meters.h"
+#include "os/clock.h"
+#include "os/zone_file.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <uv.h>
+
+#define ROUNDS_MAX 50u
+#define RETRY_MS 250u
+#define ID_COMMANDS_MAX 5000u /* whose replies are outstanding */
+
+struct difference {
+    decimal old_sum, new_sum;
+    uint64_t start_ms;
+    uint32_t meter;
+};
+
+/* The range and the file */
+
+static struct bytes optional_text(const char *text)
+{
+    return text ? bytes_of_text(text) : (struct bytes){ 0 };
+}
+
+bool replacement_read_range(struct replacement *r)
+{
+    const struct option_flags *f = r->flags;
+    const uint64_t now_ms = clock_wall_us() / 1000;
+    char from[32], to[32], detail[METER_DETAIL_BYTES];
+    struct usage_range range;
+    if (!f->from == !f->month || (f->to && !f->from)) {
+        output_error(r->out, "--replace needs one range: --month, or --from with an optional --to");
+        return false;
+    }
+    if (f->match && f->match[0] == '\0') return output_refuse(r->out, "--match", "", "a pattern such as 'usage:*'");
+    snprintf(to, sizeof to, "%" PRIu64, now_ms - now_ms % MINUTE_MS);
+    if (f->month && !usage_read_month(r->out, f->month, from, to)) return false;
+    const struct range_words words = { bytes_of_text(f->from ? f->from : from), bytes_of_text(f->to ? f->to : to),
+                                       bytes_of_text("none"), optional_text(f->zone),
+                                       .round = optional_text(f->round) };
+    const enum err err = usage_range_init(&range, &words, now_ms, zone_file_read, detail);
+    if (err != ERR_OK) {
+        output_error(r->out, "%s", err == ERR_INVALID ? detail : err_text(err));
+        return false;
+    }
+    r->from_ms = range.bounds_ms[0];
+    r->to_ms = usage_range_end_ms(&range);
+    usage_range_release(&range);
+    return true;
+}
+
+bool replacement_add(struct replacement *r, const struct event_row *row)
+{
+    const uint64_t ms = (uint64_t)row->at_ms;
+    const bool is_inside = ms >= r->from_ms && ms < r->to_ms;
+    /* This is event_hash_of, which is part of the data format. */
+    const uint64_t id_hash = request_id_derive(request_id_of(row->id), (ms - ms % MINUTE_MS) % DAY_MS).low;
+    const struct summed_meter *m = is_inside && !row->is_repeat ? meter_sums_add(r->sums, row, SUM_IN_FILE, id_hash)
+                                                                : meter_sums_find(r->sums, row->name);
+    r->rows += is_inside;
+    if (!is_inside && r->rows_outside++ == 0) r->first_line_outside = row->line;
+    if (m && m->magnitude <= DECIMAL_MAX) return true;
+    output_error(r->out, "%.*s: %s", (int)row->name.len, (const char *)row->name.ptr,
+                 m ? "the sum of its amounts does not fit a signed 64-bit integer" : err_text(ERR_NOMEM));
+    return false;
+}
+
+/* Reading the node. A step stops at a failure of the pipeline or at an incomplete sum, and resumes when it is called
+ * again. */
+
+static struct pipeline *node_of(const struct replacement *r)
+{
+    return &r->sums->sender->node;
+}
+
+/* False after a message. */
+static bool retry_step(struct replacement *r, void (*step)(struct replacement *r))
+{
+    const struct pipeline *node = node_of(r);
+    for (uint64_t since_ms = 0;;) {
+        r->incomplete[0] = '\0';
+        step(r);
+        if (!node->failed && !r->incomplete[0]) return true;
+        const char *cause = node->failed ? node->failure.text : r->incomplete;
+        const bool is_first = since_ms == 0;
+        if (is_first) since_ms = clock_ms();
+        if (r->sums->is_refused || clock_ms() - since_ms >= r->sums->sender->failure_timeout_ms) {
+            output_error(r->out, "%s%s", r->sums->is_refused ? "" : "giving up: ", cause);
+            return false;
+        }
+        if (is_first) output_error(r->out, "%s; retrying", cause);
+        uv_sleep(RETRY_MS);
+        if (node->failed) (void)event_sender_reconnect(r->sums->sender); /* a failure shows in the next step */
+    }
+}
+
+/* Makes the meters from this index on pending. */
+static void select_meters(const struct replacement *r, uint32_t first)
+{
+    for (uint32_t i = first; i < r->sums->count; i++) {
+        r->sums->items[i].from_ms = r->from_ms;
+        r->sums->items[i].to_ms = r->to_ms;
+        r->sums->items[i].is_pending = true;
+    }
+}
+
+static void add_matching_meters(const struct replacement *r, struct bytes glob)
+{
+    static const char *const options[] = { "TYPE", "meter", "COUNT", "10000", "MATCH" };
+    struct pipeline *node = node_of(r);
+    const uint32_t known = r->sums->count;
+    for (size_t shard = 0; shard < pipeline_shard_count(node) && !node->failed; shard++) {
+        redisReply *page = NULL;
+        do {
+            pipeline_shard_command(node, shard, "SCAN", 7);
+            pipeline_bytes(node, page ? redis_reply_bytes(page->element[0]) : bytes_of_text("0"));
+            for (size_t i = 0; i < 5; i++) pipeline_bytes(node, bytes_of_text(options[i]));
+            pipeline_bytes(node, glob);
+            freeReplyObject(page);
+            page = meter_sums_take(r->sums, glob, REDIS_REPLY_ARRAY);
+            if (!redis_reply_is_page(page)) pipeline_reject(node, "SCAN", page);
+            for (size_t i = 0; !node->failed && i < page->element[1]->elements; i++)
+                if (!meter_sums_find(r->sums, redis_reply_bytes(page->element[1]->element[i])))
+                    pipeline_fail(node, "%s", err_text(ERR_NOMEM));
+        } while (!node->failed && !redis_reply_is_last_page(page));
+        freeReplyObject(page);
+    }
+    select_meters(r, known);
+}
+
+/* The dry run checks the permission to write. QUIPU.USAGE fetches the events of all members, so it precedes the
+ * buckets. */
+static void ask_meter(void *context, struct summed_meter *m)
+{
+    const struct replacement *r = context;
+    pipeline_key_command(node_of(r), "QUIPU.SETBUCKET", 4, buffer_view(&m->name));
+    pipeline_bytes(node_of(r), bytes_of_text(bucket_text_of(bucket_at(RESOLUTION_DAY, r->from_ms)).text));
+    pipeline_integer(node_of(r), 0);
+    pipeline_bytes(node_of(r), bytes_of_text("DRYRUN"));
+    meter_sums_ask_usage(r->sums, m);
+    meter_sums_ask_periods(r->sums, m);
+}
+
+static void take_meter(void *context, struct summed_meter *m)
+{
+    struct replacement *r = context;
+    freeReplyObject(meter_sums_take(r->sums, buffer_view(&m->name), REDIS_REPLY_INTEGER));
+    redisReply *usage = meter_sums_take(r->sums, buffer_view(&m->name), REDIS_REPLY_ARRAY);
+    const size_t known = r->differences.len;
+    decimal old_sum = 0, new_sum = 0;
+    for (size_t i = 0, count = meter_sums_take_periods(r->sums, m); i < count; i++) {
+        const struct period_sum *p = (const struct period_sum *)(void *)r->sums->periods.ptr + i;
+        const struct difference d = { p->amounts[SUM_ON_NODE], p->amounts[SUM_IN_FILE], p->start_ms,
+                                      (uint32_t)(m - r->sums->items) };
+        if (d.old_sum != d.new_sum) buffer_bytes(&r->differences, bytes_of(&d, sizeof d));
+        old_sum += d.old_sum;
+        new_sum += d.new_sum;
+    }
+    const redisReply *complete = meter_sums_field(usage, "complete"), *detail = meter_sums_field(usage, "detail");
+    if (r->differences.failed) pipeline_fail(node_of(r), "%s", err_text(ERR_NOMEM));
+    m->is_pending = node_of(r)->failed || !complete || complete->integer != 1 || !meter_sums_total_is(usage, old_sum);
+    if (m->is_pending) {
+        r->differences.len = known;
+        snprintf(r->incomplete, sizeof r->incomplete, "the sums are not complete: %s",
+                 detail && detail->str ? detail->str : "another client is recording events in the range");
+    } else if (r->round == 0) {
+        m->old_sum = old_sum;
+        m->new_sum = new_sum;
+        m->has_differed = r->differences.len > known;
+    }
+    freeReplyObject(usage);
+}
+
+/* A node lists the meters of all members only after a complete query, so the last listing follows one. */
+static void read_differences(struct replacement *r)
+{
+    for (uint32_t next = 0; next < r->sums->count && !r->incomplete[0] && !node_of(r)->failed;)
+        if (meter_sums_exchange(r->sums, &next, ask_meter, take_meter, r) && next == r->sums->count &&
+            r->flags->match && r->round == 0)
+            add_matching_meters(r, bytes_of_text(r->flags->match));
+}
+
+/* Meters that the file no longer has */
+
+static void ask_absent(void *context, struct summed_meter *m)
+{
+    meter_sums_ask_local_total(((struct replacement *)context)->sums, m);
+}
+
+static void take_absent(void *context, struct summed_meter *m)
+{
+    struct replacement *r = context;
+    if (!meter_sums_take_local_total(r->sums, 0) && r->absent++ == 0) r->first_absent = m;
+}
+
+static void count_absent(struct replacement *r)
+{
+    r->absent = 0;
+    add_matching_meters(r, buffer_view(&r->template_glob));
+    for (uint32_t next = 0; meter_sums_exchange(r->sums, &next, ask_absent, take_absent, r);) continue;
+}
+
+/* False after a message. */
+static bool warn_of_absent(struct replacement *r)
+{
+    const struct buffer *glob = &r->template_glob;
+    if (r->flags->match || !name_template_put_glob(r->columns, &r->template_glob)) return true;
+    if (glob->failed) pipeline_fail(node_of(r), "%s", err_text(ERR_NOMEM));
+    if (!retry_step(r, count_absent)) return false;
+    for (uint32_t i = 0; i < r->sums->count; i++) r->sums->items[i].is_pending = false;
+    if (r->absent > 0)
+        output_error(r->out,
+                     "warning: meters that fit --name and have usage in the range, but are not in the file: %" PRIu32
+                     ", such as %.*s; they keep their usage, unless you pass --match '%.*s'",
+                     r->absent, (int)r->first_absent->name.len, (const char *)r->first_absent->name.ptr, (int)glob->len,
+                     (const char *)glob->ptr);
+    return true;
+}
+
+/* Writing */
+
+/* An id that was used with another amount is a duplicate, by invariant (2). */
+static void conclude_difference(void *context, const struct event_row *row, enum event_outcome outcome)
+{
+    struct replacement *r = context;
+    if (outcome != EVENT_REFUSED || r->has_refusal || strcmp(row->refusal, EVENT_ID_REUSED) == 0) return;
+    output_error(r->out, "%.*s, at %s: %s", (int)row->name.len, (const char *)row->name.ptr,
+                 calendar_format(row->at_ms, 0).text, row->refusal);
+    r->has_refusal = true;
+}
+
+/* False after a message. */
+static bool record_differences(struct replacement *r)
+{
+    const struct difference *d = (const void *)r->differences.ptr;
+    for (size_t left = r->differences.len / sizeof *d; left > 0 && !r->has_refusal; left--, d++) {
+        struct sum_text room;
+        char id[128];
+        const struct bytes old_sum = sum_format(d->old_sum, &room);
+        size_t len = (size_t)snprintf(id, sizeof id, "replace:%" PRIu64 ":%.*s:", d->start_ms, (int)old_sum.len,
+                                      (const char *)old_sum.ptr);
+        if (!row_table_reserve(&r->attempts, 1)) {
+            output_error(r->out, "%s", err_text(ERR_NOMEM));
+            return false;
+        }
+        struct row_entry *attempts = row_table_add(&r->attempts, row_table_hash(bytes_of(id, len), d->meter));
+        len += (size_t)snprintf(id + len, sizeof id - len, "%" PRIu32, ++attempts->value);
+        const struct event_row row = { .name = buffer_view(&r->sums->items[d->meter].name),
+                                       .amount = sum_format(d->new_sum - d->old_sum, &room),
+                                       .id = bytes_of(id, len),
+                                       .at_ms = (int64_t)d->start_ms,
+                                       .has_derived_id = true };
+        r->sums->items[d->meter].is_pending = true;
+        if (!event_sender_add(r->sums->sender, &row)) return false;
+    }
+    buffer_clear(&r->differences);
+    return event_sender_flush(r->sums->sender) && !r->has_refusal;
+}
+
+/* Queues the ids of one minute from *at on, as far as they fit one command. */
+static void ask_to_remember(struct pipeline *node, const struct summed_meter *m, size_t *at)
+{
+    const struct minute_sum *rows = (const void *)m->minutes.ptr;
+    const struct bucket minute = { RESOLUTION_MINUTE, rows[*at].minute };
+    struct stored_id ids[IMPORT_IDS_MAX];
+    char text[IDS_TEXT_BYTES_MAX];
+    size_t count = 0;
+    while (count < IMPORT_IDS_MAX && *at < m->minutes.len / sizeof *rows && rows[*at].minute == minute.number)
+        ids[count++] = (struct stored_id){ rows[(*at)++].id_hash, minute };
+    pipeline_key_command(node, "QUIPU.ADDIDS", 3, buffer_view(&m->name));
+    snprintf(text, sizeof text, IDS_PREFIX "%s", bucket_text_of(minute).text);
+    pipeline_bytes(node, bytes_of_text(text));
+    pipeline_bytes(node, ids_text_of(ids, count, text));
+}
+
+static void remember_ids(struct replacement *r)
+{
+    struct pipeline *node = node_of(r);
+    size_t at = 0;
+    for (uint32_t meter = r->remembered; meter < r->sums->count && !node->failed;) {
+        uint32_t commands = 0;
+        while (meter < r->sums->count && commands < ID_COMMANDS_MAX) {
+            struct summed_meter *m = &r->sums->items[meter];
+            if (at == 0) meter_sums_sort(&m->minutes);
+            if (at < m->minutes.len / sizeof(struct minute_sum)) {
+                ask_to_remember(node, m, &at);
+                commands++;
+            } else {
+                meter++;
+                at = 0;
+            }
+        }
+        while (commands-- > 0)
+            freeReplyObject(meter_sums_take(r->sums, bytes_of_text("cannot store the ids"), REDIS_REPLY_INTEGER));
+        if (!node->failed) r->remembered = meter;
+    }
+}
+
+/* False after a message. */
+static bool write_meters(struct replacement *r)
+{
+    r->sums->sender->conclude = conclude_difference;
+    r->sums->sender->context = r;
+    while (r->differences.len > 0 && r->round++ < ROUNDS_MAX)
+        if (!record_differences(r) || !retry_step(r, read_differences)) return false;
+    if (r->differences.len == 0) return retry_step(r, remember_ids);
+    output_error(r->out,
+                 "the sums still differ after %u attempts; stop other clients that record in the range, or delete the "
+                 "meters if they have been replaced back and forth that often",
+                 ROUNDS_MAX);
+    return false;
+}
+
+/* The result */
+
+static int by_name(const void *a, const void *b)
+{
+    return bytes_compare(buffer_view(&((const struct summed_meter *)a)->name),
+                         buffer_view(&((const struct summed_meter *)b)->name));
+}
+
+static void print_differences(const struct replacement *r)
+{
+    static const char *const titles[] = { "NAME", "OLD", "NEW", "DIFFERENCE" };
+    static const char *const members[] = { "old", "new", "difference" };
+    struct buffer *json = r->out->json ? &r->out->text : NULL;
+    struct sheet sheet;
+    uint32_t count = 0;
+    sheet_init(&sheet, titles, 4);
+    qsort(r->sums->items, r->sums->count, sizeof *r->sums->items, by_name);
+    if (json) buffer_printf(json, "{\"dry_run\":%s,\"meters\":[", r->flags->dry_run ? "true" : "false");
+    for (const struct summed_meter *m = r->sums->items; m < r->sums->items + r->sums->count; m++) {
+        const decimal sums[] = { m->old_sum, m->new_sum, m->new_sum - m->old_sum };
+        if (!m->has_differed) continue;
+        if (json) row_write_json_member(json, count > 0 ? ",{\"name" : "{\"name", buffer_view(&m->name));
+        if (!json) sheet_cell(&sheet, buffer_view(&m->name), COLOUR_NONE);
+        for (size_t i = 0; i < 3; i++) {
+            struct sum_text room;
+            const struct bytes sum = sum_format(sums[i], &room);
+            if (json) buffer_printf(json, ",\"%s\":\"%.*s\"%s", members[i], (int)sum.len, sum.ptr, i == 2 ? "}" : "");
+            if (!json) sheet_cell(&sheet, sum, COLOUR_NONE);
+        }
+        count++;
+    }
+    if (json) buffer_text(json, "]}\n");
+    if (!json && count > 0) sheet_end(&sheet, r->out);
+    output_error(r->out, "%" PRIu32 " meter%s %s from %s to %s", count, output_plural(count),
+                 r->flags->dry_run ? "would change" : "changed", calendar_format((int64_t)r->from_ms, 0).text,
+                 calendar_format((int64_t)r->to_ms, 0).text);
+}
+
+/* False after a message. */
+static bool check_rows(const struct replacement *r)
+{
+    const struct time_text from = calendar_format((int64_t)r->from_ms, 0), to = calendar_format((int64_t)r->to_ms, 0);
+    const bool has_ended = r->to_ms <= clock_wall_us() / 1000;
+    if (!has_ended)
+        output_error(r->out,
+                     "the range does not end until %s, so its sums are unknown; for a month to date, pass --from DATE "
+                     "without --to",
+                     to.text);
+    else if (r->rows == 0)
+        output_error(r->out, "the file has no row from %s to %s; check the range and --tz", from.text, to.text);
+    else if (r->rows_outside > 0)
+        output_error(r->out, "warning: rows outside the range are not recorded: %" PRIu64 ", first in %s %" PRIu64,
+                     r->rows_outside, row_unit(r->sums->sender->report->input->has_items), r->first_line_outside);
+    return has_ended && r->rows > 0;
+}
+
+bool replacement_run(struct replacement *r)
+{
+    select_meters(r, 0);
+    if (!check_rows(r) || !retry_step(r, read_differences) || !warn_of_absent(r)) {
+        output_error(r->out, "nothing was recorded");
+        return false;
+    }
+    if (!r->flags->dry_run && !write_meters(r)) {
+        output_error(r->out, "the meters may be partly replaced; run the same command again");
+        return false;
+    }
+    print_differences(r);
+    return true;
+}
+
+void replacement_release(struct replacement *r)
+{
+    buffer_release(&r->differences);
+    buffer_release(&r->template_glob);
+    row_table_release(&r->attempts);
+}
