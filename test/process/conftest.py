@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Fixtures of the process tests, and the nodes' logs beside a failure."""
+import contextlib
 import os
 import random
 import shutil
@@ -43,6 +44,13 @@ def pytest_runtest_makereport(item, call):
     if report.when == "teardown" and not item.stash[FAILED] and "tmp_path" in fixtures:
         # A killed process may still be writing here. remove_shared_files gets what is left.
         shutil.rmtree(fixtures["tmp_path"], ignore_errors=True)
+
+
+@pytest.fixture
+def stack():
+    """Ends the proxies and clients that a test has started."""
+    with contextlib.ExitStack() as made:
+        yield made
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -12,10 +12,10 @@ from support.hosts import isolated, start_hosts  # noqa: F401 (fixture)
 from support.levels import EXACT, PATIENT, TOLERANT, ask, level, start, wait_exact, wait_strict
 from support.limit_clients import (WAYS, Failure, OverHttp, OverResp, admitted, assert_exact, command_of, counted,
                                    decision_of, every_way, key_of, path_of, race)
+from support.proxies import Haproxy
 from support.voters import wait_voters
 from test_max_memory import LIMIT, fill
 from test_partition import network  # noqa: F401 (fixture)
-from test_routing import Haproxy, stack  # noqa: F401 (fixture)
 from test_stall import DISCARDED, give_up, half_close, read_all, stalled, wait_discarded
 from test_versions import start_earlier, upgrade
 from waiting import eventually
@@ -154,7 +154,7 @@ def test_at_the_memory_limit_only_new_clients_are_refused(cluster):
     assert OverHttp(node)("known", 9, "1d").allowed, "a new window of a known client"
 
 
-def test_behind_the_packaged_haproxy(cluster, stack):  # noqa: F811
+def test_behind_the_packaged_haproxy(cluster, stack):
     nodes = start(cluster, 3, *TOLERANT)
     proxy = Haproxy(stack, cluster.folder, nodes)
     front = types.SimpleNamespace(host="127.0.0.1", port=proxy.resp, login=None,

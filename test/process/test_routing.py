@@ -3,7 +3,6 @@
 
 A client here is a function (key, count) that increments the key and returns the replies, with None for a failure.
 """
-import contextlib
 import itertools
 import json
 import random
@@ -21,23 +20,17 @@ from redis.cluster import ClusterNode, RedisCluster
 from redis.sentinel import Sentinel
 
 from certificates import Authority, Visitor
-from cluster import QUIPU, ROOT, Cluster, Http, NoAnswer, Node, Process, clean_environment, free_port, wait_digests
+from cluster import QUIPU, Cluster, Http, NoAnswer, Node, clean_environment, free_port, wait_digests
 from npm_clients import start_node_js
 from programs import needs
 from raw_resp import Raw
 from support.primary import agreed_primary
+from support.proxies import CONFIGS, Haproxy, start_proxy
 from waiting import SLOW, eventually
 
-CONFIGS = ROOT / "packaging" / "proxy"
 PASSWORD = "correct-horse-battery"
 FAILOVER_S = 3 + 2  # the default peer timeout plus two seconds
 serials = itertools.count()
-
-
-@pytest.fixture
-def stack():
-    with contextlib.ExitStack() as made:
-        yield made
 
 
 def start_group(cluster, count, *flags, host="127.0.0.1", authority=None):
@@ -116,40 +109,6 @@ def http_client(stack, port, node, request):
         answer = http.post(*request(key))
         return answer.json.get("value", answer.json.get("count")) if answer.status == 200 else None
     return one_by_one(increment)
-
-
-def start_proxy(stack, folder, words, variables={}):
-    log = folder / f"proxy-{next(serials)}.log"
-    process = Process(words, log, clean_environment(variables), folder)
-    stack.callback(lambda: print(log.read_text()))
-    stack.callback(process.wait, 10)
-    stack.callback(process.popen.kill)
-
-
-class Haproxy:
-    def __init__(self, stack, folder, nodes, **variables):
-        self.resp, self.http, self.stats, self.nodes = free_port(), free_port(), free_port(), nodes
-        extra = folder / f"stats-{self.stats}.cfg"
-        extra.write_text(f"global\n maxconn 100\nlisten stats\n mode http\n bind 127.0.0.1:{self.stats}\n"
-                         " stats uri /\n")
-        variables.update(zip(("NODE_A", "NODE_B", "NODE_C"), itertools.cycle(node.id for node in nodes)),
-                         PROXY_RESP=f"127.0.0.1:{self.resp}", PROXY_HTTP=f"127.0.0.1:{self.http}")
-        self.words, self.variables = [needs("/usr/sbin/haproxy"), "-db", "-f", CONFIGS / "haproxy.cfg"], variables
-        start_proxy(stack, folder, [*self.words, "-f", extra], variables)
-
-    def wait_checked(self):
-        """Until the health checks reflect the running nodes."""
-        primary = agreed_primary([node for node in self.nodes if node.alive])
-
-        def check():
-            with contextlib.closing(Http("127.0.0.1", self.stats, 10, None)) as http:
-                rows = [line.split(",") for line in http.get("/;csv").body.decode().splitlines() if line]
-            status = {(row[0], row[1]): row[17] for row in rows}
-            for name, node in zip("abc", itertools.cycle(self.nodes)):
-                assert status["resp", name] == ("UP" if node is primary else "DOWN"), status
-                assert status["http", name] == ("UP" if node.alive else "DOWN"), status
-            return True
-        eventually(check, 10, "HAProxy has checked the nodes")
 
 
 def start_twemproxy(stack, folder, groups):

@@ -13,7 +13,7 @@ from npm_clients import start_node_js
 from sharding import all_nodes, new_shards, start_shards
 from support.cli import run_quipu
 from support.levels import STRICT, TOLERANT, wait_strict
-from test_routing import Haproxy
+from support.proxies import Haproxy
 from waiting import eventually
 
 ALGORITHMS = ("fixed", "sliding", "bucket")
