@@ -1,123 +1,71 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A sharded cluster of the previous release upgrades node by node while clients count at every level and use budgets.
+"""Clusters of the previous release upgrade by the steps in docs/VERSIONS.md, while clients count, limit and spend.
 
-test_versions.py has the same upgrade without shards, for every data type."""
+test_versions.py has the upgrade for every data type, the downgrades, and the upgrades with members that are down."""
 import contextlib
-import itertools
-import random
 import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
-from decimal import Decimal
+from typing import NamedTuple
 
-import redis
+import pytest
 
-from cluster import wait_digests
-from holds import connect, keys_of, released_source
-from releases import previous_release
-from sharding import all_nodes, new_shards, run_shards, wait_routes
-from test_versions import DAY_MS, upgrade
-from waiting import SLOW, eventually
+from cluster import QUIPU, wait_digests, wait_mesh
+from releases import listed_versions, previous_release
+from sharding import SLOTS, Shard, all_nodes, new_shards, run_shards
+from support.cli import output_at, run_quipu
+from support.upgrade_load import LEVELS, Balancer, Counter, Limiter, Spender
+from support.voters import set_flag, start_together, wait_voters
+from waiting import eventually
 
-LEVELS = "local", "fresh", "exact", "strict"
-TTL_S, CREDIT, STANDING_HOLD, COST = 600, 1_000_000, 500, Decimal("0.25")
-YESTERDAY = (int(time.time()) // 86400 - 1) * DAY_MS
 # A busy machine must not look like a failure, after which `fresh` and `exact` promise less.
 TIMEOUTS = "--barrier-timeout-ms", 10_000, "--peer-timeout-ms", 20_000, "--backoff-min-ms", 50, "--backoff-max-ms", 400
+REGION_SIZE = 3
 
 
-class Balancer:
-    """Sends each request to a random node of one shard. It does not wait for the requests of a node that stops."""
-
-    def __init__(self, shard):
-        self.shard, self.tag, self.serving = shard, f"{{{shard.key()}}}", list(shard.nodes)
-        self.clients = {(node, level): connect(node, level, socket_timeout=30)
-                        for node in shard.nodes for level in LEVELS}
-
-    def send(self, level, *command, nodes=None):
-        """Resends a command only if its node is restarting, or if `strict` reports that it has no majority yet."""
-        deadline = time.monotonic() + 20 * SLOW
-        while True:
-            node = random.choice(nodes or self.serving)
-            try:
-                return self.clients[node, level].execute_command(*command)
-            except redis.RedisError as error:
-                lacks_majority = level == "strict" and str(error).startswith(("NOREPLICAS", "UNCONFIRMED"))
-                is_closing = isinstance(error, redis.ConnectionError) or "Server is shutting down" in str(error)
-                is_restarting = (is_closing or str(error).startswith("MOVED")) and node not in self.serving
-                if not (lacks_majority or is_restarting) or time.monotonic() > deadline:
-                    raise
+class Plan(NamedTuple):
+    shards: int = 1
+    regions: int = 1
+    uses_strict: bool = True  # and budgets
+    probe: str = "/readyz/strict"
+    alternates: bool = False  # between the regions and shards, instead of finishing one before the next
+    pauses: bool = True  # after each node, to use the mixed cluster; otherwise the next restart follows the probe
 
 
-class Counter:
-    """Increments a counter and records an event, each with an id."""
-
-    def __init__(self, balancer, level):
-        self.balancer, self.level = balancer, level
-        self.key, self.meter = f"{balancer.tag}:{level}", f"{balancer.tag}:{level}:meter"
-        self.numbers, self.done, self.values = itertools.count(), [], []
-
-    def commands(self, number):
-        return (("INCREX", self.key, "EX", TTL_S, "ID", number),
-                ("QUIPU.RECORD", self.meter, 3, "AT", YESTERDAY, "ID", number), ("EXPIRE", self.meter, TTL_S))
-
-    def request(self):
-        number = next(self.numbers)
-        (value, _, is_replay), _, _ = [self.balancer.send(self.level, *words) for words in self.commands(number)]
-        self.done.append(number)
-        if not is_replay:
-            self.values.append(value)
-        if self.level != "local":
-            acknowledged = len(self.done)
-            assert int(self.balancer.send(self.level, "GET", self.key)) >= acknowledged, self.level
-
-    def check_remembered(self, node, numbers):
-        client = self.balancer.clients[node, self.level]
-        for number in numbers:
-            increment, record, _ = self.commands(number)
-            assert (client.execute_command(*increment)[2], client.execute_command(*record)) == (1, 0)
-
-    def check(self, node):
-        client = self.balancer.clients[node, "fresh"]
-        usage = client.execute_command("QUIPU.USAGE", self.meter, YESTERDAY, YESTERDAY + DAY_MS, "STEP", "day")
-        assert (int(client.get(self.key)), usage[usage.index("total") + 1]) == (len(self.done), 3 * len(self.done))
-        assert 0 < client.ttl(self.key) <= TTL_S and 0 < client.ttl(self.meter) <= TTL_S
-        assert self.level in ("local", "fresh") or len(set(self.values)) == len(self.values)
-        self.check_remembered(node, self.done[::10])
+PLANS = {
+    "shards": Plan(shards=2, alternates=True),
+    "regions": Plan(regions=2),
+    "alternating_regions": Plan(regions=2, alternates=True),
+    "shards_in_regions": Plan(shards=2, regions=2, pauses=False),
+    "no_pause": Plan(pauses=False),
+    "default_chart": Plan(probe="/readyz", pauses=False),
+    "no_strict": Plan(regions=2, uses_strict=False, probe="/readyz", pauses=False),
+}
 
 
-class Spender:
-    """Alternates between an application's copy of the script of release 0.5.0 and the built-in commands."""
+def start_previous_release(cluster, plan):
+    size = plan.regions * REGION_SIZE
+    if plan.shards > 1:
+        shards = new_shards(cluster, plan.shards, size, *TIMEOUTS)
+    else:
+        shards = [Shard(0, SLOTS - 1, [cluster.new(*TIMEOUTS) for _ in range(size)])]
+    for shard in shards:
+        for position, node in enumerate(shard.nodes):
+            node.program = previous_release()
+            node.flags += ["--region", f"region-{position // REGION_SIZE}"] if plan.regions > 1 else []
+    if plan.shards > 1:
+        run_shards(shards)
+    else:
+        nodes = all_nodes(shards)
+        for node in nodes:
+            set_flag(node, "--peers", ",".join(peer.id for peer in nodes))
+        wait_mesh(start_together(nodes))
+    return shards
 
-    def __init__(self, balancer):
-        self.balancer, self.name, self.source = balancer, f"{balancer.tag}:budget", released_source()
-        self.numbers, self.done = itertools.count(), []
-        assert self.script("payment", "topup", CREDIT) == ["credited"]
-        assert self.script("standing", "reserve", STANDING_HOLD, TTL_S * 1000, 0) == ["held"]
 
-    def script(self, request, *arguments):
-        keys = f"{self.name}:request:{request}", *keys_of([self.name])
-        return self.balancer.send("strict", "EVAL", self.source, len(keys), *keys, *map(str, arguments))
-
-    def built_in(self, step, *arguments, nodes=None):
-        return self.balancer.send("strict", "QUIPU.BUDGET", step, self.name, *map(str, arguments), nodes=nodes)
-
-    def request(self):
-        number = next(self.numbers)
-        if number % 2:
-            replies = self.built_in("RESERVE", number, 1, TTL_S * 1000), self.built_in("SETTLE", number, COST)
-        else:
-            replies = self.script(number, "reserve", 1, TTL_S * 1000, 0), self.script(number, "settle", COST)
-        assert replies == (["held"], ["settled"])
-        self.done.append(number)
-
-    def check(self, node):
-        assert self.script("payment", "topup", CREDIT) == ["credited"]
-        assert self.script(0, "settle", COST) == ["settled"]
-        spent = COST * len(self.done)
-        available = CREDIT - STANDING_HOLD - spent
-        assert list(map(Decimal, self.built_in("GET", nodes=[node]))) == [spent, STANDING_HOLD, available, 0]
-        assert self.built_in("RESERVE", "too-much", available + 1, 1000, nodes=[node])[0] == "refused"
+def wait_versions(shards, version):
+    for shard in shards:
+        eventually(lambda: {member.get("version") for member in shard.nodes[0].members().values()} == {version}, 20,
+                   f"every member reports {version}")
 
 
 @contextlib.contextmanager
@@ -126,11 +74,11 @@ def load(workloads):
     over = threading.Event()
 
     def run(workload):
-        while not over.wait(0.01):
+        while not over.wait(0.005 * len(workloads)):
             workload.request()
 
     def progress():
-        goals = [len(workload.done) + 6 for workload in workloads]
+        goals = [len(workload.done) + 5 for workload in workloads]
         eventually(lambda: any(run.done() for run in runs) or
                    all(len(workload.done) >= goal for workload, goal in zip(workloads, goals)), 60, "clients go on")
         for run in runs:
@@ -148,30 +96,57 @@ def load(workloads):
         finished.result()
 
 
-def test_sharded_cluster_upgrades_under_load_at_every_level(cluster):
-    shards = new_shards(cluster, 2, 3, *TIMEOUTS)
-    for node in all_nodes(shards):
-        node.program = previous_release()
-    run_shards(shards)
-    balancers = [Balancer(shard) for shard in shards]
-    counters = [Counter(balancer, level) for balancer in balancers for level in LEVELS]
-    workloads = counters + [Spender(balancer) for balancer in balancers]
+def restart(node, balancers, plan):
+    for balancer in balancers:
+        balancer.remove(node)
+    node.stop()
+    node.program = QUIPU
+    node.start()
+    eventually(lambda: node.http.get(plan.probe).status == 200, 20, f"{node.id} passes {plan.probe}")
+    for balancer in balancers:
+        balancer.add(node)
+
+
+@pytest.mark.parametrize("plan", PLANS.values(), ids=PLANS)
+def test_a_cluster_upgrades_under_load(cluster, plan):
+    shards = start_previous_release(cluster, plan)
+    regions = [Balancer(shard, shard.nodes[first:first + REGION_SIZE])
+               for shard in shards for first in range(0, len(shard.nodes), REGION_SIZE)]
+    across_regions = [Balancer(shard, shard.nodes) for shard in shards if plan.regions > 1]
+    levels = [level for level in LEVELS if plan.uses_strict or level != "strict"]
+    counters = [Counter(region, level) for region in regions for level in levels]
+    counters += [Counter(balancer, "local") for balancer in across_regions]
+    spenders = {region: Spender(region) for region in regions if plan.uses_strict}
+    limiters = [Limiter(region, level) for region in regions for level in levels]
+    workloads = [*counters, *limiters, *spenders.values()]
+    order = [(region, node) for region in regions for node in region.nodes]
+    if plan.alternates:
+        order.sort(key=lambda step: step[0].nodes.index(step[1]))
 
     with load(workloads) as progress:
-        for position, balancer in itertools.product(range(3), balancers):
-            node = balancer.shard.nodes[position]
-            balancer.serving = [other for other in balancer.serving if other is not node]
-            upgrade(node)
-            wait_routes(shards, 30)
+        wait_versions(shards, listed_versions()[-1][0])
+        output_at(shards[0].nodes[0], "backup", cluster.folder / "before.tar")
+        for region, node in order:
+            restart(node, regions + across_regions, plan)
+            if not plan.pauses:
+                continue
             for counter in counters:
-                if counter.balancer is balancer:
+                if counter.balancer is region:
                     counter.check_remembered(node, counter.done[:3])
-            balancer.serving = list(balancer.shard.nodes)
+            if region in spenders:
+                spenders[region].hand_over(node)
             progress()
+        for region in regions:
+            wait_voters(region.nodes)
+        progress()
 
+    for region, spender in spenders.items():
+        spender.check(region.nodes[0])
+        spender.end_holds(region.nodes[0], spender.open)
     for workload in workloads:
-        for node in workload.balancer.shard.nodes:
+        for node in workload.balancer.nodes:
             workload.check(node)
+    wait_versions(shards, run_quipu("--version").stdout.split()[1])
     for shard in shards:
         wait_digests(shard.nodes)
     assert not any(node.log_lines("broken|divergent|rolled back") for node in all_nodes(shards))
