@@ -197,6 +197,13 @@ json_t *ask(const struct options *o, const struct output *out, const struct ques
 
 json_t *ask_quietly(const struct endpoint *node, const struct caller *caller, const char *path, uint32_t timeout_ms)
 {
+    struct failure failure;
+    return ask_noting_failure(node, caller, path, timeout_ms, &failure);
+}
+
+json_t *ask_noting_failure(const struct endpoint *node, const struct caller *caller, const char *path,
+                           uint32_t timeout_ms, struct failure *ret_failure)
+{
     const struct call call = { .node = node,
                                .caller = caller,
                                .method = "GET",
@@ -204,8 +211,7 @@ json_t *ask_quietly(const struct endpoint *node, const struct caller *caller, co
                                .body = bytes_of_text(""),
                                .timeout_ms = timeout_ms };
     struct answer answer = { 0 };
-    struct failure failure;
-    if (client_call(&call, &answer, &failure) != ERR_OK) return NULL;
+    if (client_call(&call, &answer, ret_failure) != ERR_OK) return NULL;
     json_t *value = answer.status == 200 ? parse(&answer) : NULL;
     buffer_release(&answer.body);
     return value;

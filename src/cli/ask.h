@@ -52,6 +52,9 @@ MUST_USE bool ask_select_shard(const struct options *o, const struct output *out
 /* A GET that reports no failure. Returns the body of a 200, or NULL. */
 MUST_USE json_t *ask_quietly(const struct endpoint *node, const struct caller *caller, const char *path,
                              uint32_t timeout_ms);
+/* The same, and describes why there was no response. */
+MUST_USE json_t *ask_noting_failure(const struct endpoint *node, const struct caller *caller, const char *path,
+                                    uint32_t timeout_ms, struct failure *ret_failure);
 
 /* Strict accessors: NULL or false if the member is missing or has another type. */
 const char *ask_text(const json_t *object, const char *member);

@@ -278,6 +278,7 @@ static enum err exchange_secure(struct exchange *x)
     for (;;) {
         const bool is_valid = tls_take(x->tls, received, &x->plain) == ERR_OK;
         enum err err = send_tls_output(x); /* including any alert */
+        x->failure->is_tls_refusal = !is_valid;
         if (!is_valid) return fail(x, "TLS handshake with %s failed: %s", node->text, tls_reason(x->tls));
         if (err != ERR_OK || tls_is_ready(x->tls)) return err;
         err = receive(x, input, &received);

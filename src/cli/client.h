@@ -46,8 +46,9 @@ struct answer {
 };
 
 struct failure {
-    char text[640];  /* one line with the node and the reason; may contain untrusted bytes */
-    bool maybe_done; /* the request may have reached the node */
+    char text[640];      /* one line with the node and the reason; may contain untrusted bytes */
+    bool maybe_done;     /* the request may have reached the node */
+    bool is_tls_refusal; /* the handshake failed, usually because of a certificate */
 };
 
 /* After ERR_OK, whatever the status, the caller releases ret_answer->body. */

@@ -99,6 +99,9 @@ def test_chain_that_fails_against_the_ca_is_reported(cluster, authority, tmp_pat
     reload(node, "the chain in .* fails against .*trusted.pem")
     assert f"{node.id} now fails against --tls-ca" in output_at(peer, "status", "--check", status=1)
     assert run_at(peer, "status").returncode == 0
+    if fault != "other CA file":  # over TLS, the client cannot get that node's report
+        errors = output_at(peer, "status", "--check", "--tls-ca", authority.ca, status=1)
+        assert f"TLS handshake with {node.id} failed" in errors
     ca.write_text(authority.ca.read_text())
     install(node, leaf, intermediate)
     reload(node, "certificates reloaded")

@@ -143,20 +143,22 @@ static void show_levels(struct output *out, const json_t *members)
 }
 
 /* NULL if there is no answer, which is no error: an advertised address need not be reachable from here. */
-static json_t *ask_member(const struct options *o, const json_t *member)
+static json_t *ask_member(const struct options *o, const json_t *member, struct failure *tls_refusal)
 {
     const char *node = ask_text(member, "node");
     struct endpoint endpoint;
     if (!node || !ask_text_is(member, "state", "alive") || endpoint_parse(bytes_of_text(node), &endpoint) != ERR_OK)
         return NULL;
-    json_t *report = ask_quietly(&endpoint, &o->caller, "/v1/cluster", MEMBER_TIMEOUT_MS);
+    struct failure failure;
+    json_t *report = ask_noting_failure(&endpoint, &o->caller, "/v1/cluster", MEMBER_TIMEOUT_MS, &failure);
+    if (failure.is_tls_refusal) *tls_refusal = failure;
     if (ask_text_is(report, "node", node)) return report;
     json_decref(report);
     return NULL;
 }
 
 /* An object with the reports of this node and of the members that answer in time, by name. NULL: out of memory. */
-static json_t *ask_members(const struct options *o, json_t *cluster)
+static json_t *ask_members(const struct options *o, json_t *cluster, struct failure *tls_refusal)
 {
     const json_t *members = json_object_get(cluster, "members");
     const uint64_t until_ms = clock_ms() + ALL_MEMBERS_MS;
@@ -169,7 +171,7 @@ static json_t *ask_members(const struct options *o, json_t *cluster)
         if (node && ask_text_is(cluster, "node", node))
             report = json_incref(cluster);
         else if (asks_peers && clock_ms() < until_ms)
-            report = ask_member(o, member);
+            report = ask_member(o, member, tls_refusal);
         if (report && json_object_set_new(reports, node, report) != 0) {
             json_decref(reports);
             return NULL;
@@ -270,6 +272,16 @@ static bool warn_of_reports(const struct output *out, const char *self, json_t *
         }
     }
     return warned;
+}
+
+/* A member with a bad certificate cannot report that itself. A proxy's certificate may come from another CA than the
+ * members', so this applies only if one member has passed at its own address. */
+static bool warn_of_tls_refusal(const struct options *o, const struct output *out, const json_t *cluster,
+                                const struct failure *refusal)
+{
+    if (!refusal->is_tls_refusal || !ask_text_is(cluster, "node", o->node.text)) return false;
+    output_error(out, "%s", refusal->text);
+    return true;
 }
 
 /* A member's address need not be reachable from here, so the check fails only if the member is known to be unready. */
@@ -381,7 +393,8 @@ static int report_status(const struct options *o, struct output *out, void *cont
     (void)context;
     int status = EXIT_FAILED;
     json_t *cluster = ask(o, out, &(struct question){ .path = "/v1/cluster" });
-    json_t *reports = ask_members(o, cluster);
+    struct failure tls_refusal = { 0 };
+    json_t *reports = ask_members(o, cluster, &tls_refusal);
     if (!reports) {
         output_error(out, "out of memory");
     } else if (cluster && o->json && !json_is_object(cluster)) {
@@ -394,6 +407,7 @@ static int report_status(const struct options *o, struct output *out, void *cont
     }
     bool warned = status == EXIT_OK && status_warn(out, cluster);
     if (status == EXIT_OK) warned |= warn_of_reports(out, ask_text(cluster, "node"), reports);
+    if (status == EXIT_OK) warned |= warn_of_tls_refusal(o, out, cluster, &tls_refusal);
     if (status == EXIT_OK) warned |= voters_warn(out, cluster, reports);
     if (status == EXIT_OK && o->check) warned |= warn_of_unasked(out, json_object_get(cluster, "members"), reports);
     if (o->check && (warned || !all_are_alive(json_object_get(cluster, "members")))) status = EXIT_FAILED;
