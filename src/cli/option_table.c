@@ -43,8 +43,6 @@ const struct option_row option_table[] = {
       "the end of the range to replace, exclusive (default: the start of this minute)" },
     { "record", "--month", "YYYY-MM", FIELD(flags.month), ONLY_ONCE | NEEDS_FILE | NEEDS_REPLACE,
       "the calendar month to replace, in --tz" },
-    { "record", "--round", "UNIT", FIELD(flags.round), ONLY_ONCE | NEEDS_FILE | NEEDS_REPLACE,
-      "move the bounds of that range down to an hour or minute of UTC" },
     { "record", "--match", "PATTERN", FIELD(flags.match), ONLY_ONCE | NEEDS_FILE | NEEDS_REPLACE,
       "also replace the meters that match this glob pattern but are not in the file" },
     { "record", "--growing", NULL, FIELD(flags.growing), ONLY_ONCE | NEEDS_FILE,

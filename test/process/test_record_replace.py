@@ -112,14 +112,15 @@ def test_every_resolution_equals_the_file_and_other_times_stay(node):
     assert list(leaves(node, "other").values()) == ["9"]
 
 
-def test_a_month_has_the_bounds_of_usage(cluster):
+def test_a_month_is_not_rounded_into_its_neighbour(cluster):
     node = cluster.new("--data-dir", "none", "--meter-hour-retention", "70d").start()
     first = TODAY - (int(rfc3339(TODAY - DAY)[8:10]) + 1) * DAY  # the last day of a month that has ended
-    month = "--month", rfc3339(first)[:7], "--tz", "Asia/Kolkata"
+    month = "--month", rfc3339(first)[:7], "--tz"
     text = table(("m", 1, first + 18 * HOUR - 1), ("m", 2, first + 18 * HOUR))
-    assert "--round hour" in refusal(node, text, "--replace", *month)
-    replace(node, text, "--db", 2, bounds=(*month, "--round", "hour"))
-    assert output_at(node, "usage", *month, "--round", "hour", "--db", 2) == "m\t1\n"
+    assert "--replace does not round" in refusal(node, text, "--replace", *month, "Asia/Kolkata")
+    assert "--round" in refusal(node, text, "--replace", *month, "Asia/Kolkata", "--round", "hour", status=2)
+    replace(node, text, "--db", 2, bounds=(*month, "Asia/Dhaka"))
+    assert output_at(node, "usage", *month, "Asia/Dhaka", "--db", 2) == "m\t1\n"
     assert node.redis().dbsize() == 0
 
 
@@ -180,8 +181,10 @@ def test_refusals_write_nothing(node):
             (table(("m", 1, END)), RANGE, "no row from"),
             ("", RANGE, "no row from"),
             (good, ("--from", START, "--to", TODAY + 2 * DAY), "--from DATE without --to"),
-            (good, ("--from", START - MINUTE), "--round hour"),
+            (good, ("--from", START - MINUTE), "--replace does not round"),
             (good, ("--from", TODAY - 100 * DAY + HOUR), "--meter-hour-retention"),
+            (good, ("--from", TODAY - 100 * DAY + HOUR), "move --from and --to inward"),
+            (json.dumps({"data": [{"name": "m", "amount": 1, "time": START}], "has_more": True}), RANGE, "later pages"),
             (good, ("--from", "2001-01-01"), "--meter-day-retention")):
         errors = refusal(node, text, "--replace", *options)
         assert cause in errors and "nothing was recorded" in errors and "retrying" not in errors, errors
@@ -195,11 +198,11 @@ def test_refusals_write_nothing(node):
 
 
 def test_usage_errors(node):
-    for option in ("--month", "2026-11"), ("--to", END), ("--round", "hour"), ("--match", "*"):
+    for option in ("--month", "2026-11"), ("--to", END), ("--match", "*"):
         assert f"{option[0]} needs --replace" in refusal(node, "", *option, status=2)
     for options, cause in (((), "one range"), (("--to", END), "one range"), ((*RANGE, "--month", "2026-11"), "one"),
                            (("--month", "11"), "YYYY-MM"), (("--from", END, "--to", START), "must be before"),
-                           ((*RANGE, "--round", "day"), "hour, minute"), ((*RANGE, "--growing"), "--growing"),
+                           ((*RANGE, "--growing"), "--growing"),
                            ((*RANGE, "--match", ""), "--match"), (("--from", START + 1), "whole minutes")):
         assert cause in refusal(node, "", "--replace", *options, status=2)
     assert "--replace needs --file" in output_at(node, "record", "m", "--replace", status=2)
@@ -224,12 +227,19 @@ def test_many_meters_in_shards(cluster):
     assert "warning" not in load(node, export(1, **old), *COLUMNS).stderr
     assert "added to at least" in load(node, export(2, **old), *COLUMNS).stderr
     assert "not in the file: 100," in replace(node, export(3, **new), *COLUMNS, "--dry-run").stderr
-    replace(node, export(3, **new), *COLUMNS, "--match", "cost:*")
+    assert "not in the file: 100," in replace(node, export(3, **new), *COLUMNS, "--dry-run", "--match", "typo").stderr
+    assert "not in the file" not in replace(node, export(3, **new), *COLUMNS, "--match", "cost:*").stderr
     assert load(node, export(3, **new), *COLUMNS).stdout.startswith("0 recorded")
     assert sums(node, by="day", end=START + DAY) == expected([(f"cost:{name}", n, START) for name, n in new.items()])
 
 
 # --- The warning of a plain load
+
+def test_appending_gives_no_warning_at_all(node):
+    rows = [("m", 2**i, START + i) for i in range(4)]
+    assert not any("warning" in load(node, table(*rows[:count])).stderr for count in (1, 2, 3))
+    assert "--source" in load(node, table(*reversed(rows))).stderr
+
 
 def test_only_amounts_from_elsewhere_in_the_same_period_warn(node):
     rows = [("m", 2**i, START + i * MINUTE) for i in range(8)]

@@ -286,6 +286,8 @@ static bool complete_sent(struct event_sender *s)
         if (s->has_failed && e->is_due) break;
         const bool was_known = e->outcome == EVENT_DUPLICATE && !e->is_repeat;
         s->derived_duplicates += was_known && e->has_derived_id;
+        s->has_later_duplicate |= was_known && e->has_derived_id && s->has_recorded;
+        s->has_recorded |= e->outcome == EVENT_RECORDED;
         s->undated_duplicates += was_known && !e->has_derived_id && s->lacks_dated_ids;
         s->recorded_beyond_retention +=
             e->outcome == EVENT_RECORDED && (uint64_t)e->at_ms + s->id_retention_ms < now_ms;
@@ -362,7 +364,8 @@ bool event_sender_flush(struct event_sender *s)
 void event_sender_warn(const struct event_sender *s)
 {
     const struct output *out = s->report->out;
-    if (s->derived_duplicates > 0 && !s->options->flags.source)
+    const bool was_appended = s->has_recorded && !s->has_later_duplicate;
+    if (s->derived_duplicates > 0 && !was_appended && !s->options->flags.source)
         output_error(out,
                      "warning: duplicates without an id: %" PRIu64
                      "; this is expected if these rows were loaded before, and they count once; only if they are "

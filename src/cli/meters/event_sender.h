@@ -46,6 +46,8 @@ struct event_sender {
     struct event_batch filling, sent;
     bool lacks_dated_ids;     /* it has met a node of release 0.5.0 */
     uint64_t id_retention_ms; /* of the last node that has reported it */
+    bool has_recorded,
+        has_later_duplicate; /* with a derived id, after a recorded row: so rows were not just appended */
     /* Rows whose outcome may be wrong: */
     uint64_t derived_duplicates, undated_duplicates, recorded_beyond_retention;
 };

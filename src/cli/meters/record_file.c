@@ -111,6 +111,7 @@ static bool read_options(struct recording *r)
     r->reader.input.format = layout.format;
     r->reader.input.skip = layout.skip;
     r->reader.input.is_growing = a->growing;
+    r->reader.input.must_be_whole = a->replace;
     if (a->source && (a->source[0] == '\0' || strlen(a->source) > EVENT_SOURCE_BYTES_MAX))
         return output_refuse(r->out, "--source", a->source, "1 to 128 bytes");
     if (a->source) r->reader.source = bytes_of_text(a->source);

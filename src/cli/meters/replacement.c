@@ -26,9 +26,14 @@ struct difference {
 
 /* The range and the file */
 
-static struct bytes optional_text(const char *text)
+/* The errors of a query advise rounding or whole days. That suits a report, but here a wider range would erase the
+ * usage of the neighbouring month. */
+static void report_range_error(const struct replacement *r, const char *prefix, const char *cause)
 {
-    return text ? bytes_of_text(text) : (struct bytes){ 0 };
+    output_error(r->out, "%s%s", prefix, cause);
+    if (strstr(cause, "round the range") || strstr(cause, "whole days"))
+        output_error(r->out, "--replace does not round, because it erases all usage in the range that the file lacks; "
+                             "move --from and --to inward, or join the files of neighbouring months");
 }
 
 bool replacement_read_range(struct replacement *r)
@@ -44,12 +49,13 @@ bool replacement_read_range(struct replacement *r)
     if (f->match && f->match[0] == '\0') return output_refuse(r->out, "--match", "", "a pattern such as 'usage:*'");
     snprintf(to, sizeof to, "%" PRIu64, now_ms - now_ms % MINUTE_MS);
     if (f->month && !usage_read_month(r->out, f->month, from, to)) return false;
-    const struct range_words words = { bytes_of_text(f->from ? f->from : from), bytes_of_text(f->to ? f->to : to),
-                                       bytes_of_text("none"), optional_text(f->zone),
-                                       .round = optional_text(f->round) };
+    const struct range_words words = { .from = bytes_of_text(f->from ? f->from : from),
+                                       .to = bytes_of_text(f->to ? f->to : to),
+                                       .step = bytes_of_text("none"),
+                                       .zone = bytes_of_text(f->zone ? f->zone : "UTC") };
     const enum err err = usage_range_init(&range, &words, now_ms, zone_file_read, detail);
     if (err != ERR_OK) {
-        output_error(r->out, "%s", err == ERR_INVALID ? detail : err_text(err));
+        report_range_error(r, "", err == ERR_INVALID ? detail : err_text(err));
         return false;
     }
     r->from_ms = range.bounds_ms[0];
@@ -94,7 +100,7 @@ static bool retry_step(struct replacement *r, void (*step)(struct replacement *r
         const bool is_first = since_ms == 0;
         if (is_first) since_ms = clock_ms();
         if (r->sums->is_refused || clock_ms() - since_ms >= r->sums->sender->failure_timeout_ms) {
-            output_error(r->out, "%s%s", r->sums->is_refused ? "" : "giving up: ", cause);
+            report_range_error(r, r->sums->is_refused ? "" : "giving up: ", cause);
             return false;
         }
         if (is_first) output_error(r->out, "%s; retrying", cause);
@@ -213,7 +219,7 @@ static void count_absent(struct replacement *r)
 static bool warn_of_absent(struct replacement *r)
 {
     const struct buffer *glob = &r->template_glob;
-    if (r->flags->match || !name_template_put_glob(r->columns, &r->template_glob)) return true;
+    if (!name_template_put_glob(r->columns, &r->template_glob)) return true;
     if (glob->failed) pipeline_fail(node_of(r), "%s", err_text(ERR_NOMEM));
     if (!retry_step(r, count_absent)) return false;
     for (uint32_t i = 0; i < r->sums->count; i++) r->sums->items[i].is_pending = false;

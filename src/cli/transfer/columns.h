@@ -85,6 +85,7 @@ struct input {
     enum file_format format; /* FILE_DETECT is replaced once the format is known */
     uint64_t skip;           /* this many lines produce no rows; a header among them still applies */
     bool is_growing;         /* a last line of events without a line end is left out */
+    bool must_be_whole;      /* missing rows would erase usage */
     bool reads_all_types;    /* otherwise only counters and hashes of integers are valid */
 
     bool is_list;        /* the format of `quipu list`: TSV without a header or quoting */

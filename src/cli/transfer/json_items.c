@@ -143,6 +143,7 @@ bool json_items_feed(struct json_items *j, struct input *in, struct bytes text)
 
 bool json_items_finish(const struct json_items *j, struct input *in)
 {
+    if (j->has_more && in->must_be_whole) return input_fail(in, "has_more is true, so the file lacks later pages");
     if (j->has_more)
         input_warn(in, WARN_WRAPPER, "the member", bytes_of_text("has_more"), "is true, so the file lacks later pages");
     if (j->depth == 0 && j->place == ITEMS_OUTSIDE) return true;

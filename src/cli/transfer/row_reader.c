@@ -131,11 +131,12 @@ static bool read_unended_line(struct row_reader *r, struct bytes line)
     struct input *in = r->in;
     const bool may_be_row = in->events && text_trim(line).len > 0, is_left_out = may_be_row && in->is_growing;
     if (!is_left_out && !(may_be_row && r->table.has_header)) return read_line(r, line);
-    input_warn(next_line(r), WARN_LINE_END, "the last line", line,
-               is_left_out
-                   ? "has no line end yet, and is left out"
-                   : "has no line end; if the file is still being written, pass --growing, or the row may count "
-                     "again when it is complete");
+    const char *risk =
+        "has no line end; if the file is still being written, pass --growing, or the row may count again "
+        "when it is complete";
+    if (in->must_be_whole) risk = "has no line end; if the file was cut off, repeat the command with the whole file";
+    if (is_left_out) risk = "has no line end yet, and is left out";
+    input_warn(next_line(r), WARN_LINE_END, "the last line", line, risk);
     in->line--;
     return is_left_out || read_line(r, line);
 }
