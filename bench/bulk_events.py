@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the clients of one counter see while the cluster does bulk work on other keys."""
+import collections
 import contextlib
 import http.client
 import multiprocessing
 import multiprocessing.synchronize
 import socket
 import subprocess
+import sys
 import tempfile
 import time
 from dataclasses import dataclass, field, replace
@@ -21,6 +23,7 @@ from workloads import Results, Size, Workload
 PROBE_PERIOD_S = 0.005
 POLL_S = 0.1
 EXPIRY_WATCHED_S = 60
+LOG_LINES = 40
 KEYS, EXPIRING, IMPORTED, MISSED = 6, 1, 1.5, 3  # in units of --counters
 
 
@@ -84,7 +87,7 @@ def probe(port: int, stop: multiprocessing.synchronize.Event, results: Connectio
             if reply.startswith(b":"):
                 values.append(int(reply[1:]))
             else:
-                errors.append(reply.decode())
+                errors.append(f"port {port}: {reply.decode().rstrip()}")
             stop.wait(max(0, PROBE_PERIOD_S - waited))
     results.send((longest, values, errors))
 
@@ -150,7 +153,7 @@ class Cluster:
         self.figures[f"{event}: longest wait ms"] = clients.longest_ms
         self.replies += len(clients.values)
         self.repeated += len(clients.values) - len(set(clients.values))
-        self.errors += clients.errors
+        self.errors += [f"{event}, {error}" for error in clients.errors]
 
     def wait_for(self, what: str, condition: Callable[[Server], bool]) -> None:
         for server in self.servers:
@@ -166,6 +169,14 @@ class Cluster:
 
     def wait_until_freed(self) -> None:
         self.wait_for("it had freed the keys", self.is_freed)
+
+    def print_errors(self) -> None:
+        """Adds the end of each node's log, which is removed when the benchmark ends."""
+        for error, count in collections.Counter(self.errors).items():
+            print(f"bench: {count} times: {error}", file=sys.stderr)
+        for server in self.servers if self.errors else []:
+            lines = server.log.read_text(errors="replace").splitlines()[-LOG_LINES:]
+            print(f"bench: log of port {server.port}:", *lines, sep="\n  ", file=sys.stderr)
 
     def run_events(self) -> None:
         for event in self.expire, self.load, self.flush, self.come_back, self.join:
@@ -252,6 +263,7 @@ class BulkEvents(Workload):
         cluster = Cluster(servers, self.config, size.counters)
         while True:
             cluster.run_events()
+            cluster.print_errors()
             yield {**cluster.figures, "values returned twice": cluster.repeated, "errors": len(cluster.errors)}
             cluster.repeated, cluster.errors = 0, []
 

@@ -41,6 +41,22 @@ def test_no_value_repeats_and_no_client_fails_during_bulk_work(level, monkeypatc
         assert int(nodes[0].call("GET", "probe")) == 1 + cluster.replies
 
 
+def test_the_benchmark_prints_each_error_with_its_event(monkeypatch, capsys):
+    monkeypatch.syspath_prepend(ROOT / "bench")
+    bulk_events, servers = importlib.import_module("bulk_events"), importlib.import_module("servers")
+    config = servers.Config()
+    with servers.running(servers.Product("Quipu", [str(QUIPU)], True), config) as nodes:
+        cluster = bulk_events.Cluster(nodes, config, 10)
+        nodes[0].call("DEL", "probe")
+        nodes[0].call("HINCRBY", "probe", "field", 1)
+        with cluster.clients("flush", nodes):
+            pass
+        cluster.print_errors()
+    printed = capsys.readouterr().err
+    assert f"{len(cluster.errors)} times: flush, port {nodes[0].port}: -WRONGTYPE" in printed
+    assert "listening on" in printed
+
+
 def test_bulk_writers_are_paced_only_once_the_lock_has_been_used(cluster):
     a, b, _ = cluster.start(3, *PATIENT)
     fill(a, KEYS)
