@@ -2,6 +2,7 @@
 """Users: who gets in, what each may do, and what strangers cannot do to the others meanwhile."""
 import itertools
 import re
+import select
 import socket
 import subprocess
 import threading
@@ -321,12 +322,12 @@ def test_many_wrong_passwords(node):
         answers, guessers = canary.answers, [Raw(node.host, node.port, timeout=120 * SLOW) for _ in range(200)]
         for number, guesser in enumerate(guessers):
             guesser.send("AUTH", "ann", f"guess {number}")
-        began = time.monotonic()
         assert redis_as(node, "ann").incr("user:1") == 2
         assert http_as(node, "ann").get("/v1/counters/user:1").json["value"] == 2
-        took = time.monotonic() - began
+        answered = select.select([guesser.socket for guesser in guessers], [], [], 0)[0]
         replies = [guesser.read() for guesser in guessers]
-        assert took < (time.monotonic() - began) / 3, "she waited for the others"
+        checked_first = [guesser.socket in answered for guesser, reply in zip(guessers, replies) if reply == WRONGPASS]
+        assert sum(checked_first) < len(checked_first) / 3, "the valid logins waited for the guesses"
         assert set(replies) <= {WRONGPASS, b"-ERR too many concurrent logins, try again\r\n"}
         assert canary.answers - answers > 100
         for guesser in guessers:
