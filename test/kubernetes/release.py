@@ -19,7 +19,8 @@ KEYS = ("a", "b")  # in different halves of the slots
 
 
 def run(*words, stdin=None):
-    done = subprocess.run([str(word) for word in words], input=stdin, capture_output=True, text=True, check=False)
+    done = subprocess.run([str(word) for word in words], input=stdin, capture_output=True, text=True, check=False,
+                          timeout=3 * TIMEOUT_S)
     assert done.returncode == 0, f"{words}: {done.stdout}{done.stderr}"
     return done.stdout
 
@@ -61,6 +62,16 @@ class Release:
 
     def read(self, *words):
         return json.loads(self.kubectl("get", *words, "-o", "json"))
+
+    def delete(self, names, *flags):
+        """For objects that the StatefulSet creates again. kubectl 1.34 can wait forever for such a replacement."""
+        def uids():
+            return set(self.kubectl("get", *names, "--ignore-not-found", "--no-headers", "-o",
+                                    "custom-columns=UID:.metadata.uid").split())
+        old = uids()
+        assert len(old) == len(names)
+        self.kubectl("delete", *names, "--wait=false", *flags)
+        wait(lambda: not old & uids(), f"{names} are deleted")
 
     def secret(self, key):
         return base64.b64decode(self.read("secret/quipu")["data"][key]).decode()

@@ -47,9 +47,9 @@ def test_upgrade_and_failures(release):
     assert b"\r\nmaxmemory:%d\r\n" % (351 << 20) in release.ask(release.service, "INFO", "memory")
 
     with step(load):  # a crash, then a lost volume
-        release.kubectl("delete", "pod/quipu-1", "--force", "--grace-period=0")
+        release.delete(["pod/quipu-1"], "--force", "--grace-period=0")
         release.wait_until_synced()
-        release.kubectl("delete", "pvc/data-quipu-0", "pod/quipu-0")
+        release.delete(["pvc/data-quipu-0", "pod/quipu-0"])
         release.wait_until_synced()
     assert "peer_left" not in release.events("quipu-2")
     release.kubectl("exec", "quipu-0", "--", "quipu", "verify", "--check")
@@ -87,7 +87,7 @@ def test_scaling(release):
     with step(load):  # three of the removed pods are not running
         run("kubectl", "cordon", "node")
         try:
-            release.kubectl("delete", "pod/quipu-2", "pod/quipu-3", "pod/quipu-4")
+            release.delete(["pod/quipu-2", "pod/quipu-3", "pod/quipu-4"])
             release.deploy("upgrade", {"replicas": 2})
         finally:
             run("kubectl", "uncordon", "node")
@@ -108,7 +108,7 @@ def test_scaling_under_strict(release):
 
     run("kubectl", "cordon", "node")
     try:  # a pod without a majority leaves the Service
-        release.kubectl("delete", "pod/quipu-1")
+        release.delete(["pod/quipu-1"])
         wait(lambda: not is_ready(), "the remaining pod is not ready")
     finally:
         run("kubectl", "uncordon", "node")
@@ -128,7 +128,7 @@ def test_helm_after_kubectl_scale(release):
 def test_ip_versions(release):
     release.deploy("install", {"service.ipFamilyPolicy": "PreferDualStack"})
     with step(Load(release)):
-        release.kubectl("delete", "pod/quipu-1")
+        release.delete(["pod/quipu-1"])
     addresses = release.read("service/quipu")["spec"]["clusterIPs"]
     assert ["6" if ":" in address else "4" for address in addresses] == os.environ["QUIPU_TEST_IP"].split()
     for address in addresses:
