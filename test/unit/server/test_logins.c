@@ -57,11 +57,24 @@ static void test_cached_logins_do_not_starve_uncached_ones(void **state)
     access_end();
 }
 
+/* Where a check is slow, the queue refuses some logins. They are sent again, as a client would do. */
 static void on_valid(void *context, enum err err, const struct user *user)
 {
     struct login_load *c = context;
+    if (err == ERR_FULL) {
+        begin(c, "ann.secret", on_valid);
+        return;
+    }
     assert_true(err == ERR_OK && user);
     c->cached++;
+}
+
+static void on_invalid(void *context, enum err err, const struct user *user)
+{
+    if (err == ERR_FULL)
+        begin(context, "ann.guess", on_invalid);
+    else
+        on_guess(context, err, user);
 }
 
 /* The hash has the usual cost, so that logins queue up behind the first check. */
@@ -78,7 +91,7 @@ static void test_identical_logins_share_a_success_but_not_a_failure(void **state
     assert_int_equal(logins_new(users, &c.logins), ERR_OK);
     for (uint32_t i = 0; i < 50; i++) {
         begin(&c, "ann.secret", on_valid);
-        if (i % 10 == 0) begin(&c, "ann.guess", on_guess);
+        if (i % 10 == 0) begin(&c, "ann.guess", on_invalid);
     }
     assert_int_equal(uv_run(&c.loop, UV_RUN_DEFAULT), 0);
     assert_true(c.cached == 50 && c.guesses == 5);
