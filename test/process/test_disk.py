@@ -14,6 +14,7 @@ from books import count_each
 from cluster import PRELOAD, Cluster, wait_counts, wait_digests, wait_mesh
 from http_client import Http
 from power import PoweredNode, read_directory
+from support.full_disk import fill_until_refused
 from waiting import always, eventually, pass_time
 
 MIB = 1 << 20
@@ -31,26 +32,6 @@ def assert_writes_are_refused(node) -> None:
     with pytest.raises(redis.ResponseError, match="(?i)space"):
         node.redis().incr("a")
     assert node.http.get("/readyz").status == 503 and node.http.get("/livez").status == 200
-
-
-def fill_until_refused(node, within: float = 30) -> int:
-    """Increments of new counters with long names, until one is refused; returns how many were answered, all of them
-    pipelined. What was refused is known not to have counted."""
-    answered = 0
-
-    def refused() -> bool:
-        nonlocal answered
-        with node.connect() as connection, connection.makefile("rb") as replies:
-            names = [f"fill-{answered + number}-" + "x" * 900 for number in range(200)]
-            connection.sendall("".join(f"INCR {name}\r\n" for name in names).encode())
-            lines = [replies.readline() for _ in names]
-        good = [line for line in lines if line == b":1\r\n"]
-        answered += len(good)
-        assert all(b"space" in line for line in lines if line not in good), lines[-1]
-        assert lines[:len(good)] == good, "a refusal came before an answer"
-        return len(good) < len(lines)
-    eventually(refused, within, "the disk is full")
-    return answered
 
 
 def test_full_disk_refuses_writes_and_nothing_else(cluster, small_disk):

@@ -8,7 +8,7 @@ import pytest
 
 from cluster import QUIPU, Cluster, wait_counts, wait_digests, wait_mesh
 from power import PoweredNode
-from test_disk import fill_until_refused
+from support.full_disk import fill_until_refused
 from waiting import eventually, pass_time
 
 FLAGS = (*Cluster.QUICK, "--outage-grace-ms", 2500)

@@ -15,9 +15,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from cluster import QUIPU, clean_environment, free_port
+from cluster import QUIPU, clean_environment, free_port, wait_mesh
+from power import PoweredNode
 from sharding import start_shards
 from support.cli import output_at, run_at, run_quipu
+from support.full_disk import fill_until_refused
 from support.meter_events import pass_window
 from support.meters import DAY, HOUR, MINUTE, NOW, TODAY, leaves, record, rfc3339, usage
 from waiting import SLOW, eventually
@@ -375,6 +377,40 @@ def test_an_unreachable_member_refuses_the_run(cluster):
     errors = refusal(node, table(*NEW), "--replace", *RANGE, "--timeout", "4s")
     assert f"the member {lost.id} is unreachable" in errors and "nothing was recorded" in errors
     assert node.redis().dbsize() == 0
+
+
+def test_events_of_another_region_are_replaced_too(cluster):
+    [near] = start_nodes(cluster, 1, "--region", "eu")
+    far = cluster.new(*cluster.QUICK, "--region", "us", peers=[near]).start()
+    wait_mesh([near, far])
+    load(far, table(*OLD))
+    far.freeze()
+    assert "nothing was recorded" in refusal(near, table(*NEW), "--replace", *RANGE, "--timeout", "4s")
+    far.thaw()
+    replace(near, table(*NEW))
+    assert sums(far) == expected(NEW)
+    assert replace(far, table(*NEW)).stdout == ""
+
+
+@pytest.mark.parametrize("full, message", [("own", "No space left"), ("peer", "has confirmed the events")],
+                         ids=["own", "peer"])
+def test_a_disk_is_full_for_part_of_a_run(cluster, tmp_path, full, message):
+    disk = PoweredNode(cluster, *cluster.QUICK)
+    nodes = [disk.node.start(), cluster.new(*cluster.QUICK, peers=[disk.node]).start()]
+    wait_mesh(nodes)
+    node, other = nodes if full == "own" else reversed(nodes)
+    load(node, table(*OLD))
+    # With a short timeout, the command would retry past the relay before the disk is full.
+    with relay(node, passed=7) as gate, held_run(tmp_path / "new.csv", NEW, gate, options=("--timeout", "120s")) as run:
+        disk.fault("full", on=True)
+        fill_until_refused(disk.node)
+        gate.release.set()
+        assert any(message in line for line in run.stderr)
+        disk.fault("full", on=False)
+        assert_success(run)
+    assert replace(other, table(*NEW)).stdout == ""
+    assert load(node, table(*NEW)).stdout.startswith("0 recorded")
+    assert sums(node) == sums(other) == expected(NEW)
 
 
 def test_concurrent_runs_on_two_nodes(cluster, tmp_path):

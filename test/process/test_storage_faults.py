@@ -9,7 +9,8 @@ import pytest
 from books import count_each
 from cluster import QUIPU
 from programs import needs
-from test_disk import assert_writes_are_refused, fill_until_refused
+from support.full_disk import fill_until_refused
+from test_disk import assert_writes_are_refused
 from waiting import eventually
 
 
