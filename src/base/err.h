@@ -33,6 +33,8 @@
     X(IDS_FULL, "no room for more ids")                                                                                \
     X(CURSOR_LOST, "invalid cursor: the node that began this scan has restarted or is unreachable; start again")       \
     X(CURSOR_FOREIGN, "the cursor is from another node; use it outside this transaction, or before the script writes") \
+    X(WINDOWS, "a limit's key holds at most 16 window lengths; keep the window constant, and use a daily budget for "  \
+               "a quota that ends at midnight")                                                                        \
     X(CLOSED, "closed")                                                                                                \
     X(FENCED, "writes are refused: this node is changing its replica ID; retry, or use another node")                  \
     X(SKEWED, "cannot set a TTL: this node's clock is skewed or has not yet been checked against its peers")

@@ -8,6 +8,8 @@
 #include "node/counters.h"
 #include "node/meters.h"
 
+#define SKIP_PERIOD_MS 500u
+
 static bool may_wait_for_peers(const struct command_context *c)
 {
     const struct wait_queue *q = c->service->waits;
@@ -257,6 +259,21 @@ enum reply_verdict command_release_replies(struct command_context *c, uint64_t c
         !w->was_stopped && strict_gate_is_confirmed(c->service->waits->options.strict, w->first_turn);
     waits_drop_outcome(c);
     return is_confirmed ? REPLIES_LEAVE : REPLIES_UNCONFIRMED;
+}
+
+void command_skip_sync(struct command_context *c, uint64_t before)
+{
+    if (!c->service->waits || command_holds_strict_turn(c)) return;
+    struct skipped_syncs *s = &c->service->waits->skipped;
+    const uint64_t period = waits_now_ms(c) / SKIP_PERIOD_MS;
+    if (period != s->period) {
+        s->overdue = period == s->period + 1 ? s->previous : s->latest;
+        s->previous = s->latest;
+        s->period = period;
+    }
+    s->latest = greater(s->latest, c->wait_commit);
+    c->skipped_commit = greater(c->skipped_commit, c->wait_commit);
+    c->wait_commit = greater(before, s->overdue);
 }
 
 /* --- Connections --- */

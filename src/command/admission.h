@@ -90,6 +90,11 @@ static inline bool command_holds_replies(const struct command_context *c)
 /* `commit` covers the writes of the held replies. may_block: no command of the client is blocked. */
 MUST_USE enum reply_verdict command_release_replies(struct command_context *c, uint64_t commit, bool may_block);
 
+/* Lets the reply of a command below `strict` leave before its commit is durable. `before` is the wait_commit from
+ * before the command. The reply still waits for what this worker skipped over a second ago. That bounds the loss in a
+ * crash, and stops a node whose disk is stuck from admitting requests that its peers never see. */
+void command_skip_sync(struct command_context *c, uint64_t before);
+
 static inline bool command_holds_strict_turn(const struct command_context *c)
 {
     return c->waits.hold != HOLD_NONE && c->waits.held == WAIT_STRICT;

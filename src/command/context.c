@@ -70,7 +70,7 @@ static void on_acked(void *context, const struct acked *acked)
 enum err command_await_replicas(struct command_context *c, struct ack_wanted wanted)
 {
     const struct service_ops *ops = c->service->ops;
-    if (c->wait_commit > wanted.commit) wanted.commit = c->wait_commit;
+    wanted.commit = greater(wanted.commit, greater(c->wait_commit, c->skipped_commit));
     wanted.has_replay = c->has_replay;
     if (c->is_atomic) wanted.timeout_ms = 1;
     blocked_prepare(&c->blocked);

@@ -4,7 +4,8 @@
  *
  *  (1) A key is validated, and checked against the user's role and prefixes, before it is read or written.
  *  (2) wait_commit covers every value that they returned, and every absence. The session passes it to the connection in
- *      session_result, and the connection holds the reply until that commit is durable.
+ *      session_result, and the connection holds the reply until that commit is durable. A client can waive
+ *      this for a rate limit (command_skip_sync).
  *  (3) Reads and increments are counted in the worker's statistics. */
 #ifndef QUIPU_COMMAND_CONTEXT_H
 #define QUIPU_COMMAND_CONTEXT_H
@@ -39,6 +40,7 @@ struct command_context {
     uint32_t merge_ticket;          /* of the atomic section (keyspace/gate.h) */
     lock_set section;               /* the keys of the atomic section */
     uint64_t wait_commit;           /* 0: the reply need not wait. The session resets it */
+    uint64_t skipped_commit;        /* the latest that command_skip_sync has taken out of wait_commit */
     struct key_job *jobs;           /* unfinished work of the last write (jobs.h); usually NULL */
     uint64_t confirmed_ms;          /* the time in the latest ADMIN_CONFIRM */
     enum admin_result confirmation; /* the result of that request */

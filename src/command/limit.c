@@ -1,239 +1,304 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/limit.h"
 
+#include "command/admission.h"
 #include "command/atomic.h"
 #include "command/fields.h"
-#include "command/listing.h"
 
-#define LIMIT_MAX INT64_C(999999999999999) /* the largest integer in a structured header field */
-#define DAY_MS INT64_C(86400000)
-#define WINDOW_MS_MAX (366 * DAY_MS)
-#define AHEAD_MS_MAX 60000 /* a later window comes from a wrong clock */
-#define ENDED_FIELDS_MAX 16u
+#define AHEAD_MS_MAX 60000 /* a later bucket comes from a wrong clock */
+#define BUCKETS_PER_LIMIT 10
+#define FEW_BUCKETS 16u     /* below this, a changed limit opens a bucket, so that the key records it */
+#define CROWDED_BUCKETS 40u /* a constant limit needs at most 23, unless costs are forced */
 
-/* --- Lengths and field names --- */
+_Static_assert(LIMITS_MAX == LIMIT_WINDOWS_MAX, "a batch can use, and describe, all windows of a key");
 
-static const struct unit {
-    const char *name;
-    int64_t ms;
-} units[] = { { "d", DAY_MS }, { "h", 3600000 }, { "m", 60000 }, { "s", 1000 }, { "ms", 1 } };
-
-struct window {
-    int64_t ms, number;
-};
-
-struct field_name {
-    char text[2 * INT128_TEXT_BYTES];
-};
+/* --- Arguments --- */
 
 static bool integer_parse(struct bytes text, int64_t min, int64_t max, int64_t *ret_value)
 {
     return bytes_to_int64(text, ret_value) == ERR_OK && *ret_value >= min && *ret_value <= max;
 }
 
-static bool length_parse(struct bytes text, int64_t *ret_ms)
-{
-    size_t digits = 0;
-    while (digits < text.len && text.ptr[digits] >= '0' && text.ptr[digits] <= '9') digits++;
-    for (size_t i = 0; digits > 0 && i < sizeof units / sizeof units[0]; i++) {
-        int64_t count;
-        if (!bytes_equal(bytes_after(text, digits), bytes_of_text(units[i].name))) continue;
-        if (!integer_parse(bytes_of(text.ptr, digits), 1, WINDOW_MS_MAX / units[i].ms, &count)) return false;
-        *ret_ms = count * units[i].ms;
-        return true;
-    }
-    return false;
-}
-
-const char *limit_parse(struct bytes limit, struct bytes window, struct bytes cost, struct limit_request *ret_request)
+const char *limit_batch_add(struct limit_batch *batch, struct bytes key, struct limit_arguments arguments)
 {
     struct limit_request r = { .cost = 1 };
-    if (!integer_parse(limit, 1, LIMIT_MAX, &r.limit)) return "limit must be an integer from 1 to 999999999999999";
-    if (!length_parse(window, &r.window_ms))
+    if (batch->count == LIMITS_MAX) return LIMITS_COUNT_TEXT;
+    if (!integer_parse(arguments.limit, 1, LIMIT_MAX, &r.limit))
+        return "limit must be an integer from 1 to 999999999999999";
+    if (!limit_window_parse(arguments.window, &r.window_ms))
         return "window must be from 1ms to 366d: an integer with the unit ms, s, m, h or d, as in 60s";
-    if (cost.ptr && !integer_parse(cost, 0, INT64_MAX, &r.cost)) return "cost must be an integer from 0 to the limit";
-    if (r.cost > r.limit) return "cost exceeds the limit, so the request could never be admitted";
-    *ret_request = r;
+    if (arguments.cost.ptr && !integer_parse(arguments.cost, -LIMIT_MAX, LIMIT_MAX, &r.cost))
+        return "cost must be an integer of up to 15 digits";
+    if (r.cost < 0 && !batch->is_forced) return "cost must be 0 or more; a negative cost needs the option force";
+    if (r.cost > r.limit && !batch->is_forced)
+        return "cost exceeds the limit, so the request could never be admitted; the option force counts it anyway";
+    for (const struct limit_item *other = batch->items; other < batch->items + batch->count; other++) {
+        if (other->request.window_ms == r.window_ms && bytes_equal(other->key.name, key))
+            return "two limits have the same name and window, so they would share one count";
+    }
+    batch->items[batch->count++] = (struct limit_item){ .key.name = key, .request = r };
     return NULL;
 }
 
-/* Writes the digits so that they end at `end`, and returns their start. */
-static char *prepend_number(char *end, uint64_t number)
-{
-    do *--end = (char)('0' + number % 10);
-    while (number /= 10);
-    return end;
-}
+/* --- The amount in use --- */
 
-/* The length has its largest whole unit, so that 60s and 1m are the same limit. */
-static struct bytes window_name(struct window w, struct field_name *room)
-{
-    const struct unit *unit = units;
-    while (w.ms % unit->ms != 0) unit++;
-    char *const end = room->text + sizeof room->text, *start = prepend_number(end, (uint64_t)w.number);
-    *--start = ':';
-    for (size_t i = strlen(unit->name); i > 0; i--) *--start = unit->name[i - 1];
-    start = prepend_number(start, (uint64_t)(w.ms / unit->ms));
-    return bytes_of(start, (size_t)(end - start));
-}
-
-static bool window_parse(struct bytes name, struct window *ret_window)
-{
-    const uint8_t *colon = name.len > 0 ? memchr(name.ptr, ':', name.len) : NULL;
-    const size_t len = colon ? (size_t)(colon - name.ptr) : 0;
-    return colon && length_parse(bytes_of(name.ptr, len), &ret_window->ms) &&
-           integer_parse(bytes_after(name, len + 1), 0, INT64_MAX / ret_window->ms - 2, &ret_window->number);
-}
-
-static int64_t window_start_ms(struct window w)
-{
-    return w.number * w.ms;
-}
-
-/* When its count has no weight any more. */
-static int64_t window_expiry_ms(struct window w)
-{
-    return (w.number + 2) * w.ms;
-}
-
-/* --- Reading the key --- */
-
-enum { CURRENT, PREVIOUS, ENDED, RECENT_WINDOWS };
-
+/* One limit of a call. */
 struct limit_state {
     struct command_context *context;
-    struct key key;
-    int64_t now_ms;
-    struct window window; /* the current one */
-    struct read_result hash;
-    struct member_value recent[RECENT_WINDOWS];
-    struct field_name names[RECENT_WINDOWS];
-    uint32_t ended_count; /* of the fields that the next write deletes */
-    struct window ended[ENDED_FIELDS_MAX];
+    struct limit_item *item;
+    struct limit_hash hash; /* without negative counts, or buckets from a window or more ahead */
+    int64_t now_ms;         /* (6) */
 };
 
-static enum err read_recent(struct limit_state *s)
+static int64_t clamp(int128 n, int64_t max)
 {
-    for (uint32_t i = 0; i < RECENT_WINDOWS; i++)
-        s->recent[i].name = window_name((struct window){ s->window.ms, s->window.number - i }, &s->names[i]);
-    return command_fields_read(s->context, s->key, s->recent, RECENT_WINDOWS, NULL, &s->hash);
+    return n < 0 ? 0 : n > max ? max : (int64_t)n;
 }
 
-/* For the fields of other lengths, of nodes with another time, and those that a partition has left behind. */
-static enum err read_all(struct limit_state *s)
+static enum err read_state(struct limit_state *s, struct limit_item *item)
 {
-    struct member_page page = { 0 };
-    struct window w;
-    enum err err = command_scan_members(s->context, s->key, KEY_HASH, UINT32_MAX, &page, &s->hash);
-    for (struct member_value field; err == ERR_OK && member_page_next(&page, &field);) {
-        if (!window_parse(field.name, &w))
-            err = ERR_WRONG_TYPE;
-        else if (window_expiry_ms(w) <= s->now_ms && s->ended_count < ENDED_FIELDS_MAX)
-            s->ended[s->ended_count++] = w;
-        else if (w.ms == s->window.ms && w.number > s->window.number && window_start_ms(w) <= s->now_ms + AHEAD_MS_MAX)
-            s->window = w; /* (5) */
-    }
-    buffer_release(&page.bytes);
-    return err == ERR_OK && window_start_ms(s->window) > s->now_ms ? read_recent(s) : err;
-}
-
-static enum err read_state(struct limit_state *s)
-{
-    const enum err err = read_recent(s);
+    s->item = item;
+    const enum err err = limit_hash_read(&s->hash, s->context, item->key, item->request.window_ms);
     if (err != ERR_OK) return err;
-    if (s->hash.value > s->recent[CURRENT].exists + s->recent[PREVIOUS].exists + s->recent[ENDED].exists)
-        return read_all(s);
-    if (s->recent[ENDED].exists) s->ended[s->ended_count++] = (struct window){ s->window.ms, s->window.number - ENDED };
+    const struct limit_buckets live = limit_buckets_in(&s->hash.live);
+    int128 deficit = 0; /* concurrent refunds have overdrawn a bucket, so the rest comes from older ones */
+    s->now_ms = s->hash.clock_ms;
+    for (size_t i = live.count; i-- > 0;) {
+        struct limit_bucket *b = &live.items[i];
+        const int64_t ahead_ms = b->start_ms - s->hash.clock_ms;
+        if (ahead_ms > AHEAD_MS_MAX && ahead_ms >= b->window_ms) s->hash.live.len -= sizeof *b;
+        if (ahead_ms <= AHEAD_MS_MAX && b->start_ms > s->now_ms) s->now_ms = b->start_ms;
+        const int128 count = b->count - deficit;
+        b->count = clamp(count, INT64_MAX);
+        deficit = b->count - count;
+    }
     return ERR_OK;
 }
 
-/* --- Deciding --- */
-
-static int128 at_least_zero(int128 n)
+/* A legacy bucket lapses evenly during its second window. */
+static int64_t amount_at(const struct limit_state *s, int64_t at_ms)
 {
-    return n > 0 ? n : 0;
+    const struct limit_buckets live = limit_buckets_in(&s->hash.live);
+    int128 sum = 0;
+    for (size_t i = 0; i < live.count; i++) {
+        const struct limit_bucket *b = &live.items[i];
+        const int64_t left_ms = limit_bucket_end_ms(b) - at_ms, ms = b->window_ms;
+        if (left_ms > 0) sum += b->limit > 0 || left_ms >= ms ? b->count : ((int128)b->count * left_ms + ms - 1) / ms;
+    }
+    return clamp(sum, INT64_MAX);
 }
 
-/* A client may have written any integer into the hash. */
-static int128 count_of(const struct limit_state *s, uint32_t window)
+/* The time until the amount in use has fallen to `target`, which it exceeds now. A binary search. */
+static int64_t wait_ms(const struct limit_state *s, int64_t target)
 {
-    return at_least_zero(s->recent[window].value);
+    int64_t too_short = 0, enough = s->item->request.window_ms;
+    while (enough - too_short > 1) {
+        const int64_t middle = (too_short + enough) / 2;
+        if (amount_at(s, s->hash.clock_ms + middle) > target)
+            too_short = middle;
+        else
+            enough = middle;
+    }
+    return enough;
 }
 
-static int128 amount_used(const struct limit_state *s)
+static void set_result(const struct limit_state *s, bool is_allowed)
 {
-    const int128 ms = s->window.ms, overlap_ms = ms - at_least_zero(s->now_ms - window_start_ms(s->window));
-    return count_of(s, CURRENT) + (count_of(s, PREVIOUS) * overlap_ms + ms - 1) / ms;
-}
-
-/* The time until the amount in use has fallen to `target`, which it exceeds now. */
-static int64_t wait_ms(const struct limit_state *s, int128 target)
-{
-    const int128 current = count_of(s, CURRENT), ms = s->window.ms;
-    REQUIRE(target >= 0 && target < amount_used(s));
-    const int128 after_start_ms =
-        current <= target ? ms - (target - current) * ms / count_of(s, PREVIOUS) : 2 * ms - target * ms / current;
-    return window_start_ms(s->window) + (int64_t)after_start_ms - s->now_ms;
+    const struct limit_request *r = &s->item->request;
+    const int64_t used = amount_at(s, s->now_ms), remaining = clamp(r->limit - used, r->limit);
+    const int64_t awaited = is_allowed ? remaining + 1 : r->cost;
+    REQUIRE(awaited > remaining);
+    s->item->result =
+        (struct limit_result){ is_allowed, used, remaining, awaited > r->limit ? 0 : wait_ms(s, r->limit - awaited) };
 }
 
 /* --- Counting --- */
 
-static bool needs_ttl(const struct limit_state *s)
+static bool writes_legacy(const struct limit_state *s)
 {
-    return s->hash.expires_ms < (uint64_t)window_expiry_ms(s->window);
+    const atomic_bool *flag = s->context->service->has_legacy_limits;
+    return flag && atomic_load(flag);
 }
 
-/* A key that exists goes on at the memory limit, since a new window replaces an old one. */
-static enum err preflight(void *state, struct write_limits limits)
+/* The TTL that the key needs, or 0 if its own is enough. It covers all buckets of this half window, to save writes. */
+static uint64_t needed_ttl_ms(const struct limit_state *s, bool is_legacy)
 {
-    const struct limit_state *s = state;
-    if (limits.refuses_ttls && needs_ttl(s)) return ERR_SKEWED;
-    return limits.refuses_new_keys && !s->hash.exists ? ERR_NOMEM : ERR_OK;
+    const int64_t ms = s->item->request.window_ms, halves = is_legacy ? s->now_ms / ms * 2 + 2 : s->now_ms * 2 / ms + 1;
+    const int64_t expires_ms = (halves * ms + 1) / 2 + ms;
+    return s->hash.key.expires_ms < (uint64_t)expires_ms ? (uint64_t)(expires_ms - s->hash.clock_ms) : 0;
 }
 
-static enum err count_request(struct limit_state *s, int64_t cost)
+/* Forced costs and refunds could open any number of buckets, so a crowded key groups its requests by time alone. */
+static bool may_join(const struct limit_state *s, const struct limit_bucket *b, size_t buckets)
 {
-    struct command_context *c = s->context;
-    const struct field_write add = { .kind = CHANGE_ADD,
-                                     .ttl_ms = needs_ttl(s) ? (uint64_t)(window_expiry_ms(s->window) - s->now_ms) : 0 };
-    enum err err = command_atomic_begin_writes(c, preflight, s);
-    s->recent[CURRENT].value = cost; /* the write replaces it with the sum */
-    if (err == ERR_OK) err = command_fields_write(c, s->key, &add, &s->recent[CURRENT], 1, &s->hash);
-    for (uint32_t i = 0; err == ERR_OK && i < s->ended_count; i++) {
-        struct member_value field = { .name = window_name(s->ended[i], &s->names[ENDED]) };
-        err = command_fields_write(c, s->key, &(struct field_write){ .kind = CHANGE_DELETE }, &field, 1, &s->hash);
+    const struct limit_request *r = &s->item->request;
+    const int64_t parts = buckets < CROWDED_BUCKETS ? 2 : CROWDED_BUCKETS;
+    if (b->limit == 0 || b->start_ms * parts / r->window_ms != s->now_ms * parts / r->window_ms) return false;
+    if (buckets >= CROWDED_BUCKETS) return true;
+    if (b->limit != r->limit && buckets < FEW_BUCKETS) return false;
+    return b->count > 0 && b->count + r->cost <= (r->limit + BUCKETS_PER_LIMIT - 1) / BUCKETS_PER_LIMIT;
+}
+
+/* The bucket for the request, with its cost as the count. */
+static struct limit_bucket choose_bucket(const struct limit_state *s)
+{
+    const struct limit_request *r = &s->item->request;
+    if (writes_legacy(s))
+        return (struct limit_bucket){ r->window_ms, s->now_ms - s->now_ms % r->window_ms, 0, r->cost };
+    struct limit_buckets live = limit_buckets_in(&s->hash.live);
+    while (live.count > 0 && live.items[live.count - 1].start_ms > s->now_ms) live.count--;
+    const struct limit_bucket *newest = live.count > 0 ? &live.items[live.count - 1] : NULL;
+    if (newest && may_join(s, newest, live.count))
+        return (struct limit_bucket){ r->window_ms, newest->start_ms, newest->limit, r->cost };
+    return (struct limit_bucket){ r->window_ms, s->now_ms, r->limit, r->cost };
+}
+
+static enum err write_bucket(struct limit_state *s, const struct limit_bucket *b, struct field_write write)
+{
+    char room[LIMIT_NAME_BYTES];
+    struct member_value field = { .name = limit_bucket_name(b, room), .value = b->count };
+    return command_fields_write(s->context, s->item->key, &write, &field, 1, &s->hash.key);
+}
+
+/* It deletes last, because a hash without fields would lose its TTL. */
+static enum err add_cost(struct limit_state *s)
+{
+    const struct limit_bucket added = choose_bucket(s);
+    const struct limit_buckets lapsed = limit_buckets_in(&s->hash.lapsed);
+    buffer_bytes(&s->hash.live, bytes_of(&added, sizeof added));
+    if (s->hash.live.failed) return ERR_NOMEM;
+    const struct field_write add = { .kind = CHANGE_ADD, .ttl_ms = needed_ttl_ms(s, added.limit == 0) };
+    enum err err = write_bucket(s, &added, add);
+    REQUIRE(added.start_ms <= s->now_ms && limit_bucket_end_ms(&added) > s->now_ms);
+    for (size_t i = 0; err == ERR_OK && i < lapsed.count; i++) {
+        const struct limit_bucket *b = &lapsed.items[i];
+        const bool is_refilled = b->window_ms == added.window_ms && b->start_ms == added.start_ms;
+        if (!is_refilled) err = write_bucket(s, b, (struct field_write){ .kind = CHANGE_DELETE });
     }
     return err;
 }
 
-static enum err run_limit(struct limit_state *s, const struct limit_request *r, struct limit_result *ret_result)
+/* A refund with a bucket of its own would outlast the estimate, and raise the limit. It comes from the newest buckets,
+ * which keeps the first half of (1) whichever bucket has the estimate. */
+static enum err refund_cost(struct limit_state *s)
 {
-    enum err err = read_state(s);
-    if (err != ERR_OK) return err;
-    const bool is_allowed = r->cost == 0 || amount_used(s) + r->cost <= r->limit;
-    if (!is_allowed) command_record_rejection(s->context, s->key.name);
-    if (is_allowed && r->cost > 0) err = count_request(s, r->cost);
-    if (err != ERR_OK) return err;
-    const int64_t remaining = (int64_t)at_least_zero(r->limit - amount_used(s));
-    const int64_t awaited = is_allowed ? remaining + 1 : r->cost;
-    *ret_result =
-        (struct limit_result){ is_allowed, remaining, awaited > r->limit ? 0 : wait_ms(s, r->limit - awaited) };
-    return ERR_OK;
+    const struct limit_buckets live = limit_buckets_in(&s->hash.live);
+    enum err err = ERR_OK;
+    int64_t rest = -s->item->request.cost;
+    for (size_t i = live.count; err == ERR_OK && i-- > 0;) {
+        struct limit_bucket change = live.items[i];
+        change.count = -clamp(change.count, rest);
+        live.items[i].count += change.count;
+        rest += change.count;
+        if (change.count < 0) err = write_bucket(s, &change, (struct field_write){ .kind = CHANGE_ADD });
+    }
+    return err;
 }
 
-enum err command_limit(struct command_context *c, struct key key, const struct limit_request *request,
-                       struct limit_result *ret_result)
+/* --- A call --- */
+
+/* What the first pass over a batch has found. */
+struct limit_plan {
+    bool is_rejected, writes, sets_ttl, creates_key;
+};
+
+static enum err plan_item(const struct limit_state *s, bool is_forced, struct limit_plan *plan)
 {
+    const struct limit_request *r = &s->item->request;
+    const int64_t used = amount_at(s, s->now_ms);
+    s->item->result.is_allowed = is_forced || r->cost == 0 || used <= r->limit - r->cost;
+    plan->is_rejected |= !s->item->result.is_allowed;
+    if (r->cost == 0 || !s->item->result.is_allowed) return ERR_OK;
+    plan->writes = true;
+    if (r->cost < 0) return s->hash.write_error;
+    plan->sets_ttl |= needed_ttl_ms(s, writes_legacy(s)) > 0;
+    plan->creates_key |= !s->hash.key.exists;
+    return s->hash.live.len == 0 && s->hash.windows_count == LIMIT_WINDOWS_MAX ? ERR_WINDOWS : s->hash.write_error;
+}
+
+/* A key that exists goes on at the memory limit, since the number of its buckets is bounded. */
+static enum err preflight(void *context, struct write_limits limits)
+{
+    const struct limit_plan *plan = context;
+    if (limits.refuses_ttls && plan->sets_ttl) return ERR_SKEWED;
+    return limits.refuses_new_keys && plan->creates_key ? ERR_NOMEM : ERR_OK;
+}
+
+/* -1 after a rejection. */
+static int64_t requests_left(const struct limit_item *item)
+{
+    return item->result.is_allowed ? item->result.remaining / (item->request.cost > 0 ? item->request.cost : 1) : -1;
+}
+
+static bool is_tighter(const struct limit_item *a, const struct limit_item *b)
+{
+    if (requests_left(a) != requests_left(b)) return requests_left(a) < requests_left(b);
+    return a->result.reset_ms > b->result.reset_ms;
+}
+
+static enum err run_batch(struct limit_state *s, struct limit_batch *batch)
+{
+    struct limit_plan plan = { 0 };
+    enum err err = ERR_OK;
+    for (uint32_t i = 0; err == ERR_OK && i < batch->count; i++) {
+        struct limit_item *item = &batch->items[batch->decisive = i];
+        err = command_check_key(s->context, item->request.cost != 0 ? RIGHT_WRITE : RIGHT_READ, item->key.name);
+        if (err == ERR_OK) err = read_state(s, item);
+        if (err == ERR_OK) err = plan_item(s, batch->is_forced, &plan);
+    }
+    if (err == ERR_OK && plan.writes && !plan.is_rejected)
+        err = command_atomic_begin_writes(s->context, preflight, &plan);
+    for (uint32_t i = 0; err == ERR_OK && i < batch->count; i++) {
+        struct limit_item *item = &batch->items[i];
+        if (batch->count > 1) err = read_state(s, item); /* an earlier item may have written to the same key */
+        if (err == ERR_OK && !plan.is_rejected && item->request.cost != 0)
+            err = item->request.cost > 0 ? add_cost(s) : refund_cost(s);
+        if (err == ERR_OK) set_result(s, item->result.is_allowed);
+        if (i == 0 || err != ERR_OK || is_tighter(item, &batch->items[batch->decisive])) batch->decisive = i;
+    }
+    if (err == ERR_OK && plan.is_rejected) command_record_rejection(s->context, batch->items[batch->decisive].key.name);
+    return err;
+}
+
+enum err command_limit(struct command_context *c, struct limit_batch *batch)
+{
+    REQUIRE(batch->count > 0 && batch->count <= LIMITS_MAX);
     const bool has_own_section = !c->is_atomic;
-    enum err err = command_check_key(c, request->cost > 0 ? RIGHT_WRITE : RIGHT_READ, key.name);
-    if (err == ERR_OK && has_own_section) err = command_atomic_begin(c, command_lock_of(c, key.hash), NULL, NULL);
-    if (err != ERR_OK) return err;
-    struct limit_state s = { .context = c, .key = key, .now_ms = (int64_t)keyspace_clock_ms(c->service->keyspace) };
-    s.window = (struct window){ request->window_ms, s.now_ms / request->window_ms };
     const uint64_t wait_commit = c->wait_commit;
-    err = run_limit(&s, request, ret_result);
+    lock_set locks = 0;
+    for (struct limit_item *item = batch->items; item < batch->items + batch->count; item++) {
+        item->key = command_key(c, item->key.name);
+        locks |= command_lock_of(c, item->key.hash);
+    }
+    enum err err = has_own_section ? command_atomic_begin(c, locks, NULL, NULL) : ERR_OK;
+    if (err != ERR_OK) return err;
+    struct limit_state s = { .context = c };
+    err = run_batch(&s, batch);
+    limit_hash_release(&s.hash);
     /* This error returns no count, so it need not wait for a commit that the full disk holds up. */
-    if (err == ERR_FULL && has_own_section) c->wait_commit = wait_commit;
+    if (err == ERR_FULL && has_own_section)
+        c->wait_commit = wait_commit;
+    else if (batch->skips_sync)
+        command_skip_sync(c, wait_commit);
     if (has_own_section) command_atomic_end(c);
+    return err;
+}
+
+enum err command_limit_describe(struct command_context *c, struct key key, struct limit_batch *ret_batch)
+{
+    struct limit_state s = { .context = c };
+    enum err err = limit_hash_read(&s.hash, c, key, 0);
+    struct limit_batch batch = { .count = s.hash.windows_count };
+    for (uint32_t i = 0; i < batch.count; i++)
+        batch.items[i] = (struct limit_item){ .key = key, .request.window_ms = s.hash.windows_ms[i] };
+    for (uint32_t i = 0; err == ERR_OK && i < batch.count; i++) {
+        err = read_state(&s, &batch.items[i]);
+        const struct limit_buckets live = limit_buckets_in(&s.hash.live);
+        if (err != ERR_OK || live.count == 0) continue;
+        batch.items[i].request.limit = live.items[live.count - 1].limit;
+        set_result(&s, true);
+    }
+    limit_hash_release(&s.hash);
+    if (err == ERR_OK) *ret_batch = batch;
     return err;
 }

@@ -1,33 +1,59 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* limit: a sliding-window rate limit in one hash, for any protocol (docs/reference/limits.md).
+/* limit: sliding-window rate limits, for any protocol (docs/reference/limits.md).
  *
- * Windows start at multiples of their length since 1970. Each has a field, such as "1m:29979365", that counts what it
- * has admitted. The amount in use is the current window's count, plus the previous one's in proportion to the part of
- * that window that is less than one length ago, rounded up.
+ * A limit is a log of admitted requests, grouped into buckets (limit_hash.h). A bucket counts for one window from its
+ * first request. A request joins the newest bucket if that began in the same half of a window since 1970, and stays
+ * within a tenth of the limit, rounded up. Otherwise it opens a bucket.
  *
- *  (1) A field is only incremented, and is deleted once its window has no weight. So the counts of all nodes add up.
- *  (2) A rejection, a read and an error write nothing.
- *  (3) The key lives until its newest count has no weight. Of two concurrent TTLs the later wins, so with several
- *      lengths in one key, this holds only while the nodes see each other's writes.
- *  (4) Unless other requests are admitted meanwhile, a rejected request is admitted after reset_ms, and not earlier.
- *  (5) A node whose clock is behind uses the newest window in the key, if that starts within a minute. */
+ *  (1) No request counts for longer than a window, so a client within its limit is never refused. Only the later
+ *      requests of one bucket can have lapsed early, so no window admits more than 1.1 times the limit.
+ *  (2) A bucket is only incremented, and is deleted once it counts nothing. So the counts of all nodes add up.
+ *  (3) A call counts in all its limits or in none. A rejection, a read and an error write nothing.
+ *  (4) The key lives until its newest bucket has lapsed. Of two concurrent TTLs the later wins, so if separate calls
+ *      use different windows in one key, this holds only while the nodes see each other's writes.
+ *  (5) Unless other requests are admitted meanwhile, a rejected request is admitted after reset_ms, and not earlier.
+ *      But reset_ms is at most the window, even if a legacy bucket or another node's clock makes the wait longer.
+ *  (6) A node whose clock is behind takes the start of the newest bucket as the time, if that is within a minute. */
 #ifndef QUIPU_COMMAND_LIMIT_H
 #define QUIPU_COMMAND_LIMIT_H
 
-#include "command/counter.h"
+#include "command/limit_hash.h"
+
+#define LIMITS_MAX 16u /* in one call */
+#define LIMITS_COUNT_TEXT "a call takes 1 to 16 limits"
 
 struct limit_request {
     int64_t limit, window_ms, cost;
 };
 
 struct limit_result {
-    bool is_allowed; /* always, for a cost of 0 */
-    int64_t remaining;
+    bool is_allowed; /* by this limit; always, for a cost of 0 and in a forced call */
+    int64_t used, remaining;
     int64_t reset_ms; /* until a rejected cost fits, or else until `remaining` rises; 0 if nothing is in use */
 };
 
-/* Returns NULL, or what is wrong. cost.ptr is NULL for the default. */
-const char *limit_parse(struct bytes limit, struct bytes window, struct bytes cost, struct limit_request *ret_request);
+struct limit_item {
+    struct key key; /* command_limit sets its hash */
+    struct limit_request request;
+    struct limit_result result;
+};
+
+struct limit_batch {
+    bool is_forced;  /* costs count even above the limit, and may be negative */
+    bool skips_sync; /* command_skip_sync */
+    uint32_t count;
+    struct limit_item items[LIMITS_MAX];
+    /* A result: the item that has failed; or else the one that rejects for longest; or else the one with room for the
+     * fewest further requests. Its result is that of the call. */
+    uint32_t decisive;
+};
+
+/* A limit's arguments as text. cost.ptr is NULL for the default. */
+struct limit_arguments {
+    struct bytes limit, window, cost;
+};
+/* Call after setting is_forced. The batch borrows the key. Returns NULL, or what is wrong. */
+const char *limit_batch_add(struct limit_batch *batch, struct bytes key, struct limit_arguments arguments);
 
 /* The level of a request that names none itself. `level` is that of the client's other requests. */
 static inline enum consistency limit_level(const struct command_context *c, enum consistency level)
@@ -35,9 +61,11 @@ static inline enum consistency limit_level(const struct command_context *c, enum
     return c->has_chosen_level || level > CONSISTENCY_EXACT ? level : CONSISTENCY_EXACT;
 }
 
-/* Runs in the caller's atomic section, or else in its own. Fails like command_fields_write and command_atomic_begin,
- * and with ERR_WRONG_TYPE for a hash that has other fields. */
-MUST_USE enum err command_limit(struct command_context *c, struct key key, const struct limit_request *request,
-                                struct limit_result *ret_result);
+/* Sets the batch's results. Runs in the caller's atomic section, or else in its own. Fails like limit_hash_read,
+ * command_fields_write and command_atomic_begin, and with ERR_WINDOWS if a key has no room for another window. */
+MUST_USE enum err command_limit(struct command_context *c, struct limit_batch *batch);
+/* Reads each window in use in the key, with the limit of its newest bucket, which is 0 for a legacy bucket. Fails like
+ * limit_hash_read. */
+MUST_USE enum err command_limit_describe(struct command_context *c, struct key key, struct limit_batch *ret_batch);
 
 #endif

@@ -22,6 +22,7 @@ command_sources = files(
   'key_locks.c',
   'key_ranking.c',
   'limit.c',
+  'limit_hash.c',
   'listing.c',
   'memory.c',
   'metric.c',

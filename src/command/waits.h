@@ -81,11 +81,18 @@ struct wait_queue_options {
     bool (*is_closed)(void *connection); /* closed by the client? Called with blocked.wake_context */
 };
 
+/* For command_skip_sync: the highest commits that replies have not waited for, by periods of time. */
+struct skipped_syncs {
+    uint64_t period;
+    uint64_t latest, previous, overdue; /* up to this period, the one before it, and the one before that */
+};
+
 /* One per worker. */
 struct wait_queue {
     struct wait_queue_options options;
     struct wait_list lists[WAIT_KINDS];
     struct wait_times times;
+    struct skipped_syncs skipped;
     void (*deferred)(void *context); /* the worker's own work that waits at the strict gate; NULL: none */
     void *deferred_context;
     bool keeps_lock; /* it holds the region lock for clients that wait at that gate, or they would never have both */

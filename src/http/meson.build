@@ -2,6 +2,7 @@
 http_sources = files(
   'answer.c',
   'batch_ids.c',
+  'client_key.c',
   'credentials.c',
   'exchange.c',
   'grammar.c',
@@ -9,6 +10,7 @@ http_sources = files(
   'idempotency_key.c',
   'json.c',
   'key_json.c',
+  'limit_json.c',
   'precondition.c',
   'query.c',
   'redis_call.c',

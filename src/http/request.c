@@ -3,14 +3,12 @@
 
 #include "http/grammar.h"
 
-#include <gnutls/crypto.h>
-
 #define STORE_BYTES_KEPT (4u << 10)
 #define EXTENSION_BYTES_MAX (64u << 10)
 
 /* Fields */
 
-static enum fault request_refuse(struct request *r, enum fault fault, const char *detail)
+enum fault request_refuse(struct request *r, enum fault fault, const char *detail)
 {
     r->detail = detail;
     return fault;
@@ -123,16 +121,6 @@ static enum fault take_idempotency_key(struct request *r, struct bytes value)
     return FAULT_NONE;
 }
 
-static enum fault take_client(struct request *r, struct bytes value)
-{
-    uint8_t digest[32];
-    if (r->has_client) return request_refuse(r, FAULT_MALFORMED, "duplicate Quipu-Key header");
-    if (gnutls_hash_fast(GNUTLS_DIG_SHA256, value.ptr, value.len, digest) != 0) return FAULT_MEMORY;
-    memcpy(r->client, digest, sizeof r->client);
-    r->has_client = true;
-    return FAULT_NONE;
-}
-
 static enum fault take_reply_encoding(struct request *r, struct bytes value)
 {
     r->wants_base64 = bytes_equal_folded(value, "base64");
@@ -191,7 +179,6 @@ static enum fault take_field(struct request *r)
         { NAME("if-none-match"), take_if_none_match },
         { NAME("authorization"), take_authorization },
         { NAME("idempotency-key"), take_idempotency_key },
-        { NAME("quipu-key"), take_client },
         { NAME("upstash-encoding"), take_reply_encoding },
     };
     if (!r->name_complete) return FAULT_NONE;

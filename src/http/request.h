@@ -50,7 +50,7 @@ struct request {
     uint8_t tags_len;
     struct idempotency_key key;
     bool has_client;
-    uint8_t client[16]; /* the start of the SHA-256 digest of Quipu-Key, which may be a secret */
+    uint8_t client[16]; /* the start of the SHA-256 digest of the client's key (client_key.h) */
     const char *detail; /* of the fault, if its title is not enough */
 
     /* Private to request.c */
@@ -72,6 +72,9 @@ static inline bool request_is_conditional(const struct request *r)
 {
     return r->if_match != MATCH_NOT_GIVEN || r->if_none_match != MATCH_NOT_GIVEN;
 }
+
+/* Stores the detail, and returns the fault. */
+enum fault request_refuse(struct request *r, enum fault fault, const char *detail);
 
 /* Whether If-None-Match has this entity tag, given with its quotes. Uses weak comparison, as for a GET. */
 bool request_has_tag(const struct request *r, const char *tag);

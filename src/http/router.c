@@ -38,9 +38,10 @@ static void probe_root(struct exchange *x)
 
 /* Each command checks the right that it needs. */
 #define REDIS_ROUTE .runs_commands = true, .has_db = true, .needs_body = true, .write_right = RIGHT_READ
-#define BUDGET_ROUTE                                                                                                   \
+#define CONDITIONAL_ROUTE                                                                                              \
     .needs_data = true, .parses_first = true, .has_db = true, .read_right = RIGHT_READ, .write_right = RIGHT_WRITE
-#define BUDGET_STEP .needs_body = true, BUDGET_ROUTE
+#define BUDGET_STEP .needs_body = true, CONDITIONAL_ROUTE
+#define LIMIT_OPTIONS "force, sync, status, key_header, ipv6_prefix"
 
 static const struct route routes[] = {
     { "/increment", STYLE_BASIC, .post = basic_increment, .parses_first = true, .needs_body = true, .has_acks = true,
@@ -55,9 +56,10 @@ static const struct route routes[] = {
     { "/v1/redis", STYLE_REDIS, .post = route_redis, REDIS_ROUTE },
     { "/v1/redis/pipeline", STYLE_REDIS, .post = route_redis_pipeline, REDIS_ROUTE },
     { "/v1/redis/multi-exec", STYLE_REDIS, .post = route_redis_transaction, REDIS_ROUTE },
-    { "/v1/limits/{}", STYLE_PROBLEM, .get = route_limit, .post = route_limit, .query = "limit, window, cost, status",
-      .get_writes = true, .needs_data = true, .parses_first = true, .has_db = true, .read_right = RIGHT_READ,
-      .write_right = RIGHT_WRITE },
+    { "/v1/limits/{}", STYLE_PROBLEM, .get = route_limit, .post = route_limit, .get_writes = true, .repeats = true,
+      .query = "limit, window, cost, " LIMIT_OPTIONS, CONDITIONAL_ROUTE },
+    { "/v1/limits", STYLE_PROBLEM, .post = route_limits, .needs_body = true, .query = LIMIT_OPTIONS,
+      CONDITIONAL_ROUTE },
     { "/v1/counters/{}/drain", STYLE_PROBLEM, .post = route_drain, .is_node_local = true, .has_db = true,
       .needs_data = true, .has_acks = true, .write_right = RIGHT_WRITE },
     { "/v1/counters/{}/explain", STYLE_PROBLEM, .get = route_explain, .is_node_local = true, .has_db = true,
@@ -103,10 +105,10 @@ static const struct route routes[] = {
     { "/v1/budgets/{}/topup", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
     { "/v1/budgets/{}/refund", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
     { "/v1/budgets/{}/charge", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
-    { "/v1/budgets/{}/history", STYLE_PROBLEM, .get = route_budget, .query = "limit, cursor", BUDGET_ROUTE },
+    { "/v1/budgets/{}/history", STYLE_PROBLEM, .get = route_budget, .query = "limit, cursor", CONDITIONAL_ROUTE },
     { "/v1/budgets/{}", STYLE_PROBLEM, .get = route_budget, .put = route_budget, .delete = route_budget, .query = "cap",
-      BUDGET_ROUTE },
-    { "/v1/budgets", STYLE_PROBLEM, .get = route_budget, .query = "match, prefix, limit, cursor", BUDGET_ROUTE },
+      CONDITIONAL_ROUTE },
+    { "/v1/budgets", STYLE_PROBLEM, .get = route_budget, .query = "match, prefix, limit, cursor", CONDITIONAL_ROUTE },
     { "/v1/watch", STYLE_PROBLEM, .get = watch_get, .has_db = true, .needs_data = true, .query = "name, prefix, types",
       .repeats = true, .read_right = RIGHT_READ },
     { "/v1/top", STYLE_PROBLEM, .get = route_top, .parses_first = true, .has_db = true,
@@ -231,7 +233,7 @@ static bool check_query(struct exchange *x, const struct route *route)
     const char *common = route->has_db ? "db, consistency" : uses_counters(route) ? "consistency" : NULL;
     struct bytes rest = query;
     struct parameter parameter;
-    char detail[160];
+    char detail[192];
     while (strncmp(route->path, "/v1/", 4) == 0 && query_next(&rest, &parameter)) {
         const struct bytes name = parameter.name;
         const int shown = name.len < 40 ? (int)name.len : 40;

@@ -10,6 +10,7 @@
 #include "base/buffer_move.h"
 #include "command/audit.h"
 #include "command/jobs.h"
+#include "http/client_key.h"
 #include "http/credentials.h"
 #include "http/exchange.h"
 #include "http/grammar.h"
@@ -452,10 +453,12 @@ static bool step_head(struct http_session *s, struct feed_state *f)
     }
     if (at_start && f->rest.len == 1 && f->rest.ptr[0] == '\r') return false;
     const struct bytes line = at_start ? header_cache_match(&s->header_cache, f->rest) : bytes_of(NULL, 0);
+    const struct bytes input = f->rest;
     bool end = line.len > 0;
     enum fault fault = end ? session_read_cached(s, f, line) : head_scan(&s->scan, f->rest, &end);
     if (fault == FAULT_NONE && !end) return false;
     if (fault == FAULT_NONE && line.len == 0) fault = session_read_head(s, f);
+    if (fault == FAULT_NONE) fault = client_key_read(&s->request, bytes_of(input.ptr, input.len - f->rest.len));
     if (fault != FAULT_NONE) {
         session_refuse(s, fault, f);
     } else if (s->context.service->site->access) {

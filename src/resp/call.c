@@ -91,12 +91,12 @@ static void execute(struct resp_session *s, const struct request *q, const struc
 static void record_requests(struct resp_session *s, const struct request *q, const struct command *c)
 {
     if (!command_has_keys(c) || is_retried(s)) return;
-    if (c->key_first == c->key_last && !command_counts_keys(c)) {
+    if (c->key_first == c->key_last && !command_finds_keys(c)) {
         command_record_request(&s->context, request_arg(q, (uint32_t)c->key_first));
         return;
     }
     const struct key_range keys = request_keys(q, c);
-    for (uint32_t i = keys.first; i < keys.end; i = key_range_next(keys, i))
+    for (uint32_t i = keys.first; i < keys.end; i = key_range_next(q, keys, i))
         command_record_request(&s->context, request_arg(q, i));
 }
 

@@ -24,7 +24,7 @@ void claimant_list_keys(struct command_context *context, const void *request)
     const struct claimant *r = request;
     const struct key_range keys = request_keys(r->request, r->command);
     const enum claim_mode shared = r->command->flags & COMMAND_WRITE ? CLAIM_UPDATE : CLAIM_READ;
-    for (uint32_t i = keys.first; i < keys.end; i = key_range_next(keys, i)) {
+    for (uint32_t i = keys.first; i < keys.end; i = key_range_next(r->request, keys, i)) {
         const bool is_exclusive = r->replaces && !command_only_reads(r->command, i);
         command_claim_key(context, request_arg(r->request, i), is_exclusive ? CLAIM_EXCLUSIVE : shared);
     }

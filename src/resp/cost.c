@@ -90,7 +90,7 @@ static void add_keys(struct estimate *e, const struct request *q)
     const struct key_range keys = request_keys(q, c);
     const bool is_record = !(c->categories & (CATEGORY_STRING | CATEGORY_KEYSPACE)); /* it may name a new bucket */
     const bool removes_range = c->categories & CATEGORY_SORTEDSET && !(c->flags & COMMAND_DENYOOM); /* of any size */
-    for (uint32_t i = keys.first; i < keys.end; i = key_range_next(keys, i)) {
+    for (uint32_t i = keys.first; i < keys.end; i = key_range_next(q, keys, i)) {
         const bool is_source = command_only_reads(c, i);
         const struct planned_write write = {
             .text_len = key_text_len(q, i),

@@ -28,7 +28,7 @@ static void executor_begin(struct resp_session *s, const struct command_context 
     s->context.db = owner->db;
     s->context.has_chosen_level = owner->has_chosen_level;
     s->context.has_replay = s->context.waits.fell_back = s->has_synced_scripts = false;
-    s->first_commit = s->last_commit = 0;
+    s->first_commit = s->last_commit = s->context.skipped_commit = 0;
 }
 
 static bool executor_fell_back(const struct resp_session *s)

@@ -24,6 +24,7 @@ struct key_range request_keys(const struct request *q, const struct command *c)
         return c->key_first > 0 ? (struct key_range){ 1, end, 1, count_at }
                                 : (struct key_range){ count_at + 1, end, 1, 0 };
     }
+    if (c->traits & TRAIT_CHECKS_LIMIT) return (struct key_range){ 1, q->argc, STEP_TO_LIMIT, 0 };
     if (c->key_first == 0) return (struct key_range){ .step = 1 };
     return (struct key_range){ (uint32_t)c->key_first, c->key_last < 0 ? q->argc : (uint32_t)c->key_last + 1,
                                c->key_step, 0 };
@@ -33,7 +34,7 @@ void request_route_keys(struct key_route *route, const struct resp_session *s, c
                         const struct command *c)
 {
     const struct key_range keys = request_keys(q, c);
-    for (uint32_t i = keys.first; i < keys.end; i = key_range_next(keys, i)) {
+    for (uint32_t i = keys.first; i < keys.end; i = key_range_next(q, keys, i)) {
         if (!key_is_placeholder(c, request_arg(q, i))) key_route_add(route, s->service->shard_table, request_arg(q, i));
     }
 }
@@ -82,7 +83,7 @@ bool request_would_create(struct resp_session *s, const struct request *q)
     if (c->categories & CATEGORY_HASH) return would_grow_hash(s, q);
     if (copies_text(s, q)) return true;
     const struct key_range keys = request_keys(q, q->command);
-    for (uint32_t i = keys.first; i < keys.end; i = key_range_next(keys, i)) {
+    for (uint32_t i = keys.first; i < keys.end; i = key_range_next(q, keys, i)) {
         if (command_would_grow(&s->context, request_arg(q, i), stored_text_len(q, i))) return true;
     }
     return false;
@@ -90,10 +91,10 @@ bool request_would_create(struct resp_session *s, const struct request *q)
 
 lock_set request_key_locks(const struct resp_session *s, const struct request *q, const struct command *c)
 {
-    if (q->hash != 0 && !command_counts_keys(c)) return command_lock_of(&s->context, q->hash);
+    if (q->hash != 0 && !command_finds_keys(c)) return command_lock_of(&s->context, q->hash);
     const struct key_range keys = request_keys(q, c);
     lock_set locks = 0;
-    for (uint32_t i = keys.first; i < keys.end; i = key_range_next(keys, i))
+    for (uint32_t i = keys.first; i < keys.end; i = key_range_next(q, keys, i))
         locks |= command_lock_of(&s->context, command_hash(&s->context, request_arg(q, i)));
     return locks;
 }

@@ -6,15 +6,20 @@
 #include "resp/handler.h"
 
 #define SCRIPT_FIRST_KEY 3u /* EVAL script count key... */
+#define LIMIT_WORDS 3u      /* key limit window */
+#define STEP_TO_LIMIT 0u    /* as a step: each further key follows the word LIMIT */
 
 /* The arguments first, first + step and so on, below end, except for `gap` unless that is 0. */
 struct key_range {
     uint32_t first, end, step, gap;
 };
 
-static inline uint32_t key_range_next(struct key_range keys, uint32_t index)
+static inline uint32_t key_range_next(const struct request *q, struct key_range keys, uint32_t index)
 {
-    return index + keys.step + (index + keys.step == keys.gap);
+    if (keys.step != STEP_TO_LIMIT) return index + keys.step + (index + keys.step == keys.gap);
+    index += LIMIT_WORDS;
+    while (index < keys.end && !arg_is(request_arg(q, index), "limit")) index++;
+    return index + 1;
 }
 
 /* c is the request's command or subcommand, and its arity has been checked. An invalid key count gives no keys. */

@@ -105,7 +105,7 @@ void resp_session_free(struct resp_session *s)
 static void record_wait_commit(struct resp_session *s)
 {
     if (s->context.wait_commit > s->last_commit) s->last_commit = s->context.wait_commit;
-    if (s->first_commit == 0) s->first_commit = s->context.wait_commit;
+    if (s->first_commit == 0) s->first_commit = greater(s->context.wait_commit, s->context.skipped_commit);
 }
 
 /* --- Dispatch --- */

@@ -464,7 +464,7 @@ static const struct command commands[] = {
       ABOUT("0.1.0", "server", "Hands this node's data to its peers, leaves the cluster and stops.") },
     { NAME("quipu.limit"), NEEDS(WRITE), .arity = -4, .flags = FAST_WRITE | COMMAND_NOSCRIPT, ONE_KEY,
       .traits = TRAIT_CHECKS_LIMIT | TRAIT_SETS_TTL, .handler = quipu_limit,
-      ABOUT("0.7.0", "generic", "Counts a request if a sliding-window rate limit admits it.") },
+      ABOUT("0.7.0", "generic", "Counts a request if all its sliding-window rate limits admit it.") },
     { NAME("quipu.local"), NEEDS(READ), .arity = 1, .flags = CONNECTION | COMMAND_NOSCRIPT,
       .categories = CATEGORY_CONNECTION, .traits = TRAIT_NEEDS_CONNECTION, .handler = quipu_local,
       ABOUT("0.3.0", "connection", "Runs this connection's commands on this node, without redirects.") },

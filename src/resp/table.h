@@ -134,7 +134,14 @@ static inline bool command_counts_keys(const struct command *c)
     return c->flags & COMMAND_MOVABLEKEYS && !(c->traits & TRAIT_RUNS_SCRIPT);
 }
 
-/* The index of the argument with that count. */
+/* Whether it may have keys beyond key_last. QUIPU.LIMIT is not MOVABLEKEYS, since its first key is enough to route it,
+ * and cluster clients would ask the server for the keys of each call. */
+static inline bool command_finds_keys(const struct command *c)
+{
+    return command_counts_keys(c) || c->traits & TRAIT_CHECKS_LIMIT;
+}
+
+/* For command_counts_keys: the index of the argument with the count. */
 static inline uint32_t command_count_index(const struct command *c)
 {
     return (uint32_t)c->key_first + 1;

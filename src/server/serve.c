@@ -27,6 +27,7 @@
 #include "resp/executor.h"
 #include "resp/shared.h"
 #include "server/boot.h"
+#include "server/limit_upgrade.h"
 #include "server/reload.h"
 #include "server/scaling.h"
 #include "server/service.h"
@@ -136,6 +137,7 @@ static void report_view(void *context, const struct view *view)
 {
     struct serve *s = context;
     failover_observe(&s->server.resp->failover, view, clock_ms());
+    limit_upgrade_observe(&s->server.has_legacy_limits, view);
     if (step_down_is_active(&s->step_down)) loop_wake(&s->report);
 }
 
@@ -449,6 +451,7 @@ static enum err make_node_thread_and_writer(struct serve *s)
     server->admission = node_admission(s->boot.node);
     server->strict_gate = node_strict_gate(s->boot.node);
     server->files = s->boot.files;
+    atomic_init(&server->has_legacy_limits, server->files && limit_upgrade_begin(files_directory(server->files)));
     struct node_thread_options node_thread = {
         .node = s->boot.node,
         .tls = server->tls,

@@ -22,6 +22,7 @@ struct server {
     const struct settings *settings;
     struct keyspace *keyspace;
     const atomic_bool *is_loading;
+    atomic_bool has_legacy_limits; /* limit_upgrade.h */
     struct admission admission;
     struct strict_gate *strict_gate;
     struct node_thread *node_thread;

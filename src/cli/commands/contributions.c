@@ -123,8 +123,10 @@ static void put_parts(struct output *out, const json_t *parts)
 
 static void put_explanation(struct output *out, const json_t *key)
 {
-    const json_t *parts = json_object_get(key, "parts");
+    const json_t *parts = json_object_get(key, "parts"), *limits = json_object_get(key, "limits");
     put_line(out, "type", key, "type");
+    for (size_t i = 0; i < json_array_size(limits); i++) put_line(out, "limit", json_array_get(limits, i), "summary");
+    if (limits && json_array_size(limits) == 0) buffer_printf(&out->text, LABEL "nothing is in use\n", "limit");
     put_line(out, "value", key, parts ? "value_string" : "value");
     put_line(out, "base64", key, "value_base64");
     put_line(out, "length", key, "length");
@@ -134,7 +136,7 @@ static void put_explanation(struct output *out, const json_t *key)
     if (parts) put_parts(out, parts);
 }
 
-/* Only numbers have contributions. For other keys it prints the type, size and TTL. */
+/* Only numbers have contributions. For other keys it prints the type, size and TTL, and a rate limit's usage. */
 int subcommand_explain(const struct options *o, struct output *out)
 {
     bool is_missing = false, is_other_type = false;

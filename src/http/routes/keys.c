@@ -2,6 +2,7 @@
 /* Keys of any type: /v1/keys/{name}, and increments of decimals. */
 #include "command/sorted_sets.h"
 #include "http/key_json.h"
+#include "http/limit_json.h"
 #include "http/precondition.h"
 #include "http/query.h"
 #include "http/routes/key_body.h"
@@ -41,7 +42,8 @@ static bool begin_key(const struct key_page *page, enum err err, const struct re
     }
     buffer_u8(&x->answer->body, '{');
     key_write(&x->answer->body, page->key.name, reading, value, TEXT_BYTES_MAX);
-    return true;
+    const bool may_be_limit = reading->type == KEY_HASH && reading->expires_ms > 0;
+    return !may_be_limit || exchange_succeeded(x, limits_write_usage(x->context, &x->answer->body, page->key));
 }
 
 static void add_member(struct buffer *body, struct bytes name, const struct bytes *value)

@@ -1,16 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* /v1/limits/{name}: a rate limit for clients and for proxies. All arguments are in the query, and a proxy may have
- * copied a visitor's headers, so only Quipu-Key counts. */
-#include "command/limit.h"
+/* Rate limits. /v1/limits takes a list in the body. /v1/limits/{name} takes all arguments in the query, because a proxy
+ * may have copied a visitor's body and headers; only the header of client_key.h counts. */
 #include "http/exchange.h"
+#include "http/limit_json.h"
 #include "http/query.h"
 
 #include <inttypes.h>
+#include <stdio.h>
+
+#define BODY_TEXT "the body must be {\"limits\":[...]}, and may also have the booleans force and sync"
 
 struct limit_call {
-    struct name key;
-    struct limit_request request;
-    bool serves_nginx; /* status=403 */
+    struct limit_batch batch;
+    bool has_list;     /* the limits are in the body */
+    bool serves_proxy; /* status=403 */
 };
 
 /* --- Requests. The functions return false after answering. --- */
@@ -21,44 +24,124 @@ static bool refuse(struct exchange *x, const char *detail)
     return false;
 }
 
-/* ptr is NULL if it is absent. */
-static struct bytes parameter(const struct exchange *x, const char *name)
+static bool refuse_item(struct exchange *x, enum fault fault, uint32_t index, const char *cause)
+{
+    char detail[256];
+    snprintf(detail, sizeof detail, "limits[%u]: %s", index, cause);
+    answer_fail(x->answer, fault, detail);
+    return false;
+}
+
+/* A parameter with two possible values. `usual` is the default. */
+static bool read_choice(struct exchange *x, const char *name, const char *usual, const char *other, bool *is_other)
 {
     uint32_t times;
+    char detail[64];
     const struct bytes value = query_find(x->request->query, bytes_of_text(name), &times);
-    return times == 0 ? bytes_of(NULL, 0) : value.len == 0 ? bytes_of_text("") : value;
+    *is_other = bytes_equal_folded(value, other);
+    if (times == 0 || (times == 1 && (*is_other || bytes_equal_folded(value, usual)))) return true;
+    snprintf(detail, sizeof detail, "%s must be %s or %s, and be given once", name, usual, other);
+    return refuse(x, detail);
 }
 
-/* With Quipu-Key, the key is the name, a colon and the digest in hexadecimal. */
-static bool read_key(struct exchange *x, struct name *key)
+static bool read_options(struct exchange *x, struct limit_call *call)
+{
+    x->level = limit_level(x->context, x->level);
+    return read_choice(x, "status", "429", "403", &call->serves_proxy) &&
+           read_choice(x, "force", "false", "true", &call->batch.is_forced) &&
+           read_choice(x, "sync", "true", "false", &call->batch.skips_sync);
+}
+
+/* Turns a limit's name into its key. With a client, that has a colon and the digest in hexadecimal appended. */
+static bool read_key(struct exchange *x, struct name *name)
 {
     const struct request *r = x->request;
-    if (!exchange_decode(x, x->segment, false, key)) return false;
     if (r->has_client) {
-        if (key->len + 1 + 2 * sizeof r->client > sizeof key->ptr)
-            return refuse(x, "with Quipu-Key, a limit's name has at most 991 bytes");
-        key->ptr[key->len++] = ':';
+        if (name->len + 1 + 2 * sizeof r->client > sizeof name->ptr)
+            return refuse(x, "with Quipu-Key or key_header, a limit's name has at most 991 bytes");
+        name->ptr[name->len++] = ':';
         for (size_t i = 0; i < 2 * sizeof r->client; i++)
-            key->ptr[key->len++] = (uint8_t) "0123456789abcdef"[r->client[i / 2] >> (i % 2 ? 0 : 4) & 15];
+            name->ptr[name->len++] = (uint8_t) "0123456789abcdef"[r->client[i / 2] >> (i % 2 ? 0 : 4) & 15];
     }
-    return exchange_permits(x, bytes_of(key->ptr, key->len));
+    return exchange_permits_item(x, bytes_of(name->ptr, name->len));
 }
 
-static bool read_arguments(struct exchange *x, struct limit_call *call)
+/* Returns how often the parameter occurs. */
+static uint32_t query_values(const struct exchange *x, const char *name, struct bytes values[LIMITS_MAX])
+{
+    uint32_t count = 0;
+    struct bytes query = x->request->query;
+    for (struct parameter p; query_next(&query, &p);) {
+        if (bytes_equal(p.name, bytes_of_text(name)) && count++ < LIMITS_MAX) values[count - 1] = p.value;
+    }
+    return count;
+}
+
+/* The nth limit has the nth window, and the nth or the only cost. */
+static bool read_query(struct exchange *x, struct bytes key, struct limit_batch *batch)
 {
     const struct request *r = x->request;
-    const char *error =
-        limit_parse(parameter(x, "limit"), parameter(x, "window"), parameter(x, "cost"), &call->request);
-    if (error) return refuse(x, error);
-    const struct bytes status = parameter(x, "status");
-    call->serves_nginx = bytes_equal(status, bytes_of_text("403"));
-    if (status.ptr && !call->serves_nginx && !bytes_equal(status, bytes_of_text("429")))
-        return refuse(x, "status must be 429 or 403");
-    /* To read instead would admit every visitor for which a proxy sends no key. */
-    if (r->method != METHOD_POST && !r->has_client && call->request.cost > 0)
-        return refuse(x, "GET counts only with the header Quipu-Key; use POST, or read the limit with cost=0");
+    struct bytes limits[LIMITS_MAX], windows[LIMITS_MAX], costs[LIMITS_MAX] = { 0 };
+    const uint32_t count = query_values(x, "limit", limits), costs_count = query_values(x, "cost", costs);
     if (r->method == METHOD_POST && r->body.len > 0 && !bytes_equal(r->body, bytes_of_text("{}")))
-        return refuse(x, "a limit takes no body; put limit, window and cost into the query");
+        return refuse(x, "this route takes no body; use the query, as in ?limit=100&window=60s, or POST /v1/limits");
+    if (count == 0) return refuse(x, "limit must be given; use the query, as in ?limit=100&window=60s");
+    if (count > LIMITS_MAX) return refuse(x, LIMITS_COUNT_TEXT);
+    if (query_values(x, "window", windows) != count)
+        return refuse(x, "window must be in the query once for each limit");
+    if (costs_count > 1 && costs_count != count) return refuse(x, "cost must be given once, or once for each limit");
+    for (uint32_t i = 0; i < count; i++) {
+        const struct limit_arguments arguments = { limits[i], windows[i], costs[costs_count > 1 ? i : 0] };
+        const char *error = limit_batch_add(batch, key, arguments);
+        if (error) return count > 1 ? refuse_item(x, FAULT_INVALID, i, error) : refuse(x, error);
+        /* To read instead would admit every visitor for which a proxy sends no key. */
+        if (r->method != METHOD_POST && !r->has_client && batch->items[i].request.cost != 0)
+            return refuse(x, "GET counts only with Quipu-Key or key_header; use POST, or read the limit with cost=0");
+    }
+    return true;
+}
+
+/* A string, or the digits of an integer. Any other value is empty, and ptr is NULL for a missing one. */
+static struct bytes text_of(const json_t *value, char room[INT128_TEXT_BYTES])
+{
+    if (json_is_string(value)) return bytes_of(json_string_value(value), json_string_length(value));
+    if (json_is_integer(value)) return bytes_of_text(int128_text(json_integer_value(value), room));
+    return value ? bytes_of_text("") : bytes_of(NULL, 0);
+}
+
+static bool read_item(struct exchange *x, json_t *item, struct name *name, struct limit_batch *batch)
+{
+    json_t *limit = NULL, *window = NULL, *cost = NULL;
+    const char *text = "";
+    size_t len = 0;
+    char rooms[3][INT128_TEXT_BYTES];
+    if (json_unpack(item, "{s:s%, s:o, s:o, s?o !}", "name", &text, &len, "limit", &limit, "window", &window, "cost",
+                    &cost) != 0)
+        return refuse_item(x, FAULT_INVALID, batch->count,
+                           "a limit needs name (a string), limit and window, and may only add cost; force and sync "
+                           "belong to the whole call");
+    if (len == 0 || name_set(name, bytes_of(text, len)) != ERR_OK)
+        return refuse_item(x, FAULT_INVALID, batch->count, "name must have 1 to 1,024 bytes");
+    if (!read_key(x, name)) return false;
+    const struct limit_arguments arguments = { text_of(limit, rooms[0]), text_of(window, rooms[1]),
+                                               text_of(cost, rooms[2]) };
+    const char *error = limit_batch_add(batch, bytes_of(name->ptr, name->len), arguments);
+    return !error || refuse_item(x, FAULT_INVALID, batch->count, error);
+}
+
+static bool read_body(struct exchange *x, json_t *root, struct name names[LIMITS_MAX], struct limit_batch *batch)
+{
+    json_t *list = NULL;
+    int is_forced = batch->is_forced, syncs = !batch->skips_sync;
+    if (json_unpack(root, "{s:o, s?b, s?b !}", "limits", &list, "force", &is_forced, "sync", &syncs) != 0 ||
+        !json_is_array(list))
+        return refuse(x, BODY_TEXT);
+    if (json_array_size(list) == 0 || json_array_size(list) > LIMITS_MAX) return refuse(x, LIMITS_COUNT_TEXT);
+    batch->is_forced = is_forced;
+    batch->skips_sync = !syncs;
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        if (!read_item(x, json_array_get(list, i), &names[i], batch)) return false;
+    }
     return true;
 }
 
@@ -69,33 +152,79 @@ static int64_t seconds_of(int64_t ms)
     return (ms + 999) / 1000;
 }
 
-static void answer_result(struct exchange *x, const struct limit_call *call, const struct limit_result *result)
+/* Clients spread what remains over the time in the header, so that time must not imply more than the limit's rate. */
+static struct quota quota_of(const struct limit_item *item)
+{
+    const struct limit_request *r = &item->request;
+    const int64_t paced_ms = (int64_t)(((int128)item->result.remaining * r->window_ms + r->limit - 1) / r->limit);
+    const bool is_paced = item->result.is_allowed && paced_ms > item->result.reset_ms;
+    return (struct quota){ r->limit, seconds_of(r->window_ms), item->result.remaining,
+                           seconds_of(is_paced ? paced_ms : item->result.reset_ms) };
+}
+
+static void write_list(struct buffer *out, const struct limit_batch *batch)
+{
+    limit_write(out, &batch->items[batch->decisive]);
+    for (uint32_t i = 0; i < batch->count; i++) {
+        buffer_text(out, i > 0 ? ",{" : ",\"limits\":[{");
+        limit_write(out, &batch->items[i]);
+        buffer_printf(out, ",\"allowed\":%s}", batch->items[i].result.is_allowed ? "true" : "false");
+    }
+    buffer_text(out, "]}");
+}
+
+static void answer_result(struct exchange *x, const struct limit_call *call)
 {
     struct answer *a = x->answer;
-    if (result->is_allowed) {
-        buffer_text(&a->body, "{\"allowed\":true");
-        if (call->request.cost > 0) exchange_ignore_key(x);
+    const struct limit_item *item = &call->batch.items[call->batch.decisive];
+    bool has_cost = false;
+    for (uint32_t i = 0; i < call->batch.count; i++) has_cost |= call->batch.items[i].request.cost != 0;
+    if (item->result.is_allowed) {
+        buffer_text(&a->body, "{\"allowed\":true,");
+        if (has_cost) exchange_ignore_key(x);
     } else {
-        answer_fail(a, call->serves_nginx ? FAULT_LIMITED_403 : FAULT_LIMITED, NULL);
+        answer_fail(a, call->serves_proxy ? FAULT_LIMITED_403 : FAULT_LIMITED, NULL);
         if (!a->body.failed) a->body.len--; /* the closing brace */
-        buffer_printf(&a->body, ",\"retry_after_ms\":%" PRId64 ",\"allowed\":false", result->reset_ms);
+        buffer_printf(&a->body, ",\"retry_after_ms\":%" PRId64 ",\"allowed\":false,", item->result.reset_ms);
     }
-    buffer_printf(&a->body, ",\"remaining\":%" PRId64 ",\"reset_ms\":%" PRId64 "}", result->remaining,
-                  result->reset_ms);
-    a->quota = (struct quota){ call->request.limit, seconds_of(call->request.window_ms), result->remaining,
-                               seconds_of(result->reset_ms) };
+    if (call->has_list || call->batch.count > 1)
+        write_list(&a->body, &call->batch);
+    else
+        buffer_printf(&a->body, "\"remaining\":%" PRId64 ",\"reset_ms\":%" PRId64 "}", item->result.remaining,
+                      item->result.reset_ms);
+    a->quota = quota_of(item);
+}
+
+/* A proxy takes 503 as a failed node, and tries another. That is right for a full disk, but the memory limit refuses
+ * only new clients. */
+static void run_call(struct exchange *x, struct limit_call *call)
+{
+    if (!exchange_owns_keys(x) || !exchange_admit(x, true)) return;
+    const enum err err = command_limit(x->context, &call->batch);
+    if (call->serves_proxy && err == ERR_FULL)
+        answer_fail(x->answer, FAULT_UNAVAILABLE, fault_title(FAULT_DISK_FULL));
+    else if (call->has_list && (err == ERR_WRONG_TYPE || err == ERR_WINDOWS))
+        refuse_item(x, fault_of_err(err), call->batch.decisive, err_text(err));
+    else if (err == ERR_WINDOWS)
+        refuse(x, err_text(err));
+    else if (exchange_succeeded(x, err))
+        answer_result(x, call);
 }
 
 void route_limit(struct exchange *x)
 {
-    struct limit_call call;
-    struct limit_result result;
-    x->level = limit_level(x->context, x->level);
-    if (!read_key(x, &call.key) || !read_arguments(x, &call) || !exchange_admit(x, true)) return;
-    const struct key key = command_lock_key(x->context, bytes_of(call.key.ptr, call.key.len));
-    const enum err err = command_limit(x->context, key, &call.request, &result);
-    if (call.serves_nginx && (err == ERR_FULL || err == ERR_NOMEM)) /* nginx cannot try another node after a 507 */
-        answer_fail(x->answer, FAULT_UNAVAILABLE, fault_title(fault_of_err(err)));
-    else if (exchange_succeeded(x, err))
-        answer_result(x, &call, &result);
+    struct limit_call call = { 0 };
+    struct name name;
+    if (exchange_decode(x, x->segment, false, &name) && read_key(x, &name) && read_options(x, &call) &&
+        read_query(x, bytes_of(name.ptr, name.len), &call.batch))
+        run_call(x, &call);
+}
+
+void route_limits(struct exchange *x)
+{
+    struct limit_call call = { .has_list = true };
+    struct name names[LIMITS_MAX];
+    json_t *root = read_options(x, &call) ? exchange_read_tree(x, x->request->body, false) : NULL;
+    if (root && read_body(x, root, names, &call.batch)) run_call(x, &call);
+    json_decref(root);
 }

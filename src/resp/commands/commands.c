@@ -311,8 +311,10 @@ void command_getkeys(struct resp_session *s, const struct request *q)
             reply_error(&s->reply, "ERR Invalid arguments specified for command");
             return;
         }
-        reply_array(&s->reply, (keys.end - keys.first + keys.step - 1) / keys.step - (keys.gap > 0));
-        for (uint32_t i = keys.first; i < keys.end; i = key_range_next(keys, i))
+        uint32_t count = 0;
+        for (uint32_t i = keys.first; i < keys.end; i = key_range_next(&inner, keys, i)) count++;
+        reply_array(&s->reply, count);
+        for (uint32_t i = keys.first; i < keys.end; i = key_range_next(&inner, keys, i))
             reply_bulk(&s->reply, request_arg(&inner, i));
     }
 }

@@ -56,7 +56,7 @@ bool login_permits_keys(const struct resp_session *s, const struct request *q, c
 {
     if (s->context.is_unrestricted) return true;
     const struct key_range keys = request_keys(q, c);
-    for (uint32_t i = keys.first; i < keys.end; i = key_range_next(keys, i)) {
+    for (uint32_t i = keys.first; i < keys.end; i = key_range_next(q, keys, i)) {
         const struct bytes key = request_arg(q, i);
         if (key_is_placeholder(c, key)) continue;
         if (!(c->traits & TRAIT_NAMES_BUDGET ? budget_is_permitted : command_authorize_key)(&s->context, key))

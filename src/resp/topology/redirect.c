@@ -43,7 +43,7 @@ static void reply_moved(struct resp_session *s, uint32_t slot, const char *node)
 static bool refuses_slot(struct resp_session *s, const struct request *q, struct key_range keys)
 {
     const uint32_t slot = routing_key_slot(request_arg(q, keys.first));
-    for (uint32_t i = key_range_next(keys, keys.first); i < keys.end; i = key_range_next(keys, i)) {
+    for (uint32_t i = key_range_next(q, keys, keys.first); i < keys.end; i = key_range_next(q, keys, i)) {
         if (routing_key_slot(request_arg(q, i)) != slot) return false;
     }
     if (!s->redirect.view->primary) {

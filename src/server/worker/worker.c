@@ -406,6 +406,7 @@ static enum err connections_open(struct worker *w)
                      .worker = w,
                      .keyspace = server->keyspace,
                      .is_loading = server->is_loading,
+                     .has_legacy_limits = &server->has_legacy_limits,
                      .values = w->values,
                      .events = w->events,
                      .resp = server->resp,
