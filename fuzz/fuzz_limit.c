@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A limit's key is an ordinary hash, so a client can store anything in it. Each line of the input is a field,
- * "=NAME VALUE", or a request, "LIMIT WINDOW [COST]". Replies must be in range, and only an admission may write. */
+ * "=NAME VALUE", or a request, "LIMIT WINDOW [COST]", which a leading "!" forces. Replies must be in range, and only an
+ * admission may write. */
 #include "command/fields.h"
 #include "command/limit.h"
 #include "fuzz/harness.h"
 #include "test/unit/resp/resp_fixture.h"
-
-#define AHEAD_MS_MAX 60000 /* limit.h, (5) */
 
 /* Removes the text up to the separator from *rest, and returns it. */
 static struct bytes take_until(struct bytes *rest, char separator)
@@ -28,24 +27,34 @@ static void store(struct command_context *c, struct key key, struct bytes line)
 
 static void ask(struct command_context *c, struct key key, struct bytes line)
 {
+    struct limit_batch batch = { .is_forced = bytes_take_byte(&line, '!') }, described;
     const struct bytes limit = fence_copy(0, take_until(&line, ' ')), window = fence_copy(1, take_until(&line, ' '));
-    struct limit_request r;
-    if (limit_parse(limit, window, line.len > 0 ? fence_copy(2, line) : bytes_of(NULL, 0), &r)) return;
-    REQUIRE(r.limit >= 1 && r.window_ms >= 1 && r.cost >= 0 && r.cost <= r.limit);
-    struct limit_result read, result, again;
+    const struct limit_arguments arguments = { limit, window, line.len > 0 ? fence_copy(2, line) : bytes_of(NULL, 0) };
+    if (limit_batch_add(&batch, key.name, arguments)) return;
+    const struct limit_request r = batch.items[0].request;
+    REQUIRE(r.limit >= 1 && r.window_ms >= 1 && (batch.is_forced || (r.cost >= 0 && r.cost <= r.limit)));
     struct read_result before, after;
-    const struct limit_request reading = { r.limit, r.window_ms, 0 };
+    struct limit_batch reading = batch;
+    reading.items[0].request.cost = 0;
     REQUIRE(command_peek(c, key, &before) == ERR_OK);
-    const enum err read_err = command_limit(c, key, &reading, &read), err = command_limit(c, key, &r, &result);
+    const enum err read_err = command_limit(c, &reading);
+    REQUIRE(command_limit_describe(c, key, &described) == read_err);
+    const enum err err = command_limit(c, &batch);
+    const struct limit_result read = reading.items[0].result, result = batch.items[0].result;
     REQUIRE(command_peek(c, key, &after) == ERR_OK && !c->is_atomic);
-    REQUIRE(err == read_err || (read_err == ERR_OK && err == ERR_NOT_INTEGER));
-    const bool counts = err == ERR_OK && result.is_allowed && r.cost > 0;
-    REQUIRE(counts ? after.expires_ms > 0 : after.value == before.value && after.expires_ms == before.expires_ms);
+    REQUIRE(err == read_err ||
+            (read_err == ERR_OK && (err == ERR_NOT_INTEGER || err == ERR_RANGE || err == ERR_WINDOWS)));
+    const bool counts = err == ERR_OK && result.is_allowed && r.cost != 0;
+    REQUIRE(counts || (after.value == before.value && after.expires_ms == before.expires_ms));
     if (err != ERR_OK) return;
-    REQUIRE(result.is_allowed == (r.cost <= read.remaining) && result.remaining >= 0);
-    REQUIRE(counts ? result.remaining <= read.remaining : result.remaining == read.remaining);
-    REQUIRE(result.reset_ms >= (result.remaining < r.limit) && result.reset_ms <= 2 * r.window_ms + AHEAD_MS_MAX);
-    if (!counts) REQUIRE(command_limit(c, key, &reading, &again) == ERR_OK && again.reset_ms == read.reset_ms);
+    REQUIRE(result.is_allowed == (batch.is_forced || r.cost <= read.remaining));
+    REQUIRE(result.remaining >= 0 && result.remaining <= r.limit);
+    REQUIRE(result.reset_ms >= (result.remaining < r.limit) && result.reset_ms <= r.window_ms);
+    if (counts && r.cost > 0) REQUIRE(after.expires_ms > 0 && result.remaining <= read.remaining);
+    if (counts && r.cost < 0) REQUIRE(result.used <= read.used && result.used >= read.used + r.cost);
+    if (counts) return;
+    REQUIRE(result.remaining == read.remaining);
+    REQUIRE(command_limit(c, &reading) == ERR_OK && reading.items[0].result.reset_ms == read.reset_ms);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -134,7 +134,7 @@ ARGUMENTS = {
     "quipu.explain": "key",
     "quipu.forget": "host:port",
     "quipu.join": "host:port",
-    "quipu.limit": "key limit window [COST cost] [CONSISTENCY level]",
+    "quipu.limit": "key limit window [COST cost] [LIMIT key limit window ...] [FORCE] [NOSYNC] [CONSISTENCY level]",
     "quipu.pfdump": "key",
     "quipu.pfload": "key bytes",
     "quipu.receipts": "cursor",

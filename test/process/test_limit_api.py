@@ -12,7 +12,8 @@ from sharding import start_shards
 from support.cli import output_at
 from support.levels import PATIENT, TOLERANT, ask, start, wait_exact, wait_strict
 from support.limit_clients import (WAYS, Failure, InMulti, InMultiOverHttp, OverHttp, OverRedisHttp, OverResp, admitted,
-                                   assert_exact, command_of, counted, decision_of, every_way, key_of, path_of, race)
+                                   assert_exact, bucket_name, command_of, counted, decision_of, every_way, key_of,
+                                   path_of, race)
 from support.voters import wait_voters
 from test_backup import restore
 from test_users import http_as, password, users_text  # noqa: F401 (fixture)
@@ -71,7 +72,7 @@ def test_costs(node, name, way):
     assert check(name, 10, cost=0) == (True, 10, 0) and not node.redis().exists(name)
     assert [check(name, 10, cost=cost)[:2] for cost in (7, 4, 0, 3, 1, 0)] == [
         (True, 3), (False, 3), (True, 3), (True, 0), (False, 0), (True, 0)]
-    assert [check(name, limit)[:2] for limit in (5, 12)] == [(False, 0), (True, 1)], "the limit is not stored"
+    assert [check(name, limit)[:2] for limit in (5, 12)] == [(False, 0), (True, 1)], "each request carries the limit"
 
 
 def test_lengths_and_databases_count_separately(node, name):
@@ -88,8 +89,16 @@ def test_headers_and_statuses(node, name):
     assert not {"RateLimit", "Retry-After", "Cache-Control"} & node.http.get("/v1/counters").headers.keys()
 
 
+def test_the_header_invites_no_burst(node, name):
+    answer = node.http.post(path_of(name, 10_000, "1000s", cost=0))
+    assert answer.headers["RateLimit"] == '"default";r=10000;t=1000'
+    node.redis().hset(name, bucket_name("1d", time.time() - DAY_S + 3600, 10), 1)
+    answer = node.http.post(path_of(name, 10, "1d"))
+    assert answer.json["reset_ms"] <= 3600_000 and answer.headers["RateLimit"] == f'"default";r=8;t={DAY_S * 8 // 10}'
+
+
 def test_a_window_edge_admits_no_second_burst(cluster):
-    """Time passes in simulated suspends. The count falls by one every 864 s, so the test's pace does not matter."""
+    """Time passes in simulated suspends. The test's own pace does not matter."""
     clock, midnight = cluster.folder / "ahead", (int(time.time()) // DAY_S + 2) * DAY_S
     environment = {"LD_PRELOAD": str(PRELOAD.with_name("libclock.so")), "QUIPU_CLOCK_FILE": str(clock)}
     [node] = wait_exact(cluster.start(1, environment=environment))
@@ -101,11 +110,9 @@ def test_a_window_edge_admits_no_second_burst(cluster):
         return {admitted(way(node).batch(110, way.__name__, 100, "1d")) for way in WAYS}
     assert bursts_at(-300) == {100}
     assert bursts_at(5) == {0}
-    assert bursts_at(DAY_S // 2 + 5) == {50}
-    assert bursts_at(DAY_S + 5) == {50}
-    day = midnight // DAY_S
-    assert node.redis(decode_responses=True).hgetall("OverHttp") == {f"1d:{day}": "50", f"1d:{day + 1}": "50"}
-    assert node.redis().expiretime("OverHttp") == midnight + 3 * DAY_S
+    assert bursts_at(DAY_S - 600) == {0}
+    assert bursts_at(DAY_S + 5) == {100}
+    assert counted(node, "OverHttp") == 100 and node.redis().expiretime("OverHttp") == midnight + DAY_S * 5 // 2
     assert bursts_at(3 * DAY_S + 5) == {100}
 
 
@@ -117,7 +124,7 @@ def test_a_lone_client_is_admitted_after_the_announced_wait(nodes, name, way):
             decision = clients[turn](name, 3, "100ms", cost=cost)
             return not decision.allowed and decision
         wait_ms = eventually(rejection, 30, "two requests fall into one window").reset_ms
-        assert 0 < wait_ms <= 200
+        assert 0 < wait_ms <= 100
         pass_time(wait_ms / 1000)
         assert clients[turn - 1](name, 3, "100ms", cost=cost).allowed
 
@@ -125,7 +132,7 @@ def test_a_lone_client_is_admitted_after_the_announced_wait(nodes, name, way):
 def test_a_lone_client_is_admitted_after_retry_after(nodes, name):
     node, path = nodes[0], path_of(name, 2, "1s", cost=2)
     wait_s = eventually(lambda: node.http.post(path).headers.get("Retry-After"), 30)
-    assert wait_s in ("1", "2")
+    assert wait_s == "1"
     pass_time(int(wait_s))
     assert node.http.post(path).status == 200
 
@@ -210,7 +217,14 @@ def test_bad_http_requests(node, name):
             ("", None, "limit must be"), ("?limit=5", None, "window must be"), ("?window=1s", None, "limit must be"),
             ("?limit=5&window=1s&status=500", None, "status must be"),
             ("?limit=5&window=1s&limit=6", None, "limit"), ("?limit=5&window=1s&burst=2", None, "burst"),
-            ("?limit=5&window=1s&db=16", None, "db"), ("?limit=5&window=1s", {"cost": 2}, "takes no body")):
+            ("?limit=5&window=1s&db=16", None, "db"), ("?limit=5&window=1s", {"cost": 2}, "takes no body"),
+            ("", {"limit": 5, "window": "1s"}, "use the query"), ("?limit=5&window=1s&force=1", None, "force must be"),
+            ("?limit=5&window=1s&sync=false&sync=true", None, "sync must be"),
+            ("?limit=5&window=1s&cost=1&cost=2", None, "cost must be"), ("?" + "limit=1&" * 17, None, "1 to 16"),
+            ("?limit=5&window=1s&key_header=", None, "key_header must be"),
+            ("?limit=5&window=1s&key_header=a%20b", None, "key_header must be"),
+            ("?limit=5&window=1s&key_header=a&ipv6_prefix=129", None, "ipv6_prefix must be"),
+            ("?limit=5&window=1s&ipv6_prefix=64", None, "ipv6_prefix needs")):
         answer = node.http.post(route + query, body)
         assert answer.status == 400 and cause in answer.json["detail"], (query, answer)
     assert [node.http(method, path_of(name, 5)).status for method in ("PUT", "DELETE")] == [405, 405]
@@ -220,8 +234,8 @@ def test_bad_http_requests(node, name):
 
 def test_bad_commands(node, name):
     assert b"wrong number of arguments" in ask(node, "QUIPU.LIMIT", name, 5)
-    for options in ["COST"], ["BURST", 1], ["COST", 1, "COST", 1], ["CONSISTENCY"]:
-        assert b"the options are COST n and CONSISTENCY level" in ask(node, *command_of(name, 5), *options)
+    for options in ["COST"], ["BURST", 1], ["COST", 1, "COST", 1], ["CONSISTENCY"], ["LIMIT"], ["LIMIT", "b", 1]:
+        assert b"the options are COST n, LIMIT key" in ask(node, *command_of(name, 5), *options)
     assert b"not allowed from script" in ask(node, "EVAL", "return redis.call(unpack(ARGV))", 0, *command_of(name, 5))
     assert not node.redis().exists(name)
 
@@ -235,6 +249,15 @@ def test_other_data_under_the_name_is_left_alone(node, name, way):
         with pytest.raises(Failure, match="^409" if way is OverHttp else "WRONGTYPE"):
             way(node)(key, 5)
         assert node.digest() == before and node.redis().ttl(key) == -1
+
+
+@every_way
+def test_a_changing_window_points_to_a_budget(node, name, way):
+    check = way(node)
+    assert all(check(name, 5, f"{DAY_S * 1000 - elapsed}ms").allowed for elapsed in range(16))
+    with pytest.raises(Failure, match="(^400 |ERR ).*daily budget"):
+        check(name, 5, "23h")
+    assert node.redis().hlen(name) == 16
 
 
 # --- Quipu-Key
@@ -275,6 +298,27 @@ def test_pipelined_and_repeated_client_keys(node, name):
     assert re.findall(r"HTTP/1.1 (\d+)", replies) == ["200", "200", "200", "429", "200", "429", "400", "400"]
     assert "duplicate Quipu-Key" in replies and SECRET not in replies + node.log_text()
     assert len(node.redis().keys(name + "*")) == 2
+
+
+def test_the_query_can_name_the_header(node, name):
+    """The requests differ only in their first line, so the connection's header cache serves them."""
+    http, headers = node.new_http(), {"X-Api-Key": "a", "X-Api-Key2": "b", "Quipu-Key": "c"}
+    for options, client in (({"key_header": "x-API-key"}, "a"), ({"key_header": "X-Api-Key2"}, "b"), ({}, "c"),
+                            ({"key_header": "X-Missing"}, "")):
+        assert [http("GET", path_of(name, 1, **options), None, headers).status for _ in range(2)] == [200, 429]
+        assert counted(node, key_of(name, client)) == 1
+
+
+@pytest.mark.parametrize(("bits", "client", "values"), [
+    (64, "2001:db8::/64", ["2001:db8::1", "2001:DB8:0:0:ffff:1:2:3", "2001:db8::a:b:c:d", "192.0.2.1, 2001:db8::2"]),
+    (64, "2001:db8:0:1::/64", ["2001:db8:0:1::", "2001:db8::1:2:3:4:5"]),
+    (61, "2001:db8:0:8::/61", ["2001:db8:0:8::1", "2001:db8:0:f::1"]),
+    (128, "::1/128", ["::1", "0::0001"]),
+    (64, "192.0.2.7", ["192.0.2.7", "::ffff:192.0.2.7", "2001:db8::1,192.0.2.7"]),
+    (64, "unix:", ["unix:"])])
+def test_the_addresses_of_one_network_are_one_client(node, name, bits, client, values):
+    assert all(as_client(node.http, value, path_of(name, 9, ipv6_prefix=bits)).allowed for value in values)
+    assert counted(node, key_of(name, client)) == len(values)
 
 
 def test_the_longest_name_leaves_room_for_the_digest(node):
@@ -345,6 +389,24 @@ def test_shards_route_the_whole_key(cluster):
             way(node)(foreign, 9)
         assert way(other)(foreign, 9).allowed
     assert all(shard.owns(key) for shard in shards for key in shard.nodes[0].redis().keys())
+
+
+def test_explain_says_why_a_client_is_blocked(node, name):
+    def lines():
+        return re.findall(r"^limit +(.*)", output_at(node, "explain", name), re.MULTILINE)
+    check, client = OverHttp(node), node.redis()
+    client.hset(name, bucket_name("1d", time.time() - 21 * 3600, 1000), 100)
+    assert check(name, 1000, "1d", cost=900).allowed and check(name, 5, "15m", cost=2).allowed
+    assert check(name, 2_000_000, "1h").allowed and check(name, 1_000_050, "1h").allowed
+    assert check(name, 1, "36h", cost=3, force="true").allowed
+    assert lines() == ["1,000 of 1,000 a day, free again in 3 h", "2 of 5 in 15 minutes", "2 of 1,000,050 an hour",
+                       "3 of 1 in 36 hours, free again in 1 d 12 h"]
+    usage = node.http.get(f"/v1/keys/{name}").json["limits"][1]
+    assert [usage[member] for member in ("window", "limit", "used", "remaining")] == ["15m", 5, 2, 3]
+    client.hset(name, mapping=dict.fromkeys(client.hkeys(name), 0))
+    assert lines() == ["nothing is in use"]
+    client.hset(name, "visits", 1)
+    assert lines() == [] and "limits" not in node.http.get(f"/v1/keys/{name}").json
 
 
 def test_deleting_the_key_resets_the_limit_on_all_nodes(nodes, name):

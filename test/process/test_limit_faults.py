@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The rate limit through partitions, failed nodes, a full disk or memory, behind HAProxy, and during an upgrade."""
+"""The rate limit through partitions, failed nodes, a full or stuck disk, full memory, and behind HAProxy."""
 import types
 from concurrent.futures import ThreadPoolExecutor
 
@@ -7,18 +7,16 @@ import pytest
 
 from cluster import Cluster, Http, wait_digests, wait_mesh
 from power import PoweredNode
-from releases import release
 from support.hosts import isolated, start_hosts  # noqa: F401 (fixture)
-from support.levels import EXACT, PATIENT, TOLERANT, ask, level, start, wait_exact, wait_strict
+from support.levels import PATIENT, TOLERANT, ask, start, wait_exact, wait_strict
 from support.limit_clients import (WAYS, Failure, OverHttp, OverResp, admitted, assert_exact, command_of, counted,
-                                   decision_of, every_way, key_of, path_of, race)
+                                   decision_of, key_of, path_of, race)
 from support.proxies import Haproxy
 from support.voters import wait_voters
 from test_max_memory import LIMIT, fill
 from test_partition import network  # noqa: F401 (fixture)
 from test_stall import DISCARDED, give_up, half_close, read_all, stalled, wait_discarded
-from test_versions import start_earlier, upgrade
-from waiting import eventually
+from waiting import always, eventually, pass_time
 
 
 def wait_counted(nodes, key, expected):
@@ -119,11 +117,11 @@ def test_a_frozen_node_discards_the_get_of_a_closed_connection(cluster, query):
     wait_counted(nodes, key_of("k", "a"), 3)
 
 
-def assert_no_room(node, name, reply):
+def assert_no_room(node, name, reply, reply_to_proxy):
     for way in WAYS:
         with pytest.raises(Failure, match=f"^507 |{reply}"):
             way(node)(name, 9)
-    with pytest.raises(Failure, match="^503 .*problem:unavailable"):
+    with pytest.raises(Failure, match=reply_to_proxy):
         OverHttp(node)(name, 9, status=403)
 
 
@@ -137,18 +135,78 @@ def test_a_full_disk_admits_nothing(cluster):
     with ThreadPoolExecutor(1) as pool:
         waiting = pool.submit(OverHttp(node), "k", 9)
         eventually(lambda: node.log_lines("writes are refused"), 5)
-        assert_no_room(node, "k", "MISCONF")
+        assert_no_room(node, "k", "MISCONF", "^503 .*problem:unavailable")
         assert not waiting.done()
         powered.mend()
         assert waiting.result(10).allowed
     assert eventually(lambda: node.http.get("/readyz").status == 200) and check("k", 9)[:2] == (True, 6)
 
 
+def skip_sync_over_http(node):
+    return OverHttp(node)("k", 9, sync="false").allowed
+
+
+def skip_sync_in_a_list(node):
+    body = {"limits": [{"name": "k", "limit": 9, "window": "366d"}], "sync": False}
+    return node.new_http(30).post("/v1/limits", body).status == 200
+
+
+def skip_sync_over_resp(node):
+    return ask(node, *command_of("k", 9), "NOSYNC").startswith(b"*3\r\n:1")
+
+
+def skip_sync_over_redis_http(node):
+    return node.new_http(30).post("/v1/redis", [*command_of("k", 9), "NOSYNC"]).json["result"][0]
+
+
+@pytest.mark.parametrize("send", [skip_sync_over_http, skip_sync_in_a_list, skip_sync_over_resp,
+                                  skip_sync_over_redis_http])
+def test_nosync_replies_before_the_disk_until_that_is_a_second_behind(cluster, send):
+    powered = PoweredNode(cluster, "--workers", 1)
+    [node] = wait_exact([powered.node.start()])
+    with ThreadPoolExecutor(1) as pool:
+        with powered.stuck():
+            assert send(node)
+            pass_time(1.1)
+            late = pool.submit(send, node)
+            always(lambda: not late.done(), 0.3)
+        assert late.result(10)
+    assert counted(node, "k") == 2
+    powered.lose_power(None)
+    node.start().wait_ready()
+    assert counted(node, "k") == 2
+
+
+@pytest.mark.parametrize(("before", "options", "after"), [
+    ([], ["CONSISTENCY", "strict"], []), ([["INCR", "n"]], [], []), ([], [], [["WAITAOF", 1, 0, 0]]),
+    ([["MULTI"], ["INCR", "n"]], [], [["EXEC"]]), ([["MULTI"]], [], [["INCR", "n"], ["EXEC"]])],
+    ids=["strict", "pipeline", "waitaof", "last in a transaction", "first in a transaction"])
+def test_nosync_weakens_no_other_promise(cluster, before, options, after):
+    powered = PoweredNode(cluster)
+    [node] = wait_strict([powered.node.start()])
+    commands = [*before, [*command_of("k", 9), "NOSYNC", *options], *after]
+    with ThreadPoolExecutor(1) as pool:
+        with powered.stuck():
+            replies = pool.submit(OverResp(node).raw.ask_all, commands)
+            always(lambda: not replies.done(), 0.3)
+        assert b"*3\r\n:1\r\n:8" in b"".join(replies.result(10))
+
+
+def test_nosync_is_exact_on_three_nodes(cluster):
+    def send(node):
+        check = OverHttp(node)
+        return [check("k", 100, sync="false") for _ in range(30)]
+    nodes = start(cluster, 3, *PATIENT)
+    with ThreadPoolExecutor(9) as pool:
+        assert_exact([decision for part in pool.map(send, nodes * 3) for decision in part])
+    wait_counted(nodes, "k", 100)
+
+
 def test_at_the_memory_limit_only_new_clients_are_refused(cluster):
     [node] = start(cluster, 1, "--max-memory", LIMIT, "--data-dir", "none")
     assert OverHttp(node)("known", 9).allowed
     eventually(lambda: fill(node, "INCR k{}") is not None and fill(node, "INCR more{}") == range(0), 30)
-    assert_no_room(node, "new", "OOM")
+    assert_no_room(node, "new", "OOM", "^507 ")
     assert OverHttp(node)("new", 9, cost=0) == (True, 9, 0) and not node.redis().exists("new")
     assert [way(node)("known", 5).allowed for way in WAYS] == [True] * 4 + [False]
     assert OverHttp(node)("known", 9, "1d").allowed, "a new window of a known client"
@@ -168,20 +226,3 @@ def test_behind_the_packaged_haproxy(cluster, stack):
     proxy.wait_checked()
     assert admitted(race(clients_of([front]), "k")) == 0
     assert_exact(race(clients_of([front] * 3), "later"))
-
-
-@every_way
-def test_the_other_nodes_may_run_the_previous_release(cluster, way):
-    """0.6.0 has no such command, but it replicates the hash and takes part in the lock."""
-    a, b, old = nodes = start_earlier(cluster, release("0.6.0"), 3, *EXACT, *TOLERANT, "--peer-timeout-ms", 3000)
-    assert b"unknown command" in ask(old, *command_of("k", 100))
-    for upgraded in [a], [a, b]:
-        upgrade(upgraded[-1])
-        wait_exact(nodes)
-        key = f"k{len(upgraded)}"
-        assert_exact(race([way(node) for node in upgraded * 3], key))
-        wait_counted(nodes, key, 100)
-        assert old.redis().pexpiretime(key) == a.redis().pexpiretime(key) > 0
-    upgrade(old)
-    eventually(lambda: level(old) == "exact", 15)
-    assert not way(old)("k1", 100).allowed

@@ -162,17 +162,18 @@ def ask_about_budgets(http: Http) -> None:
 
 
 def ask_limit(http: Http, query: str = "") -> list[int]:
-    """Each method has its own client."""
+    """Each operation has its own client."""
+    body = {"limits": [{"name": "l", "limit": 1, "window": "1d"}]}
     return [http(method, f"/v1/limits/l?limit=1&window=1d{query}", None, {"Quipu-Key": method}).status
-            for method in ("GET", "POST")]
+            for method in ("GET", "POST")] + [http.post(f"/v1/limits?force=false{query}", body).status]
 
 
 def ask_about_limits(http: Http) -> None:
     for query, status in ("", 200), ("", 429), ("&status=403", 403), ("&cost=2", 400):
-        assert ask_limit(http, f"&db=11{query}") == [status] * 2
+        assert ask_limit(http, f"&db=11{query}") == [status] * 3
     for key in http.get("/v1/keys?db=11").json["keys"]:
         assert http("PUT", f"/v1/keys/{key['name']}?db=12", {"value": 1}).status == 200
-    assert ask_limit(http, "&db=12") == [409] * 2
+    assert ask_limit(http, "&db=12") == [409] * 3
 
 
 def ask_what_is_there(node: Node, http: Http) -> None:
@@ -233,7 +234,7 @@ def ask_while_leaving(node: Node, http: Http, other: Http) -> None:
             assert http.get(path).status == 503
         ask_all(http, 503)
         ask_redis_writes(http, 503)
-        assert ask_limit(http) == [503] * 2
+        assert ask_limit(http) == [503] * 3
         assert leaving.result(30).status == 409
 
 
@@ -258,7 +259,7 @@ def ask_without_room(cluster: Cluster, contract: Contract) -> None:
         assert ask_budget_steps(http, "consistency=local") == [507] * 7
         assert http("DELETE", "/v1/budgets/b?consistency=local").status == 507
         ask_redis_writes(http, 507)
-        assert ask_limit(http, "&consistency=local") == [507] * 2
+        assert ask_limit(http, "&consistency=local") == [507] * 3
         assert http("DELETE", f"/v1/cluster/members/{gone.id}").status == 507
         powered.mend()
         assert waiting.result(10).status == 200

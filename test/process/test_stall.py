@@ -83,6 +83,8 @@ def writing_commands(node):
 
 def body_for(path):
     """A budget's request becomes a command, and so a write, only if its body is valid."""
+    if path == "/v1/limits":
+        return {"limits": [{"name": "n", "limit": 9, "window": "1d"}]}
     if not path.startswith("/v1/budgets"):
         return {}
     if path.endswith("}"):
@@ -93,7 +95,7 @@ def body_for(path):
 
 def writing_routes():
     paths = json.loads((ROOT / "src/http/routes/openapi.json").read_text())["paths"]
-    return [(method.upper(), re.sub("{.*?}", "n", path) + "?limit=9&window=1d" * path.startswith("/v1/limits"),
+    return [(method.upper(), re.sub("{.*?}", "n", path) + "?limit=9&window=1d" * path.startswith("/v1/limits/"),
              None if method == "delete" else body_for(path))
             for path in paths for method in ("put", "post", "delete")
             if method in paths[path] and not path.startswith(("/join", "/v1/cluster", "/v1/redis"))]

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """One interface to the rate limit over HTTP, the Redis protocol and /v1/redis."""
+import base64
 import hashlib
+import re
 from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 from urllib.parse import quote, urlencode
@@ -9,7 +11,7 @@ import pytest
 
 from raw_resp import Raw
 
-YEAR = "366d"  # so long that no count loses weight during a test
+YEAR = "366d"  # so long that no count lapses during a test
 
 
 class Decision(NamedTuple):
@@ -24,6 +26,13 @@ class Failure(Exception):
 
 def key_of(name, client):
     return f"{name}:{hashlib.sha256(client.encode()).hexdigest()[:32]}"
+
+
+def bucket_name(window, start_s, limit):
+    """The field of a request at that Unix time."""
+    def digits(number):
+        return base64.urlsafe_b64encode(number.to_bytes(9, "big")).decode().lstrip("A")
+    return f"{window}@{digits(int(start_s * 1000))}{digits(limit)}"
 
 
 def path_of(name, limit, window=YEAR, **options):
@@ -50,7 +59,9 @@ def decision_of(answer):
         assert "ratelimit" not in headers
         raise Failure(f"{answer.status} {answer.body.decode()}")
     seconds = -(-body["reset_ms"] // 1000)
-    assert headers["ratelimit"] == f'"default";r={body["remaining"]};t={seconds}'
+    remaining, time_s = map(int, re.fullmatch(r'"default";r=(\d+);t=(\d+)', headers["ratelimit"]).groups())
+    assert remaining == body["remaining"] and seconds <= time_s <= int(headers["ratelimit-policy"].split("w=")[1])
+    assert time_s == seconds or (body["allowed"] and remaining > 0)
     assert headers["cache-control"] == "no-store" and (answer.status == 200) == body["allowed"]
     assert headers.get("retry-after") == (None if body["allowed"] else str(seconds))
     assert body["allowed"] or (body["retry_after_ms"], body["type"]) == (body["reset_ms"],
