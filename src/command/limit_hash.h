@@ -24,12 +24,24 @@ struct limit_bucket {
 /* A key, as read for one window length. */
 struct limit_hash {
     struct read_result key;
-    int64_t clock_ms;
+    int64_t window_ms, clock_ms;
     struct buffer live;   /* the buckets of that length, the oldest first */
     struct buffer lapsed; /* the buckets of any length that count nothing any more */
     enum err write_error; /* for a value, stored by a client, that an increment would fail on */
     uint32_t windows_count;
     int64_t windows_ms[LIMIT_WINDOWS_MAX]; /* the lengths that have a live bucket */
+};
+
+/* A worker's latest scans of limits. A scan also visits deleted fields, and a busy key has hundreds of those while
+ * garbage collection is paused. So a read first looks up the names that the last scan found. If they all exist, and
+ * their number is the hash's length, they are the whole hash. Zero-initialized is empty. */
+#define LIMIT_CACHE_SLOTS 128u
+struct limit_cache {
+    struct limit_scan {
+        uint64_t key_hash;
+        size_t len;
+        uint8_t page[1520]; /* as in struct member_page; about 70 fields */
+    } slots[LIMIT_CACHE_SLOTS];
 };
 
 struct limit_buckets {

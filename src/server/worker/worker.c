@@ -5,6 +5,7 @@
 #include "base/random.h"
 #include "command/dispatcher.h"
 #include "command/key_locks.h"
+#include "command/limit_hash.h"
 #include "command/waits.h"
 #include "os/clock.h"
 #include "os/loop.h"
@@ -58,6 +59,7 @@ struct worker {
     struct scheduler scheduler;
     struct key_locks locks;
     struct wait_queue waits;
+    struct limit_cache limit_cache;
     struct dispatcher *values, *events; /* as in struct service */
     uint64_t dispatch_ms;               /* when the dispatchers are due */
     uint64_t announced;                 /* the last feed change that this thread has announced */
@@ -415,6 +417,7 @@ static enum err connections_open(struct worker *w)
                      .locks = w->locks.users ? &w->locks : NULL,
                      .claims = &server->claims,
                      .waits = &w->waits,
+                     .limit_cache = &w->limit_cache,
                      .shard_table = server->settings->shard_table,
                      .consistency = server->settings->consistency,
                      .ignores_id_header = server->settings->ignores_id_header,
