@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The dashboard in a real browser, on real nodes."""
 import csv
+import re
 import subprocess
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
@@ -667,6 +668,42 @@ def test_usage_page_offers_rounding_in_india_and_keys_show_the_month(cluster, br
     browser.misses("Sum", "#report-sum")
     browser.press("Keys")
     browser.sees("1,234.5", row("a*"))
+
+
+def limit_lines(browser: Browser) -> list[str]:
+    return sorted(browser("page.locator('.detail .limits p').allInnerTexts()"))
+
+
+def test_most_rejected_leads_to_the_reason_why_a_client_is_blocked(cluster, browser):
+    node = cluster.new().start()
+    client = node.redis()
+    browser.open(node)
+    choose(browser, "#order", "Most rejected")
+    request = "QUIPU.LIMIT api:ada 1000 1h COST 1000 LIMIT api:ada 5 1d".split()
+    assert [client.execute_command(*request)[0] for _ in range(3)] == [1, 0, 0]
+    browser.press("api:ada")
+    browser.sees("Rate limit", ".detail figcaption")
+    first = limit_lines(browser)
+    assert re.fullmatch(r"1 of 5 a day; 1,000 of 1,000 an hour, free again in \d.*", "; ".join(first))
+    browser.misses("@", ".detail")
+    eventually(lambda: limit_lines(browser) != first, 15)  # without a write
+    browser.sees("1,000 of 1,000 an hour, free again in 5", ".limits p")
+    client.hset("api:ada", "other", 7)
+    browser.sees("other7", ".parts div")
+    browser.sees("Fields", ".detail figcaption")
+
+
+def test_a_limit_whose_requests_have_lapsed_says_so(cluster, browser):
+    node = cluster.new().start()
+    client = node.redis()
+    client.pipeline().execute_command("QUIPU.LIMIT", "login", 5, "1s").expire("login", 3600).execute()
+    browser.open(node)
+    browser.press("login")
+    browser.sees("nothing is in use", ".limits")
+    client.execute_command("QUIPU.LIMIT", "login", 5, "15m")
+    eventually(lambda: limit_lines(browser) == ["1 of 5 in 15 minutes"], 15)
+    client.delete("login")
+    browser.sees("nothing is in use", ".limits")
 
 
 def test_hashes_ttls_and_writes_use_the_selected_database(cluster, browser):

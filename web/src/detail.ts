@@ -3,7 +3,7 @@
  * their contents. Every write needs a typed number or a confirmation. */
 import { add, remove, set } from './changes';
 import { AMOUNT, COUNT, Chart } from './chart';
-import { membersOf, textOf } from './contents';
+import { drawLimits, membersOf, textOf, type Limit } from './contents';
 import { notice } from './dialogs';
 import { make, setText } from './dom';
 import type { Entry, Key, KeyType } from './key';
@@ -13,8 +13,12 @@ import { partsOf } from './parts';
 import { Usage } from './usage';
 import { Failure } from './wire';
 
+const LIMIT_PAUSE_MS = 500; // less than the list's refresh interval
+
+type Contents = HTMLElement | Limit[];
+
 const CONTRIBUTIONS = { caption: 'Contribution by node', load: partsOf };
-const BREAKDOWNS: Partial<Record<KeyType, typeof CONTRIBUTIONS>> = {
+const BREAKDOWNS: Partial<Record<KeyType, { caption: string; load: (entry: Entry) => Promise<Contents> }>> = {
   counter: CONTRIBUTIONS,
   decimal: CONTRIBUTIONS,
   string: { caption: 'Value', load: textOf },
@@ -46,9 +50,12 @@ export class Detail {
   private readonly layout: KeyType;
   private readonly chart: Chart | undefined;
   private readonly usage: Usage | undefined;
+  private readonly caption = make('figcaption');
   private readonly breakdown = make('div', { class: 'breakdown' });
   private readonly expiry = make('p', { class: 'hint' });
   private loaded: Entry | undefined; // the state that the breakdown belongs to
+  private loadedAt = 0;
+  private isLimit = false;
   private isLoading = false;
 
   constructor(private readonly key: Key, showsName: boolean, onWritten: () => void, onRemoved: () => void) {
@@ -73,7 +80,8 @@ export class Detail {
     if (key.type === 'meter') this.usage = new Usage(key);
     const figures = make('div', { class: 'figures' }, this.chart?.element ?? this.usage?.element ?? '');
     const caption = BREAKDOWNS[this.layout]?.caption;
-    if (caption) figures.append(make('figure', {}, make('figcaption', {}, caption), this.breakdown));
+    setText(this.caption, caption ?? '');
+    if (caption) figures.append(make('figure', {}, this.caption, this.breakdown));
     const name = make('p', { class: 'whole', hidden: !showsName }, make('bdi', {}, key.label));
     this.element = make('tr', { class: 'detail' }, make('td', { colspan: '7' }, name, figures, this.expiry, actions));
   }
@@ -88,8 +96,10 @@ export class Detail {
     this.usage?.update();
     const end = new Date(key.expiresAt);
     setText(this.expiry, Number.isNaN(end.getTime()) ? '' : `Expires on ${end.toLocaleString('en-GB')}.`);
-    if (!key.exists) this.breakdown.replaceChildren();
-    else if (this.loaded !== key.entry && !this.isLoading) void this.loadBreakdown(key.entry);
+    // A limit's requests lapse without any change to its key.
+    const isStale = this.loaded !== key.entry || (this.isLimit && performance.now() - this.loadedAt > LIMIT_PAUSE_MS);
+    if (!key.exists) this.showBreakdown(this.isLimit ? [] : make('div'));
+    else if (isStale && !this.isLoading) void this.loadBreakdown(key.entry);
   }
 
   destroy(): void {
@@ -98,14 +108,23 @@ export class Detail {
     this.element.remove();
   }
 
+  /** Leaves equal contents alone, since the user may have selected their text. */
+  private showBreakdown(contents: Contents): void {
+    const element = Array.isArray(contents) ? drawLimits(contents) : contents;
+    this.isLimit = Array.isArray(contents);
+    setText(this.caption, this.isLimit ? 'Rate limit' : BREAKDOWNS[this.layout]?.caption ?? '');
+    if (!element.isEqualNode(this.breakdown.firstChild)) this.breakdown.replaceChildren(element);
+  }
+
   private async loadBreakdown(entry: Entry): Promise<void> {
     const load = BREAKDOWNS[this.layout]?.load;
     if (!load) return;
     this.isLoading = true;
     try {
       const unsafe = make('p', { class: 'hint' }, 'Browsers cannot send this name in a URL. Use a Redis client.');
-      this.breakdown.replaceChildren(fitsInPath(entry) ? await load(entry) : unsafe);
+      this.showBreakdown(fitsInPath(entry) ? await load(entry) : unsafe);
       this.loaded = entry;
+      this.loadedAt = performance.now();
     } catch (failure) {
       if (!(failure instanceof Failure)) throw failure;
       this.breakdown.replaceChildren(make('p', { class: 'hint' }, `Cannot read this key: ${failure.message}.`));
