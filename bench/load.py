@@ -37,12 +37,13 @@ def send_batch(connection: socket.socket, commands: str, numbers: Sequence[int])
     connection.sendall(b"".join((b"%012d" % number).join(parts) for number in numbers) + b"PING\r\n")
 
 
-def await_batch(server: Server, connection: socket.socket, commands: str) -> None:
+def await_batch(server: Server, connection: socket.socket, commands: str) -> bytes:
     replies = b"\n"
     while not replies.endswith(b"+PONG\r\n"):
         replies += connection.recv(65536) or b"\n-connection closed\r"
         if error := re.search(rb"\n-(.*)\r", replies):
             raise BenchError(f"{server.product.name} failed '{commands}': {error[1].decode()}")
+    return replies[1:]
 
 
 def spread(servers: list[Server], commands: str, numbers: Sequence[int], pipeline: int, connections: int) -> None:

@@ -139,24 +139,43 @@ def test_budget_row_compares_with_a_new_budget():
 
 
 def test_limit_rows_compare_with_a_script():
-    result = bench("limit-sync", "limit-3")
+    result = bench("cloud-limit*", "limit-rejected*", "memory-limit")
     assert result.returncode == 0, result.stderr
-    assert len(re.findall(r"\| CPU µs/request (?:\| \S+ \S+ ){2}\| \d", result.stdout)) == 2, result.stdout
+    for unit in "p50 ms", "CPU µs/request", "bytes/client":
+        assert len(re.findall(rf"\| {unit} (?:\| \S+ \S+ ){{2}}\|", result.stdout)) == 2, result.stdout
 
 
-@pytest.mark.parametrize("previous", [0, 6, 500])
-def test_the_limit_script_decides_like_quipu(cluster, redis_port, monkeypatch, previous):
+def test_steady_limit_row_has_figures_only_if_it_kept_its_pace():
+    result = bench("limit-nosync", "--runs", "1", "--seconds", "0.2")  # a busy machine may fall behind
+    assert ("| admitted % |" in result.stdout) != ("did not keep its pace" in result.stderr), result.stderr
+    result = bench("limit-steady", "--seconds", "0.0001")  # 100 round trips and syncs in a millisecond
+    assert result.returncode == 1 and "did not keep its pace" in result.stderr
+
+
+@pytest.fixture
+def sliding_log(monkeypatch):
     monkeypatch.syspath_prepend(ROOT / "bench")
-    script, window_ms = importlib.import_module("rate_limits").SCRIPT, 366 * 86_400_000
-    ours, theirs, key = cluster.new().start().redis(), redis.Redis("127.0.0.1", redis_port), f"k{previous}"
-    number = ours.time()[0] * 1000 // window_ms
-    for client in (ours, theirs) if previous else ():
-        client.hset(key, mapping={f"366d:{number - 1}": previous, f"366d:{number - 2}": 9})
-    for cost in 0, 1, 3, 10, 0, 2, 4, 1:
-        *decision, reset_ms = ours.execute_command("QUIPU.LIMIT", key, 10, "366d", "COST", cost)
-        assert theirs.eval(script, 1, key, 10, window_ms, "366d", cost) == [*decision,
-                                                                            pytest.approx(reset_ms, abs=60_000)]
-    assert ours.hgetall(key) == theirs.hgetall(key) and ours.pexpiretime(key) == theirs.pexpiretime(key)
+    return importlib.import_module("rate_limits").SCRIPT
+
+
+def test_the_limit_script_replies_like_quipu(cluster, redis_port, sliding_log):
+    ours, theirs = cluster.new().start().redis(), redis.Redis("127.0.0.1", redis_port)
+    for _ in range(12):
+        *decision, reset_ms = ours.execute_command("QUIPU.LIMIT", "k", 10, "1d")
+        assert theirs.eval(sliding_log, 1, "k", 10, 86_400_000) == [*decision, pytest.approx(reset_ms, abs=60_000)]
+    assert theirs.pttl("k") > 0
+
+
+def test_the_limit_script_is_an_exact_log(redis_port, sliding_log):
+    """On a clock of whole hours, so that every member collides."""
+    script, hour_ms = sliding_log.replace("redis.call('TIME')", "{ARGV[3] * 3600, '0'}"), 3_600_000
+    client, log = redis.Redis("127.0.0.1", redis_port), []
+    for hour in 10, 10, 11, 11, 14, 15, 15, 15, 16, 19, 20, 40:
+        log = [earlier for earlier in log if earlier > hour - 5]
+        is_allowed = len(log) < 3
+        log += [hour] * is_allowed
+        expected = [is_allowed, 3 - len(log), (log[0] + 5 - hour) * hour_ms]
+        assert client.eval(script, 1, "log", 3, 5 * hour_ms, hour) == expected
 
 
 def test_error_replies_fail_the_row_and_later_rows_still_run():
