@@ -88,6 +88,10 @@ def needs_helm() -> Path:
     return needs_conda("helm", "kubernetes-helm-4/bin/helm")
 
 
+def needs_traefik() -> Path:
+    return needs_conda("traefik", "traefik-3/bin/traefik")
+
+
 def needs_build(configuration: str, target: str) -> Path:
     """Builds a program in one of ./dev's configurations, and returns its path."""
     dev("compile", configuration, target)

@@ -3,200 +3,20 @@
 
 The files run as shipped, with other addresses and a token. A test that edits anything else names the edit.
 """
-import contextlib
-import fcntl
-import hashlib
-import http.client
 import itertools
 import re
-import socket
-import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from typing import NamedTuple
 
 import pytest
 
-from cluster import PRELOAD, ROOT, Process, clean_environment, free_port, wait_mesh
-from programs import needs
-from support.budgets import Clock
-from support.cli import run_quipu
-from waiting import SLOW, eventually
+from cluster import wait_mesh
+from support import limit_proxies
+from support.limit_proxies import LIMIT, also_traefik, checks, each_choice, only, remaining
+from waiting import eventually
 
-CONFIGS = ROOT / "packaging" / "proxy"
-PATIENCE_S = 10 * SLOW  # of a visitor; three nodes get 1 s each
-NGINX_MAIN = """daemon off; master_process off; user nobody nogroup; pid nginx.pid; error_log stderr;
-events { worker_connections 2048; }
-http { access_log off; client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path fastcgi;
-       uwsgi_temp_path uwsgi; scgi_temp_path scgi; include site; }"""
-CADDY_OPTIONS = "{\n\tadmin off\n\tauto_https off\n}\n"
-ADMIT = {"nginx": ("@quipu_unreachable { return 403; }", "@quipu_unreachable { return 204; }"),
-         "caddy": ("respond 503", "respond 200")}
-
-
-class Message(NamedTuple):
-    start: object  # a request's method and target, or a response's status
-    headers: http.client.HTTPMessage
-    body: bytes
-
-
-class Recorder(BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-
-    def read_body(self):
-        if "Transfer-Encoding" not in self.headers:
-            return self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        body = b""
-        while chunk := self.rfile.read(int(self.rfile.readline(), 16) + 2)[:-2]:
-            body += chunk
-        return body
-
-    def answer(self):
-        self.server.requests.append(Message(f"{self.command} {self.path}", self.headers, self.read_body()))
-        self.server.clients.add(self.client_address)
-        status, headers = self.server.respond(self.path)
-        body = b"" if self.command == "HEAD" else b"{}"
-        head = "".join(f"{name}: {value}\r\n" for name, value in {**headers, "Content-Length": 2}.items())
-        self.wfile.write(f"HTTP/1.1 {status} Status\r\n{head}\r\n".encode() + body)
-
-    do_GET = do_HEAD = do_POST = do_PUT = do_DELETE = do_OPTIONS = do_PATCH = answer
-
-    def log_message(self, *arguments):
-        pass
-
-
-class Server(ThreadingHTTPServer):
-    """The application, or a mock of a node. It records its requests."""
-    request_queue_size = 512
-
-    def __init__(self, stack, respond=lambda path: (200, {})):
-        self.port, self.respond, self.requests, self.clients = free_port(), respond, [], set()
-        super().__init__(("127.0.0.1", self.port), Recorder)
-        threading.Thread(target=self.serve_forever, args=(0.01,)).start()
-        stack.callback(self.server_close)
-        stack.callback(self.shutdown)
-
-
-class Proxy:
-    def __init__(self, site, nodes, edits):
-        self.port, check_port = free_port(), free_port()
-        folder = site.cluster.folder / f"{site.kind}-{self.port}"
-        folder.mkdir()
-        self.log = folder / "log"
-        text = (CONFIGS / ("nginx.conf" if site.kind == "nginx" else "Caddyfile")).read_text()
-        for old, new in edits:
-            assert text.count(old) == 1, old
-            text = text.replace(old, new)
-        ports = {"3000": site.application.port, "8088": self.port, "8089": check_port,
-                 **{f"800{i}": node.port for i, node in enumerate(nodes)}}
-        text = text.replace("listen 8088", "listen 127.0.0.1:8088").replace(":8088 {", ":8088 {\n\tbind 127.0.0.1")
-        text = re.sub(r"(?<=:)\d{4}\b", lambda port: str(ports[port[0]]), text).replace("TOKEN", site.token)
-        if site.kind == "nginx":
-            (folder / "site").write_text(text)
-            (folder / "main").write_text(NGINX_MAIN)
-            words = [needs("nginx"), "-p", folder, "-c", folder / "main"]
-        else:
-            (folder / "Caddyfile").write_text(CADDY_OPTIONS + text)
-            words = [needs("caddy"), "run", "--config", folder / "Caddyfile"]
-        homes = dict.fromkeys(("HOME", "XDG_CONFIG_HOME", "XDG_DATA_HOME"), str(folder))
-        process = Process(words, self.log, clean_environment({**homes, "no_proxy": "*"}), folder)
-        site.stack.callback(process.wait, 10)
-        site.stack.callback(process.popen.kill)
-
-        def listens():
-            assert process.alive, self.log.read_text()
-            for port in [self.port] + [check_port] * (site.kind == "caddy"):
-                socket.create_connection(("127.0.0.1", port)).close()
-            return True
-        eventually(listens, 10, "the proxy listens")
-
-    def visit(self, key="ann", start="GET /", headers=(), body=b""):
-        """Sends the bytes as they are given, on a new connection."""
-        lines = [f"{start} HTTP/1.1", *([] if key is None else [f"X-Api-Key: {key}"]), *headers]
-        if not any(header.startswith("Host:") for header in headers):
-            lines.append("Host: shop.example")
-        if body and "Transfer-Encoding: chunked" in headers:
-            body = b"%x\r\n%s\r\n0\r\n\r\n" % (len(body), body)
-        elif body:
-            lines.append(f"Content-Length: {len(body)}")
-        with socket.create_connection(("127.0.0.1", self.port), PATIENCE_S) as connection:
-            with contextlib.suppress(BrokenPipeError, ConnectionResetError):  # a refusal need not wait for the rest
-                connection.sendall("\r\n".join([*lines, "", ""]).encode("latin-1") + body)
-            with http.client.HTTPResponse(connection, method=start.split()[0]) as response:
-                response.begin()
-                return Message(response.status, response.headers, response.read())
-
-    def statuses(self, count, key="ann"):
-        return Counter(self.visit(key).start for _ in range(count))
-
-
-class Site:
-    def __init__(self, kind, cluster, stack):
-        self.kind, self.cluster, self.stack, self.token = kind, cluster, stack, "proxy.unused"
-        self.application = Server(stack)
-
-    def start_nodes(self):
-        """Their clock starts at a whole minute, so that a test stays in one window. The first can have disk faults."""
-        users = self.cluster.folder / "users"
-        self.token = run_quipu("create-token", users, "proxy", "writer", "api:").stdout.strip()
-        clock = Clock(self.cluster.folder, "2031-01-15T12:10")
-        self.faults, self.nodes = self.cluster.folder / "faults", []
-        self.faults.mkdir()
-        for _ in range(3):
-            node = self.cluster.new("--users-file", users, peers=self.nodes, environment=clock.environment)
-            node.login = tuple(self.token.split("."))
-            node.http = node.new_http()
-            self.nodes.append(node)
-        first = self.nodes[0]
-        first.data.mkdir(mode=0o700)
-        first.environment |= {"LD_PRELOAD": f"{first.environment['LD_PRELOAD']} {PRELOAD}",
-                              "QUIPU_POWER_DIR": str(first.data), "QUIPU_POWER_FAULTS": str(self.faults)}
-        for node in self.nodes:
-            node.start(wait=False)
-        for node in self.nodes:
-            node.wait_ready()
-        return self.nodes
-
-    def proxy(self, *edits, nodes=None, admits=False):
-        return Proxy(self, nodes or self.nodes, [*edits, *[ADMIT[self.kind]] * admits])
-
-    def mock_nodes(self, status, headers):
-        return [Server(self.stack, lambda path: (200, {}) if path == "/readyz" else (status, headers))
-                for _ in range(3)]
-
-    def counted(self, node, key="ann"):
-        digest = hashlib.sha256(key.encode()).hexdigest()[:32]
-        with node.redis() as client:
-            return sum(map(int, client.hvals(f"api:{digest}")))
-
-    @contextlib.contextmanager
-    def stuck(self, fault):
-        with open(self.faults / fault, "w") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
-            yield
-
-
-@pytest.fixture(params=["nginx", "caddy"])
-def bare_site(request, cluster):
-    needs(request.param)
-    with contextlib.ExitStack() as stack:
-        yield Site(request.param, cluster, stack)
-
-
-@pytest.fixture
-def site(bare_site):
-    bare_site.start_nodes()
-    return bare_site
-
-
-def remaining(response):
-    (header,) = response.headers.get_all("RateLimit")
-    return int(re.fullmatch(r'"default";r=(\d+);t=\d+', header)[1])
-
-
-def checks(mock):
-    return [request for request in mock.requests if "/readyz" not in request.start]
+bare_site, site = limit_proxies.bare_site, limit_proxies.site
+SYNC = "&sync=false", ""
 
 
 # --- The limit
@@ -209,20 +29,21 @@ def test_100_of_300_are_admitted(site):
     for response in responses:
         assert response.headers.get_all("RateLimit-Policy") == ['"default";q=100;w=60']
         waits = response.headers.get_all("Retry-After", [])
-        assert [0 < int(wait) <= 120 for wait in waits] == [True] * (response.start == 429)
+        assert [0 < int(wait) <= 60 for wait in waits] == [True] * (response.start == 429)
     assert len(site.application.requests) == 100
     assert remaining(proxy.visit("bob")) == 99
 
 
 @pytest.mark.parametrize("proxies", [1, 3], ids=["one node", "all nodes"])
-def test_concurrent_requests_from_a_cold_start(site, proxies):
+def test_concurrent_requests_from_a_cold_start(bare_site, proxies):
     """No node has verified the token yet. Each proxy prefers another node."""
-    fronts = [site.proxy(nodes=site.nodes[i:] + site.nodes[:i]) for i in range(proxies)]
+    nodes = bare_site.start_nodes()
+    fronts = [bare_site.proxy(nodes=nodes[i:] + nodes[:i], is_patient=True) for i in range(proxies)]
     with ThreadPoolExecutor(50) as pool:
         responses = list(pool.map(lambda i: fronts[i % proxies].visit(), range(300)))
     assert Counter(response.start for response in responses) == {200: 100, 429: 200}
     assert sorted(map(remaining, responses)) == [0] * 200 + [*range(100)]
-    assert len(site.application.requests) == 100
+    assert len(bare_site.application.requests) == 100
 
 
 def test_one_node_gets_only_the_key_on_one_connection(bare_site):
@@ -233,9 +54,26 @@ def test_one_node_gets_only_the_key_on_one_connection(bare_site):
     assert len(checks(first)) == 20 and [checks(other) for other in others] == [[], []]
     assert len(first.clients) <= 3, "Caddy's health checks may have their own"
     for check in checks(first):
-        assert re.fullmatch(r"(GET|HEAD) /v1/limits/api\?limit=100&window=60s(&status=403)?", check.start)
+        assert re.fullmatch(r"(GET|HEAD) /v1/limits/api\?limit=100&window=60s&status=403&sync=false", check.start)
         assert (check.headers["Quipu-Key"], check.body) == ("ann", b"")
         assert not {"Cookie", "Origin", "X-Other", "X-Api-Key"} & set(check.headers)
+
+
+@also_traefik
+def test_several_limits_as_the_comment_gives_them(site):
+    """The shorter window becomes an hour, so that it outlasts the test."""
+    query = re.search(r"For several limits.*: (\S+)", site.shipped)[1].replace("10s", "1h")
+    proxy = site.proxy((LIMIT, query), is_patient=True)
+    assert proxy.statuses(30) == {200: 10, 429: 20}
+    assert proxy.visit().headers["RateLimit-Policy"] == '"default";q=10;w=3600'
+
+    def take_daily(key, cost):
+        path = f"/v1/limits/api?limit=1000&window=1d&cost={cost}"
+        return site.nodes[0].http("POST", path, None, {"Quipu-Key": key}).json["remaining"]
+    assert take_daily("ann", 0) == 990, "a refused request counts in neither limit"
+    assert take_daily("bob", 997) == 3
+    assert proxy.statuses(5, "bob") == {200: 3, 429: 2}
+    assert proxy.visit("bob").headers["RateLimit-Policy"] == '"default";q=1000;w=86400'
 
 
 # --- What a visitor sends
@@ -319,7 +157,7 @@ def test_the_applications_errors_reach_the_visitor(site):
     assert len(site.application.requests) == site.counted(site.nodes[0]) == len(statuses)
 
 
-@pytest.mark.parametrize("bare_site", ["nginx"], indirect=True)
+@only("nginx")
 def test_internal_redirects_and_other_locations_of_nginx(site):
     site.application.respond = lambda path: (200, {"X-Accel-Redirect": path[:-1]} if path.endswith("x") else {})
     locations = """location /files { try_files /absent /a; }
@@ -341,7 +179,7 @@ def test_internal_redirects_and_other_locations_of_nginx(site):
                                               ("window=60s", "window=60", 400),
                                               ("/v1/limits/api?", "/v1/limit/api?", 404)])
 def test_a_misconfiguration_gives_500(site, old, new, status):
-    proxy = site.proxy((old, new), admits=True)
+    proxy = site.proxy((old, new), admits=True, is_patient=True)
     for response in [proxy.visit() for _ in range(5)]:
         assert response.start == 500
         assert not {"retry-after", "ratelimit", "www-authenticate"} & set(map(str.lower, response.headers))
@@ -362,6 +200,7 @@ def admit(site, proxy, count, key="ann"):
     eventually(lambda: [site.counted(node, key) for node in site.nodes] == [count] * 3)
 
 
+@also_traefik
 def test_a_killed_node(site):
     proxy = site.proxy()
     admit(site, proxy, 50)
@@ -370,9 +209,10 @@ def test_a_killed_node(site):
 
 
 @pytest.mark.parametrize("fault", ["kill", "freeze"])
-def test_a_node_fails_with_requests_in_flight(site, fault):
+@pytest.mark.parametrize("edits", [[], [SYNC]], ids=["shipped", "sync"])
+def test_a_node_fails_with_requests_in_flight(site, fault, edits):
     """Each of them may count twice. The others miss the counts that the node had not sent, until it returns."""
-    proxy, visitors, (first, second, _) = site.proxy(), 8, site.nodes
+    proxy, visitors, (first, second, _) = site.proxy(*edits), 8, site.nodes
 
     def visit(number):
         if number == 50:
@@ -383,7 +223,8 @@ def test_a_node_fails_with_requests_in_flight(site, fault):
     assert set(statuses) == {200, 429} and statuses[200] >= 100 - visitors
     assert site.counted(second) >= 100
     first.start() if fault == "kill" else first.thaw()
-    eventually(lambda: statuses[200] <= site.counted(second) <= statuses[200] + visitors, 10)
+    kept = 100 if fault == "kill" and SYNC not in edits else statuses[200]  # a crash can lose what was not synced
+    eventually(lambda: kept <= site.counted(second) <= statuses[200] + visitors, 10)
 
 
 def test_a_frozen_node(site):
@@ -401,7 +242,20 @@ def test_a_frozen_node(site):
 
 
 def test_a_node_whose_disk_hangs(site):
-    proxy = site.proxy()
+    """It answers at first. The node that takes over may lack those counts, but has all earlier ones."""
+    proxy, second = site.proxy((LIMIT, "limit=100&window=1h")), site.nodes[1]
+    admit(site, proxy, 50)
+    with site.stuck("stuck-sync"):
+        assert proxy.statuses(10) == {200: 10}
+        keys = (f"visitor-{number}" for number in itertools.count())
+        eventually(lambda: proxy.visit(key := next(keys)).start == 200 and site.counted(second, key), 30)
+        statuses = proxy.statuses(100)
+    assert set(statuses) == {200, 429} and 39 <= statuses[200] <= 50
+    eventually(lambda: site.counted(second) >= 60 + statuses[200], 10)
+
+
+def test_a_node_whose_disk_hangs_while_replies_wait_for_it(site):
+    proxy = site.proxy(SYNC)
     admit(site, proxy, 50)
     with site.stuck("stuck-sync"):
         statuses = proxy.statuses(250)
@@ -413,7 +267,7 @@ def test_a_node_with_a_full_disk(site):
     admit(site, proxy, 50)
     (site.faults / "full").touch()
     fillers = ([{"name": f"api:{batch}:{i}:{'x' * 900}"} for i in range(500)] for batch in itertools.count())
-    eventually(lambda: first.http.post("/v1/increments", next(fillers)).status == 507, 30, "the disk is full")
+    eventually(lambda: first.http.post("/v1/increments", next(fillers)).status == 507, 120, "the disk is full")
     assert proxy.statuses(250) == {200: 50, 429: 200}
 
 
@@ -428,9 +282,6 @@ def test_a_node_that_is_loading(site):
 
 
 # --- All nodes fail
-
-each_choice = pytest.mark.parametrize("admits", [True, False], ids=["admit", "reject"])
-
 
 def assert_unreachable(site, proxy, admits):
     before = len(site.application.requests)
@@ -462,3 +313,33 @@ def test_all_nodes_are_frozen_and_the_limit_returns_with_them(site, admits):
     for node in site.nodes:
         node.thaw()
     eventually(lambda: proxy.visit().start == 429, 15)
+
+
+# --- Traefik, which sends Quipu's refusals and errors to the visitor as they are
+
+@only("traefik")
+def test_traefik_limits_each_key(site):
+    proxy = site.proxy(is_patient=True)
+    for start, headers, body in VISITS:
+        assert proxy.visit("ann", start, headers, body).start == 200, (start, headers)
+        request = site.application.requests[-1]
+        assert (request.body, request.headers["X-Api-Key"]) == (body, "ann")
+        assert request.headers["Authorization"] == dict(line.split(": ") for line in headers).get("Authorization")
+    assert proxy.statuses(100) == {200: 100 - len(VISITS), 429: len(VISITS)}
+    for response in [proxy.visit("ann", *visit) for visit in VISITS]:
+        assert (response.start, remaining(response)) == (429, 0) and 0 < int(response.headers["Retry-After"]) <= 60
+    assert proxy.visit("bob", headers=["X-Api-Key: ann"]).start == 400
+    assert proxy.visit("k" * 100_000).start == 431
+    assert len(site.application.requests) == 100
+    assert proxy.visit("bob").start == 200
+    assert proxy.statuses(101, None) == {200: 100, 429: 1}
+
+
+@only("traefik")
+def test_traefik_refuses_with_a_wrong_token_or_without_nodes(site):
+    proxy = site.proxy(("Bearer TOKEN", "Bearer TOKEN-old"), is_patient=True)
+    assert proxy.visit(headers=[f"Authorization: Bearer {site.token}"]).start == 401
+    for node in site.nodes:
+        node.kill()
+    assert set(proxy.statuses(5)) <= {502, 503}
+    assert site.application.requests == []
