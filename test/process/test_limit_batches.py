@@ -78,7 +78,8 @@ def test_several_limits_in_the_query(node, name):  # noqa: F811
 @every_way
 def test_an_estimate_is_corrected_in_both_directions(nodes, name, call):  # noqa: F811
     def spend(turn, tokens, force):
-        allowed, _, remaining = call(nodes[turn % 3], [(name, 40_000, "1h", tokens), (name, 10**6, "1d", tokens)], force)
+        limits = [(name, 40_000, "1h", tokens), (name, 10**6, "1d", tokens)]
+        allowed, _, remaining = call(nodes[turn % 3], limits, force)
         return allowed, *remaining
     steps = (5000, False), (-4000, True), (5000, False), (295_000, True), (1, False), (-10**9, True), (40_000, False)
     assert [spend(turn, *step) for turn, step in enumerate(steps)] == [
