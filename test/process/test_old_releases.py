@@ -13,7 +13,7 @@ from test_versions import assert_earlier_refuses
 from waiting import always, eventually
 
 
-@pytest.mark.parametrize("version", [version for version, _ in listed_versions()[:-1]])
+@pytest.mark.parametrize("version", [version for version, _ in listed_versions() if format_of(version) < 5])
 def test_older_releases_are_refused_but_their_directories_open(cluster, version):
     new = cluster.new(*Cluster.QUICK).start()
     old = cluster.new(*Cluster.QUICK, peers=[new])

@@ -10,7 +10,7 @@ from typing import NamedTuple
 import pytest
 
 from cluster import QUIPU, wait_digests, wait_mesh
-from releases import listed_versions, previous_release
+from releases import listed_versions, release
 from sharding import SLOTS, Shard, all_nodes, new_shards, run_shards
 from support.cli import output_at, run_quipu
 from support.upgrade_load import LEVELS, Balancer, Counter, Limiter, Spender
@@ -29,6 +29,7 @@ class Plan(NamedTuple):
     probe: str = "/readyz/strict"
     alternates: bool = False  # between the regions and shards, instead of finishing one before the next
     pauses: bool = True  # after each node, to use the mixed cluster; otherwise the next restart follows the probe
+    version: str = listed_versions()[-1][0]
 
 
 PLANS = {
@@ -39,10 +40,12 @@ PLANS = {
     "no_pause": Plan(pauses=False),
     "default_chart": Plan(probe="/readyz", pauses=False),
     "no_strict": Plan(regions=2, uses_strict=False, probe="/readyz", pauses=False),
+    "shards_from_0.6.0": Plan(shards=2, alternates=True, version="0.6.0"),
+    "regions_from_0.6.0": Plan(regions=2, pauses=False, version="0.6.0"),
 }
 
 
-def start_previous_release(cluster, plan):
+def start_release(cluster, plan):
     size = plan.regions * REGION_SIZE
     if plan.shards > 1:
         shards = new_shards(cluster, plan.shards, size, *TIMEOUTS)
@@ -50,7 +53,7 @@ def start_previous_release(cluster, plan):
         shards = [Shard(0, SLOTS - 1, [cluster.new(*TIMEOUTS) for _ in range(size)])]
     for shard in shards:
         for position, node in enumerate(shard.nodes):
-            node.program = previous_release()
+            node.program = release(plan.version)
             node.flags += ["--region", f"region-{position // REGION_SIZE}"] if plan.regions > 1 else []
     if plan.shards > 1:
         run_shards(shards)
@@ -109,22 +112,22 @@ def restart(node, balancers, plan):
 
 @pytest.mark.parametrize("plan", PLANS.values(), ids=PLANS)
 def test_a_cluster_upgrades_under_load(cluster, plan):
-    shards = start_previous_release(cluster, plan)
+    shards = start_release(cluster, plan)
     regions = [Balancer(shard, shard.nodes[first:first + REGION_SIZE])
                for shard in shards for first in range(0, len(shard.nodes), REGION_SIZE)]
     across_regions = [Balancer(shard, shard.nodes) for shard in shards if plan.regions > 1]
     levels = [level for level in LEVELS if plan.uses_strict or level != "strict"]
     counters = [Counter(region, level) for region in regions for level in levels]
     counters += [Counter(balancer, "local") for balancer in across_regions]
-    spenders = {region: Spender(region) for region in regions if plan.uses_strict}
-    limiters = [Limiter(region, level) for region in regions for level in levels]
+    spenders = {region: Spender(region, plan.version) for region in regions if plan.uses_strict}
+    limiters = [Limiter(region, level, plan.version) for region in regions for level in levels]
     workloads = [*counters, *limiters, *spenders.values()]
     order = [(region, node) for region in regions for node in region.nodes]
     if plan.alternates:
         order.sort(key=lambda step: step[0].nodes.index(step[1]))
 
     with load(workloads) as progress:
-        wait_versions(shards, listed_versions()[-1][0])
+        wait_versions(shards, plan.version)
         output_at(shards[0].nodes[0], "backup", cluster.folder / "before.tar")
         for region, node in order:
             restart(node, regions + across_regions, plan)

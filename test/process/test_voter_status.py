@@ -6,7 +6,7 @@ import re
 import pytest
 
 from cluster import Cluster, free_port
-from releases import previous_release
+from releases import release
 from sharding import start_shards
 from support.cli import output_at, run_at
 from support.levels import TOLERANT, wait_strict
@@ -162,7 +162,7 @@ def test_each_shard_has_its_own_voters(cluster):
 
 @pytest.mark.parametrize("is_used", [False, True])
 def test_a_rolling_upgrade_can_wait_for_the_strict_probe(cluster, is_used):
-    nodes = start_earlier(cluster, previous_release(), 3, *TOLERANT, "--consistency", "strict")
+    nodes = start_earlier(cluster, release("0.6.0"), 3, *TOLERANT, "--consistency", "strict")
     if is_used:
         wait_strict(nodes)
     assert "strict:" not in shown(nodes[0]) and "VOTER" not in shown(nodes[0])

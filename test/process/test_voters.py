@@ -2,7 +2,7 @@
 """The voters of `strict` change only by a vote: no timer or partition creates a second majority, and nodes join, leave
 and move without errors for the other nodes' clients. /readyz/strict tells where a command would be admitted.
 
-test_voter_recovery.py covers lost voters, and test_versions.py the upgrade."""
+test_voter_recovery.py covers lost voters, and test_voter_upgrade.py the upgrade."""
 import pytest
 
 from cluster import Cluster, wait_mesh

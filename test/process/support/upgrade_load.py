@@ -12,7 +12,7 @@ import redis
 
 from cluster import QUIPU
 from holds import SOURCE, connect, keys_of, released_source
-from releases import listed_versions
+from releases import listed_commits
 from support.budgets import DAY
 from waiting import eventually
 
@@ -170,8 +170,9 @@ WAYS = {
 class Limiter:
     """Sends each key more requests than its limit admits. An interrupted request is not resent."""
 
-    def __init__(self, balancer, level):
+    def __init__(self, balancer, level, version):
         self.balancer, self.level = balancer, level
+        self.new_ways = [admit_by_limit] if version == "0.6.0" else []  # which only upgraded nodes serve
         self.numbers, self.done, self.replies = itertools.count(), [], []
         self.ways = [way for way in WAYS if way is not admit_by_budget or level == "strict"]
 
@@ -185,7 +186,7 @@ class Limiter:
         number = next(self.numbers)
         for way in self.ways:
             key = f"{self.balancer.tag}:{self.level}:{way.__name__}:{number // REQUESTS_PER_KEY}"
-            nodes = [node for node in self.balancer.serving if way is not admit_by_limit or node.program == QUIPU]
+            nodes = [node for node in self.balancer.serving if way not in self.new_ways or node.program == QUIPU]
             if nodes:
                 self.replies.append((way, key, self.admit(way, key, number, random.choice(nodes))))
         self.done.append(number)
@@ -230,9 +231,9 @@ class Spender:
 
     Beside its short requests, it keeps holds open across the restarts, for each way to call and to end them."""
 
-    def __init__(self, balancer):
+    def __init__(self, balancer, version):
         self.balancer, self.name = balancer, f"{balancer.tag}:budget"
-        self.scripts = "", released_source(), released_source(listed_versions()[-1][1]), SOURCE
+        self.scripts = "", released_source(), released_source(listed_commits()[version]), SOURCE
         self.numbers, self.done, self.ended = itertools.count(), [], []
         self.payment = Hold("payment", self.scripts[2], ())
         eventually(lambda: self.step(self.payment, "topup", CREDIT) == "credited", 20, "the region has a majority")
