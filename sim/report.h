@@ -35,12 +35,14 @@
     X(BUDGET_MINORITY, "a cost that is settled several times, also below strict, counts once")                         \
     X(BUDGET_FORGETS, "the records of requests are freed without traffic")                                             \
     X(LIMIT_ADMISSION, "under exact and strict, a rate limit admits no more than its bound")                           \
-    X(LIMIT_REJECTION, "at any level, it rejects only if the last two windows leave no room")                          \
+    X(LIMIT_REJECTION, "at any level, it rejects only if the last window leaves no room")                              \
     X(LIMIT_RESET, "... and admits a lone client exactly from reset_ms on")                                            \
     X(LIMIT_EFFECT, "... and adds only the cost of an admission to its key")                                           \
-    X(LIMIT_COUNT, "... whose live windows count the costs that the node must have")                                   \
+    X(LIMIT_COUNT, "... which counts the costs that the node must have")                                               \
     X(LIMIT_HEALED, "... and after healing all acknowledged costs")                                                    \
     X(LIMIT_BOUNDED, "... and which has a TTL and few fields")                                                         \
+    X(LIMIT_SEVERAL, "a call with several limits reports the tightest")                                                \
+    X(LIMIT_UNSYNCED, "replies that skip the sync stop when the disk is a second behind")                              \
     X(CAUGHT_UP, "after a stall or restart, a read sees what the peers had acknowledged")                              \
     X(LEFT, "4: ... and a node leaves only when other disks hold all its data")                                        \
     X(QUERY, "a peer query ends in time, with the answers of the queried peers")                                       \

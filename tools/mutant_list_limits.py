@@ -4,47 +4,131 @@ from mutant_list import Mutant
 
 LIMIT = "src/command/limit.c"
 
-# name, rule, old text, new text
-COUNTING = tuple(Mutant(name, rule, LIMIT, old, new, scenario="SIM-91") for name, rule, old, new in (
-    ("limit_rounds_down", "the previous window's share is rounded up",
-     "* overlap_ms + ms - 1) / ms;", "* overlap_ms) / ms;"),
-    ("limit_weight_grows", "the previous window's weight falls with time",
-     "overlap_ms = ms - at_least_zero(", "overlap_ms = at_least_zero("),
-    ("limit_reads_older_window", "only the last two windows have weight",
-     "return at_least_zero(s->recent[window].value);",
-     "return at_least_zero(s->recent[window].value + (window == PREVIOUS) * s->recent[ENDED].value);"),
+
+def mutants_of(file: str, *rows: tuple[str, str, str, str], includer: str = "") -> tuple[Mutant, ...]:
+    """A row has the name, the rule, the old text and the new text."""
+    return tuple(Mutant(name, rule, file, old, new, scenario="SIM-91", includer=includer)
+                 for name, rule, old, new in rows)
+
+
+COUNTING = mutants_of(
+    LIMIT,
+    ("limit_lapses_early", "a bucket counts for a whole window",
+     "limit_bucket_end_ms(b) - at_ms,", "limit_bucket_end_ms(b) - at_ms - (b->limit > 0),"),
+    ("limit_buckets_too_large", "a bucket holds at most a tenth of the limit",
+     "#define BUCKETS_PER_LIMIT 10", "#define BUCKETS_PER_LIMIT 9"),
+    ("limit_joins_any_cost", "the whole cost has to fit into the bucket",
+     "b->count + r->cost <= (r->limit", "b->count < (r->limit"),
+    ("limit_joins_across_halves", "a bucket takes requests for at most half a window",
+     "CROWDED_BUCKETS ? 2 :", "CROWDED_BUCKETS ? 1 :"),
+    ("limit_never_joins", "requests share buckets",
+     "#define BUCKETS_PER_LIMIT 10", "#define BUCKETS_PER_LIMIT 10000"),
     ("limit_ignores_cost", "the whole cost has to fit",
-     "amount_used(s) + r->cost <= r->limit;", "amount_used(s) < r->limit;"),
-    ("limit_ttl_too_short", "the key lives until its newest count has no weight",
-     "(uint64_t)(window_expiry_ms(s->window) - s->now_ms) : 0", "(uint64_t)s->window.ms : 0"),
-    ("limit_ttl_not_extended", "each new window extends the TTL",
-     "return s->hash.expires_ms < (uint64_t)window_expiry_ms(s->window);", "return s->hash.expires_ms == 0;"),
+     "used <= r->limit - r->cost;", "used < r->limit;"),
+    ("limit_ttl_too_short", "the key lives until its newest bucket has lapsed",
+     ": s->now_ms * 2 / ms + 1;", ": s->now_ms * 2 / ms;"),
+    ("limit_ttl_too_long", "the key expires within one and a half windows",
+     ": s->now_ms * 2 / ms + 1;", ": s->now_ms * 2 / ms + 2;"),
+    ("limit_ttl_not_extended", "each half window extends the TTL",
+     "key.expires_ms < (uint64_t)expires_ms ?", "key.expires_ms == 0 ?"),
     ("limit_ttl_shortened", "a short window keeps the TTL of a long one",
-     "return s->hash.expires_ms < (uint64_t)", "return s->hash.expires_ms != (uint64_t)"),
-    ("limit_deletes_previous", "a field stays while its window has weight",
-     "else if (window_expiry_ms(w) <= s->now_ms &&", "else if (window_expiry_ms(w) - w.ms <= s->now_ms &&"),
-    ("limit_keeps_old_fields", "an admission deletes the fields of ended windows",
-     "err == ERR_OK && i < s->ended_count; i++", "err == ERR_OK && i + 2 < s->ended_count; i++"),
-    ("limit_counts_rejection", "a rejection counts nothing",
-     "if (is_allowed && r->cost > 0) err =", "if (r->cost > 0) err ="),
+     "key.expires_ms < (uint64_t)", "key.expires_ms != (uint64_t)"),
+    ("limit_keeps_old_fields", "an admission deletes the lapsed buckets",
+     "i < lapsed.count; i++", "i + 1 < lapsed.count; i++"),
     ("limit_read_writes", "a read writes nothing",
-     "if (is_allowed && r->cost > 0) err =", "if (is_allowed) err ="),
-    ("limit_ignores_newer_window", "a node whose clock is behind uses the newest window",
-     "window_start_ms(w) <= s->now_ms + AHEAD_MS_MAX)", "window_start_ms(w) <= s->now_ms)"),
+     " && item->request.cost != 0)\n            err = item->request.cost > 0 ?",
+     ")\n            err = item->request.cost >= 0 ?"),
+    ("limit_ignores_newer_bucket", "a node whose clock is behind counts the buckets of the others",
+     "if (ahead_ms > AHEAD_MS_MAX && ahead_ms >= b->window_ms)", "if (ahead_ms > 0)"),
     ("limit_resets_early", "a rejected request is admitted after reset_ms",
-     "2 * ms - target * ms / current;", "2 * ms - (target * ms + current - 1) / current;"),
+     "s->hash.clock_ms + middle)", "s->hash.clock_ms + middle + 1)"),
     ("limit_resets_late", "a rejected request is not admitted before reset_ms",
-     "ms - (target - current) * ms / count_of(s, PREVIOUS) :", "ms :"),
+     "while (enough - too_short > 1)", "while (enough - too_short > 2)"),
+    ("limit_resets_after_window", "reset_ms is at most the window",
+     "enough = s->item->request.window_ms;", "enough = 2 * s->item->request.window_ms;"),
     ("limit_resets_for_one_unit", "reset_ms is the time until the whole cost fits",
      "is_allowed ? remaining + 1 : r->cost;", "remaining + 1;"),
-))
+)
 
-LEVELS = tuple(Mutant(name, rule, "src/command/limit.h", old, new, scenario="SIM-91", includer="sim/limits/limits.c")
-               for name, rule, old, new in (
+SEVERAL = mutants_of(
+    LIMIT,
+    ("limit_counts_in_some", "a call counts in all its limits or in none",
+     "!plan.is_rejected && item->request.cost", "item->result.is_allowed && item->request.cost"),
+    ("limit_last_decides", "any of its limits rejects a call",
+     "plan->is_rejected |= ", "plan->is_rejected = "),
+    ("limit_names_shortest_wait", "a rejection describes the limit with the longest wait",
+     "a->result.reset_ms > b->result.reset_ms", "a->result.reset_ms < b->result.reset_ms"),
+    ("limit_names_fewest_units", "an admission describes the limit with room for the fewest requests",
+     "remaining / (item->request.cost > 0 ? item->request.cost : 1)", "remaining"),
+)
+
+FORCED = mutants_of(
+    LIMIT,
+    ("limit_rejects_forced", "a forced cost counts above the limit",
+     "= is_forced || r->cost == 0", "= (is_forced && r->cost != 1) || r->cost == 0"),
+    ("limit_forced_fields_grow", "forced costs open a bounded number of buckets",
+     "if (buckets >= CROWDED_BUCKETS) return true;", ""),
+    ("limit_crowded_lapses_early", "in a crowded key, a request lapses at most a fortieth of the window early",
+     "? 2 : CROWDED_BUCKETS;", "? 2 : 10;"),
+    ("limit_refunds_oldest", "a refund comes from the newest buckets",
+     "size_t i = live.count; err == ERR_OK && i-- > 0;", "size_t i = 0; err == ERR_OK && i < live.count; i++"),
+    ("limit_refunds_each_bucket", "a refund returns its amount once",
+     "rest += change.count;", ""),
+    ("limit_drops_deficit", "concurrent refunds add up",
+     "deficit = b->count - count;", ""),
+)
+
+LEGACY = mutants_of(
+    LIMIT,
+    ("limit_rounds_down", "the share of a legacy bucket is rounded up",
+     "* left_ms + ms - 1) / ms;", "* left_ms) / ms;"),
+    ("limit_legacy_keeps_weight", "a legacy bucket lapses evenly",
+     "|| left_ms >= ms ?", "|| left_ms >= ms / 2 ?"),
+    ("limit_legacy_ttl_too_short", "the key lives until a legacy bucket has lapsed",
+     "s->now_ms / ms * 2 + 2", "s->now_ms / ms * 2 + 1"),
+    ("limit_legacy_not_written", "a node writes legacy buckets while a member needs them",
+     "return flag && atomic_load(flag);", "return !flag;"),
+)
+
+READING = mutants_of(
+    "src/command/limit_hash.c",
+    ("limit_drops_legacy", "a legacy bucket counts during its second window",
+     "if (limit_bucket_end_ms(&b) <= h->clock_ms", "if (b.start_ms + b.window_ms <= h->clock_ms"),
+    ("limit_lapses_late", "no request counts for longer than a window",
+     "b->start_ms = start_ms + (", "b->start_ms = (start_ms | 1) + ("),
+    ("limit_mixes_windows", "each window length has its own count",
+     "if (b.window_ms != h->window_ms) return", "if (b.window_ms > h->window_ms) return"),
+    ("limit_buckets_reversed", "the buckets are ordered by time, the oldest first",
+     "live.items[at - 1].start_ms > b.start_ms;", "live.items[at - 1].start_ms < b.start_ms;"),
+    ("limit_cache_misses_new", "cached names are used only if the hash has no more fields",
+     "h->key.value == count;", "h->key.value >= count;"),
+    ("limit_cache_misses_replaced", "cached names are used only if they all exist",
+     "is_whole &= fields[i].exists;", "is_whole &= i == 0 || fields[i].exists;"),
+)
+
+SYNCS = mutants_of(
+    LIMIT,
+    ("limit_always_skips_sync", "by default, a reply waits for the disk",
+     "else if (batch->skips_sync)", "else"),
+    ("limit_never_skips_sync", "with NOSYNC, a reply does not wait for the disk",
+     "else if (batch->skips_sync)", "else if (false)"),
+) + mutants_of(
+    "src/command/admission.c",
+    ("limit_strict_skips_sync", "NOSYNC has no effect under strict",
+     "if (!c->service->waits || command_holds_strict_turn(c)) return;", "if (!c->service->waits) return;"),
+    ("limit_skips_stuck_disk", "replies wait for a disk that is a second behind",
+     "greater(before, s->overdue);", "before;"),
+    ("limit_skips_after_pause", "a pause between requests does not extend that second",
+     "period == s->period + 1 ? s->previous : s->latest;", "s->previous;"),
+)
+
+LEVELS = mutants_of(
+    "src/command/limit.h",
     ("limit_level_not_raised", "a limit runs under at least exact by default",
      "? level : CONSISTENCY_EXACT;", "? level : CONSISTENCY_FRESH;"),
     ("limit_level_lowered", "a limit runs under strict if the server does",
      "c->has_chosen_level || level > CONSISTENCY_EXACT ?", "c->has_chosen_level ?"),
-))
+    includer="sim/limits/limits.c",
+)
 
-LIMIT_MUTANTS = COUNTING + LEVELS
+LIMIT_MUTANTS = COUNTING + SEVERAL + FORCED + LEGACY + READING + SYNCS + LEVELS

@@ -6,174 +6,255 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#define EXACT_LIMIT_MAX 10
+#define CROWDED_REQUESTS 40 /* with this many and forced costs, a request may lapse that part of the window early */
+
+static int64_t at_least_zero(int64_t n)
+{
+    return n > 0 ? n : 0;
+}
+
+static int64_t at_most(int64_t n, int64_t max)
+{
+    return n < max ? n : max;
+}
+
+static bool is_write(const struct limit_call *c)
+{
+    return c->is_admitted && c->cost != 0;
+}
+
 static void expect(const struct limit_log *log, const struct limit_call *c, enum check check, bool holds,
                    const char *otherwise)
 {
     log->sim->tally->checks[check]++;
     if (holds) return;
     for (const struct limit_call *e = log->calls; e <= c; e++) {
-        if (e->true_ms < c->true_ms - 3 * log->rules[0].window_ms) continue;
-        fprintf(stderr,
-                "%ld (+%ld) n%u: %ld of %ld in %ld ms: window %ld, found %ld and %ld, remaining %ld, reset %ld%s%s%s\n",
-                e->true_ms, e->clock_ms - e->true_ms, e->node, e->request.cost, e->request.limit, e->request.window_ms,
-                e->window, e->live[0], e->live[1], e->result.remaining, e->result.reset_ms,
-                e->is_ordered ? ", ordered" : "", e->has_failed ? ", failed" : "",
-                e->is_acknowledged ? "" : ", no reply");
+        if (c - e > 3 && (!is_write(e) || e->true_ms < c->true_ms - 3 * log->window_ms)) continue;
+        fprintf(stderr, "%ld (+%ld) n%u: cost %ld, used %ld to %ld, reply %ld, reset %ld%s%s%s%s%s%s%s\n", e->true_ms,
+                e->clock_ms - e->true_ms, e->node, e->cost, e->used_before, e->used_after, e->result.used,
+                e->result.reset_ms, e->is_admitted ? "" : ", rejected", e->is_forced ? ", forced" : "",
+                e->is_legacy ? ", legacy" : "", e->is_ordered ? ", ordered" : "", e->is_after_healing ? ", healed" : "",
+                e->may_be_lost ? ", not synced" : "", e->is_acknowledged ? "" : ", no reply");
     }
-    oracle_fail(log->sim, c->node, "LIMIT", "%s: %s", log->name, otherwise);
+    oracle_fail(log->sim, c->node, "LIMIT", "%s (%s, %ld in %ld ms, skew %ld ms)", otherwise, log->name, log->limit,
+                log->window_ms, log->skew_ms);
 }
 
-/* --- What a request does to the key --- */
-
-void limit_log_view(const struct limit_log *log, uint32_t node, struct limit_view *ret_view)
+uint32_t limit_log_add(struct limit_log *log, struct limit_call call)
 {
-    struct keyspace *k = node_keyspace(sim_node(log->sim, node));
-    const struct bytes name = bytes_of_text(log->name);
-    const struct key_ref key = key_in_db(name, keyspace_hash_key(k, name), 0);
-    struct member_page page = { 0 };
-    struct read_result hash;
-    REQUIRE(keyspace_scan_members(k, &key, KEY_HASH, UINT32_MAX, &page, &hash) == ERR_OK && page.cursor == 0);
-    ret_view->expires_ms = (int64_t)hash.expires_ms;
-    ret_view->count = 0;
-    for (struct member_value field; member_page_next(&page, &field);) {
-        char text[48], *unit;
-        snprintf(text, sizeof text, "%.*s", (int)field.name.len, (const char *)field.name.ptr);
-        const int64_t length = strtoll(text, &unit, 10);
-        REQUIRE(ret_view->count < LIMIT_VIEW_FIELDS_MAX && strchr(unit, ':'));
-        ret_view->fields[ret_view->count++] =
-            (struct limit_field){ *unit == 's' ? length * 1000 : length, strtoll(strchr(unit, ':') + 1, NULL, 10),
-                                  field.value };
-    }
-    buffer_release(&page.bytes);
-}
-
-static int64_t count_in(const struct limit_view *v, int64_t window_ms, int64_t number)
-{
-    for (uint32_t i = 0; i < v->count; i++) {
-        if (v->fields[i].window_ms == window_ms && v->fields[i].number == number) return v->fields[i].value;
-    }
-    return 0;
-}
-
-/* The current window on the fastest clock. */
-static int64_t latest_window(const struct limit_log *log, const struct limit_call *c)
-{
-    return (c->true_ms + log->skew_ms) / c->request.window_ms;
-}
-
-/* Compares the live windows among the fields of `listed`. */
-static bool adds_only_cost(const struct limit_call *c, const struct limit_view *listed, const struct limit_view *before,
-                           const struct limit_view *after)
-{
-    for (const struct limit_field *f = listed->fields; f < listed->fields + listed->count; f++) {
-        const int64_t added = count_in(after, f->window_ms, f->number) - count_in(before, f->window_ms, f->number);
-        const bool is_own = f->window_ms == c->request.window_ms && f->number == c->window;
-        if (f->number + 1 >= c->clock_ms / f->window_ms && added != (is_own ? c->request.cost : 0)) return false;
-    }
-    return true;
-}
-
-uint32_t limit_log_add(struct limit_log *log, struct limit_call call, const struct limit_view *before)
-{
-    struct limit_view after;
-    limit_log_view(log, call.node, &after);
-    const int64_t ms = call.request.window_ms, latest = latest_window(log, &call);
-    for (uint32_t i = 0; i < 2; i++) call.live[i] = count_in(before, ms, latest - 1 + i);
-    for (int64_t w = call.clock_ms / ms; w <= latest; w++) {
-        if (count_in(&after, ms, w) > count_in(before, ms, w)) call.window = w;
+    if (is_write(&call)) {
+        log->writes = sim_grow(log->writes, &log->writes_cap, log->writes_count, sizeof *log->writes);
+        log->writes[log->writes_count++] = log->count;
     }
     log->calls = sim_grow(log->calls, &log->cap, log->count, sizeof *log->calls);
-    struct limit_call *c = &log->calls[log->count];
-    *c = call;
-    const bool counts = !c->has_failed && c->result.is_allowed && c->request.cost > 0;
-    const bool is_same = before->expires_ms == after.expires_ms && before->count == after.count && c->window == 0;
-    expect(log, c, CHECK_LIMIT_EFFECT,
-           (counts ? c->window > 0 : is_same) && adds_only_cost(c, before, before, &after) &&
-               adds_only_cost(c, &after, before, &after),
-           counts ? "an admission does not add just its cost" : "a request that counts nothing changes the key");
-    if (counts || (c->is_after_healing && after.count > 0))
-        expect(log, c, CHECK_LIMIT_BOUNDED,
-               after.expires_ms > 0 && after.expires_ms <= c->true_ms + 2 * (log->rules[0].window_ms + log->skew_ms),
-               "the TTL is missing or too long");
-    if (counts) /* a partition may have left more fields than one request deletes */
-        expect(log, c, CHECK_LIMIT_BOUNDED, after.count <= 3 * log->rules_count || after.count < before->count,
-               "fields accumulate");
+    log->calls[log->count] = call;
     return log->count++;
 }
 
-/* --- What a reply says, given the earlier requests of the same length --- */
+/* --- The amount in use, given the earlier requests --- */
 
-struct recent_costs {
-    int64_t possible;    /* that may have been admitted in the last two windows */
-    int64_t this_window; /* acknowledged and ordered, and in the request's window on every clock */
-    int64_t known[2];    /* in each live window, that the node must have */
-    uint128 subsets[2];  /* a bit for each sum of the others */
-    bool has_unknown;
+/* For how many milliseconds of a window the cost of a request at from_ms counts at to_ms. Sums of costs are scaled by
+ * the window for the sake of (6). */
+static int64_t weight_of(const struct limit_log *log, const struct limit_call *e, int64_t from_ms, int64_t to_ms)
+{
+    const int64_t ms = log->window_ms;
+    if (e->is_legacy) return at_most(at_least_zero((from_ms / ms + 2) * ms - to_ms), ms);
+    return to_ms - from_ms < ms ? ms : 0;
+}
+
+static bool is_recent(const struct limit_log *log, const struct limit_call *e, int64_t true_ms)
+{
+    return e->true_ms + 2 * log->window_ms + log->skew_ms > true_ms;
+}
+
+uint32_t limit_log_count_live(const struct limit_log *log, int64_t true_ms)
+{
+    uint32_t count = 0;
+    for (uint32_t i = log->writes_count; i-- > 0 && is_recent(log, &log->calls[log->writes[i]], true_ms);) {
+        const struct limit_call *e = &log->calls[log->writes[i]];
+        count += e->cost > 0 && weight_of(log, e, e->true_ms + log->skew_ms, true_ms) > 0;
+    }
+    return count;
+}
+
+/* The writes of the two windows up to and including a call. */
+struct history {
+    const struct limit_log *log;
+    const struct limit_call *call;
+    uint32_t first, end; /* in log->writes */
+    bool has_forced, has_refund, has_legacy;
+    bool has_unknown;    /* a write that the node need not have */
+    bool has_concurrent; /* the call or a write is not ordered */
 };
 
-static struct recent_costs recent_costs_of(const struct limit_log *log, const struct limit_call *c)
+static const struct limit_call *write_at(const struct history *h, uint32_t i)
 {
-    const int64_t ms = c->request.window_ms, latest = latest_window(log, c);
-    struct recent_costs r = { .subsets = { 1, 1 } };
-    for (const struct limit_call *e = c; e-- > log->calls && e->true_ms + 2 * ms + log->skew_ms > c->true_ms;) {
-        if (e->request.window_ms != ms || e->window == 0) continue;
-        const int64_t cost = e->request.cost, i = e->window - (latest - 1);
-        const bool is_ordered = e->is_acknowledged && e->is_ordered && c->is_ordered;
-        r.possible += cost;
-        r.has_unknown |= !e->is_acknowledged;
-        if (is_ordered && e->true_ms / ms == latest) r.this_window += cost;
-        if (i < 0) continue;
-        if (is_ordered || (e->is_acknowledged && (e->node == c->node || c->is_after_healing)))
-            r.known[i] += cost;
-        else
-            r.subsets[i] |= r.subsets[i] << cost;
-    }
-    return r;
+    return &h->log->calls[h->log->writes[i]];
 }
 
-static void check_reply(const struct limit_log *log, const struct limit_call *c, const struct recent_costs *r)
+static bool must_have(const struct limit_call *c, const struct limit_call *e)
 {
-    const int64_t limit = c->request.limit, admitted = c->result.is_allowed ? c->request.cost : 0;
-    if (!c->result.is_allowed)
-        expect(log, c, CHECK_LIMIT_REJECTION, r->possible + c->request.cost > limit, "a rejection has no reason");
-    expect(log, c, CHECK_LIMIT_REJECTION, c->result.remaining >= limit - r->possible - admitted, "too little remains");
-    if (c->is_ordered)
-        expect(log, c, CHECK_LIMIT_ADMISSION, r->this_window + admitted + c->result.remaining <= limit,
-               "one window admits or offers more than the limit");
-    for (uint32_t i = 0; i < 2; i++) {
-        const int64_t rest = c->live[i] - r->known[i];
-        expect(log, c, c->is_after_healing && r->known[i] > 0 ? CHECK_LIMIT_HEALED : CHECK_LIMIT_COUNT,
-               rest >= 0 && rest < 128 && r->subsets[i] >> rest & 1,
-               rest < 0 ? "a live window has lost a cost" : "a live window counts what was not admitted");
+    if (!e->is_acknowledged) return false;
+    if (e->may_be_lost) return e->node == c->node && e->incarnation == c->incarnation;
+    return e->node == c->node || c->is_after_healing || (e->is_ordered && c->is_ordered);
+}
+
+static void history_advance(struct history *h, const struct limit_call *c)
+{
+    *h = (struct history){ h->log, c, h->first, h->end + is_write(c),
+                           .has_concurrent = !c->is_ordered && !c->is_after_healing };
+    while (h->first < h->end && !is_recent(h->log, write_at(h, h->first), c->true_ms)) h->first++;
+    for (uint32_t i = h->first; i < h->end; i++) {
+        const struct limit_call *e = write_at(h, i);
+        h->has_forced |= e->is_forced;
+        h->has_refund |= e->cost < 0;
+        h->has_legacy |= e->is_legacy;
+        h->has_unknown |= !must_have(c, e);
+        h->has_concurrent |= !e->is_ordered;
     }
 }
 
-static void check_rule(const struct limit_log *log, const struct limit_request *rule)
+/* A lone client meets only one clock, so the skew excuses nothing. */
+static bool has_one_clock(const struct history *h)
 {
-    const struct limit_call *rejected = NULL; /* since the last admission */
-    int64_t excess = 0, excess_ms = 0; /* the largest (costs * window - limit * T) of the spans that end at that time */
-    for (const struct limit_call *c = log->calls; c < log->calls + log->count; c++) {
-        if (c->request.window_ms != rule->window_ms || c->has_failed) continue;
-        const struct recent_costs recent = recent_costs_of(log, c);
-        if (c->is_acknowledged) check_reply(log, c, &recent);
-        if (c->is_acknowledged && c->is_ordered && c->window > 0) {
-            excess -= rule->limit * (c->true_ms - excess_ms);
-            excess = (excess > 0 ? excess : 0) + c->request.cost * rule->window_ms;
-            excess_ms = c->true_ms;
-            expect(log, c, CHECK_LIMIT_ADMISSION, excess <= rule->limit * (rule->window_ms + log->skew_ms),
-                   "a span of time admits too much");
-        }
-        if (c->is_acknowledged && log->is_lone && rejected && rejected->request.cost == c->request.cost)
-            expect(log, c, CHECK_LIMIT_RESET,
-                   c->result.is_allowed == (c->clock_ms >= rejected->clock_ms + rejected->result.reset_ms),
-                   c->result.is_allowed ? "admitted before reset_ms" : "rejected after reset_ms");
-        if (c->window > 0) rejected = NULL;
-        if (c->is_acknowledged && !c->result.is_allowed && !recent.has_unknown) rejected = c;
+    return h->log->is_lone && !h->call->is_after_healing;
+}
+
+static int64_t earliest_ms(const struct history *h, const struct limit_call *e)
+{
+    return has_one_clock(h) ? e->clock_ms : e->true_ms;
+}
+
+static int64_t latest_ms(const struct history *h, const struct limit_call *e)
+{
+    return has_one_clock(h) ? e->clock_ms : e->true_ms + h->log->skew_ms;
+}
+
+/* (2) */
+static int64_t used_max(const struct history *h)
+{
+    int64_t sum = 0;
+    for (uint32_t i = h->first; i < h->end; i++) {
+        const struct limit_call *e = write_at(h, i), *taken = e->cost > 0 ? e : &h->log->calls[e->estimate];
+        const int64_t weight = weight_of(h->log, taken, latest_ms(h, taken), h->call->clock_ms);
+        if (e->cost > 0)
+            sum += e->cost * weight;
+        else if (must_have(h->call, e) && !h->has_legacy)
+            sum -= at_most(-e->cost, taken->cost) * weight;
     }
+    return (sum + h->log->window_ms - 1) / h->log->window_ms;
+}
+
+/* (3), for the costs from since_ms on. A refund takes nothing from a later cost, unless the two may be concurrent. */
+static int64_t used_min(const struct history *h, int64_t since_ms)
+{
+    const int64_t ms = h->log->window_ms;
+    int64_t sum = 0;
+    for (uint32_t i = h->first; i < h->end; i++) {
+        const struct limit_call *e = write_at(h, i);
+        if (e->cost < 0 && (h->has_legacy || latest_ms(h, e) + ms > h->call->clock_ms)) sum += e->cost * ms;
+        if (e->cost > 0 && must_have(h->call, e) && (e->is_legacy || earliest_ms(h, e) >= since_ms))
+            sum += e->cost * weight_of(h->log, e, e->clock_ms, latest_ms(h, h->call));
+        if (!h->has_concurrent) sum = at_least_zero(sum);
+    }
+    return (at_least_zero(sum) + ms - 1) / ms;
+}
+
+/* --- The rules --- */
+
+static void check_verdict(const struct history *h)
+{
+    const struct limit_log *log = h->log;
+    const struct limit_call *c = h->call;
+    const bool fits = c->is_forced || c->cost == 0 || c->used_before + c->cost <= log->limit;
+    expect(log, c, fits ? CHECK_LIMIT_REJECTION : CHECK_LIMIT_ADMISSION, c->result.is_allowed == fits,
+           fits ? "a cost that fits is rejected" : "a cost that does not fit is allowed");
+    const int64_t used = at_least_zero(c->used_before + (c->is_admitted ? c->cost : 0));
+    const bool may_return_less = c->cost < 0 && h->has_legacy; /* part of a legacy cost may have lapsed */
+    const bool may_offset_refund = c->cost > 0 && h->has_refund && h->has_concurrent;
+    expect(log, c, CHECK_LIMIT_EFFECT,
+           c->used_after >= (may_offset_refund ? c->used_before : used) &&
+               c->used_after <= (may_return_less ? c->used_before : used),
+           "the amount in use does not change by the admitted cost");
+    expect(log, c, CHECK_LIMIT_EFFECT,
+           (c->result.used == c->used_after || (may_offset_refund && c->result.used == used)) &&
+               c->result.remaining == at_least_zero(log->limit - c->result.used),
+           "the reply differs from the next read");
+    expect(log, c, CHECK_LIMIT_RESET,
+           c->result.used > 0 ? c->result.reset_ms > 0 && c->result.reset_ms <= log->window_ms
+                              : c->result.reset_ms == 0,
+           "reset_ms is out of range");
+}
+
+static void check_amount(const struct history *h)
+{
+    const struct limit_log *log = h->log;
+    const struct limit_call *c = h->call;
+    const int64_t ms = log->window_ms, now_ms = latest_ms(h, c), used = c->result.used;
+    const enum check check = c->is_after_healing && used > 0 ? CHECK_LIMIT_HEALED : CHECK_LIMIT_COUNT;
+    expect(log, c, CHECK_LIMIT_REJECTION, used <= used_max(h), "more is in use than the last window admitted");
+    expect(log, c, check, used >= used_min(h, at_most(now_ms - ms / 2, now_ms - now_ms % ms)),
+           "a recent cost does not count");
+    if (log->limit > EXACT_LIMIT_MAX && h->has_concurrent) return;
+    const int64_t early_ms = h->has_forced && h->end - h->first > CROWDED_REQUESTS ? ms / CROWDED_REQUESTS : 0;
+    const int64_t tolerance = log->limit > EXACT_LIMIT_MAX ? log->limit / 10 : 0;
+    expect(log, c, check, used + tolerance >= used_min(h, now_ms - ms + 1 + early_ms),
+           "too much of the last window's costs has lapsed");
+}
+
+/* The largest (costs * window - limit * T) of the spans that end at a time. */
+struct excess {
+    int64_t amount, at_ms;
+};
+
+/* (4) */
+static void check_rate(const struct history *h, struct excess *x)
+{
+    const struct limit_log *log = h->log;
+    const struct limit_call *c = h->call;
+    if (h->has_refund) x->amount = 0;
+    if (!is_write(c) || !c->is_ordered || c->is_forced || c->may_be_lost) return;
+    const int64_t now_ms = earliest_ms(h, c), skew_ms = latest_ms(h, c) - now_ms;
+    x->amount = at_least_zero(x->amount - log->limit * (now_ms - x->at_ms)) + c->cost * log->window_ms;
+    x->at_ms = now_ms;
+    expect(log, c, CHECK_LIMIT_ADMISSION, x->amount <= log->limit * (log->window_ms + skew_ms),
+           "a span of time admits too much");
+}
+
+/* (5). Nothing was written between the two calls. */
+static void check_reset(const struct limit_log *log, const struct limit_call *told, const struct limit_call *c)
+{
+    const int64_t awaited = told->result.is_allowed ? told->result.remaining + 1 : told->cost;
+    const bool is_free = c->used_before + awaited <= log->limit;
+    expect(log, c, CHECK_LIMIT_RESET, is_free == (c->clock_ms >= told->clock_ms + told->result.reset_ms),
+           is_free ? "the units are free before reset_ms" : "the units are not free after reset_ms");
+}
+
+/* A legacy cost can last for longer than the window, which is the most that reset_ms may say. */
+static bool tells_wait(const struct history *h)
+{
+    const int64_t reset_ms = h->call->result.reset_ms;
+    return reset_ms > 0 && !h->has_unknown && !(h->has_legacy && reset_ms == h->log->window_ms);
 }
 
 void limit_log_conclude(struct limit_log *log)
 {
-    for (uint32_t i = 0; i < log->rules_count && log->count > 0; i++) check_rule(log, &log->rules[i]);
+    struct history h = { .log = log };
+    struct excess excess = { 0 };
+    const struct limit_call *told = NULL;
+    for (uint32_t i = 0; i < log->count; i++) {
+        const struct limit_call *c = &log->calls[i];
+        history_advance(&h, c);
+        check_verdict(&h);
+        if (c->is_acknowledged) {
+            check_amount(&h);
+            check_rate(&h, &excess);
+        }
+        if (!has_one_clock(&h)) continue;
+        if (told && c->is_acknowledged && !h.has_unknown) check_reset(log, told, c);
+        told = c->is_acknowledged && tells_wait(&h) ? c : NULL;
+    }
     free(log->calls);
+    free(log->writes);
 }

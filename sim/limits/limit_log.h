@@ -1,59 +1,56 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* limit_log: the oracle for one key with rate limits. It has the requests in the order in which they ran, their
- * replies, and what HGETALL and PEXPIRETIME showed around each. It never computes a weighted count.
+/* limit_log: the oracle for one rate limit, that is one window length in one key. It is an exact log of the requests
+ * and their replies, and knows only the promises of docs/reference/limits.md. All times allow for the clock skew.
  *
- * A request is *ordered* if its key is used in one region under `strict`, or under `exact` and it did not fall back.
+ * A request is *ordered* if it is a lone client's, or if its key is used in one region under `strict`, or under `exact`
+ * and it did not fall back. A node must *have* the acknowledged costs that are its own, the ordered ones if it runs an
+ * ordered request, and after healing all. A cost that skipped the sync is exempt if its node ended before the sync.
  *
- *  (1) Ordered requests get at most limit * (1 + (T + skew) / window) in any time T, and the limit in one window.
- *  (2) No request is rejected, and no `remaining` is lower, than the costs of the last two windows justify.
- *  (3) A live window counts the acknowledged costs that its node must have, and a subset of the others. A node must
- *      have its own, the ordered ones if it runs an ordered request, and after healing all.
- *  (4) An admission adds its cost to the current window, and changes no other live one. Nothing else changes the key.
- *  (5) A lone client that repeats a rejected request is admitted from reset_ms on, and not earlier.
- *  (6) The key has a TTL of at most two windows, and at most three fields for each length. */
+ *  (1) A reply's verdict and `remaining` follow from the amount in use. A call changes that amount by its cost if all
+ *      its limits allow it, and otherwise not at all. Concurrent refunds add up, so one may offset a later cost.
+ *  (2) At most the costs of the last window are in use, less the refunds of those costs that the node must have. So a
+ *      client within its limit is never refused.
+ *  (3) Of the costs that the node must have, less refunds, at least those of the last half window are in use, and those
+ *      since the last multiple of the window. With a limit of up to 10, those of the whole last window are. For ordered
+ *      requests and a higher limit, a tenth of the limit may be missing from those.
+ *  (4) Ordered requests get at most limit * (1 + T / window) in any time T.
+ *  (5) reset_ms is at most the window. A lone client gets the awaited units from then on, and not earlier.
+ *  (6) In (2) and (3), a *legacy* cost counts as release 0.7.0 promised: fully until the next multiple of the window,
+ *      and then evenly less during one window. */
 #ifndef QUIPU_SIM_LIMITS_LIMIT_LOG_H
 #define QUIPU_SIM_LIMITS_LIMIT_LOG_H
 
 #include "command/limit.h"
 #include "sim/sim.h"
 
-#define LIMIT_LOG_LIMIT_MAX 16u /* so that a window's count on all nodes is below 128 */
-#define LIMIT_VIEW_FIELDS_MAX 256u
-
-struct limit_view {
-    int64_t expires_ms;
-    uint32_t count;
-    struct limit_field {
-        int64_t window_ms, number, value;
-    } fields[LIMIT_VIEW_FIELDS_MAX];
-};
-
 struct limit_call {
-    struct limit_request request;
+    int64_t cost;
     struct limit_result result;
-    uint32_t node;
-    int64_t true_ms, clock_ms; /* Unix time; the node's clock is ahead by at most the skew */
-    bool has_failed, is_ordered, is_after_healing, is_acknowledged;
-    /* limit_log_add sets the rest. */
-    int64_t window;  /* the number of the one that counts it; 0: none does */
-    int64_t live[2]; /* the counts that it found in the windows that are previous and current on the fastest clock */
+    int64_t used_before, used_after; /* as read on its node, at the same instant */
+    int64_t true_ms, clock_ms;       /* Unix time; the node's clock is ahead by at most the skew */
+    uint32_t node, incarnation;
+    uint32_t estimate; /* for a negative cost: the index of the call that it corrects */
+    bool is_forced, is_legacy, is_ordered, is_after_healing;
+    bool is_admitted; /* by all limits of the call */
+    bool is_acknowledged, may_be_lost;
 };
 
 struct limit_log {
     struct sim *sim;
-    char name[24];
-    struct limit_request rules[2]; /* different lengths, the longest first */
-    uint32_t rules_count;
-    int64_t skew_ms;
+    const char *name;
+    int64_t limit, window_ms, skew_ms;
     bool is_lone; /* one client uses it, on one node */
     struct limit_call *calls;
     uint32_t count, cap;
+    uint32_t *writes; /* the indexes of the calls that counted a cost */
+    uint32_t writes_count, writes_cap;
 };
 
-void limit_log_view(const struct limit_log *log, uint32_t node, struct limit_view *ret_view);
-/* Call right after the request has run. Checks (4) and (6), and returns its index in `calls`. */
-uint32_t limit_log_add(struct limit_log *log, struct limit_call call, const struct limit_view *before);
-/* Checks the other rules once no reply is outstanding, and frees the calls. */
+/* Call in the order in which the requests ran, except for those that failed. Returns the index in `calls`. */
+uint32_t limit_log_add(struct limit_log *log, struct limit_call call);
+/* The number of admitted requests that may still count. */
+uint32_t limit_log_count_live(const struct limit_log *log, int64_t true_ms);
+/* Checks the rules once no reply is outstanding, and frees the calls. */
 void limit_log_conclude(struct limit_log *log);
 
 #endif

@@ -4,7 +4,7 @@
 #include "node/context.h"
 #include "sim/application/cluster.h"
 #include "sim/application/stalled_disk.h"
-#include "sim/limits/limit_log.h"
+#include "sim/limits/limit_keys.h"
 #include "sim/strict/strict_clients.h"
 #include "sim/world/bad_link.h"
 #include "sim/world/faults.h"
@@ -12,28 +12,38 @@
 #include "sim/world/world.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
-#define SHARED_KEYS 6u      /* then one for each node's lone client */
-#define CLIENTS_PER_NODE 3u /* the first is the lone one */
-#define ANY_LEVEL CONSISTENCY_COUNT
-/* Of a key that nodes may write concurrently. With 2 the oracle finds lost counts: the later of two concurrent TTLs
- * wins, also if it is that of the shorter window. */
-#define CONCURRENT_LENGTHS_MAX 1u
+#define SHARED_KEYS 6u              /* then one for each node's lone client */
+#define CLIENTS_PER_NODE 3u         /* the first is the lone one */
+#define ANY_LEVEL CONSISTENCY_COUNT /* a shared key with another level is used only in the first region */
+#define UNSYNCED_MS_MAX 1000u
+#define REFUND_PERIOD_MS 300u /* clients that wait for a multiple of this send their refunds concurrently */
 
-struct limit_key {
-    struct limit_log log;
-    enum consistency level; /* unless it is ANY_LEVEL, only the first region uses a shared key */
-    uint64_t idle_until_ms;
+enum habit {
+    HABIT_RANDOM,
+    HABIT_PACED,  /* sends at the limit's rate */
+    HABIT_BURSTY, /* sends until it is rejected, and then pauses for up to a window */
+    HABIT_GREEDY, /* takes each unit as soon as it is free */
+    HABIT_COUNT
 };
 
 struct limit_client {
     enum client_stage stage;
     struct sim_session session;
-    uint64_t due_ms;
-    struct limit_key *key;
-    struct limit_request request;
-    uint32_t call;
-    bool repeats;
+    enum habit habit;
+    enum consistency level;
+    uint64_t due_ms, opened_ms, ran_ms;
+    struct limit_parts parts;
+    bool is_logged;
+    bool has_next; /* `parts` is the next call: a retry or a refund */
+};
+
+/* A call whose reply has left before its commit was durable. */
+struct unsynced_call {
+    const struct limit_client *client;
+    struct limit_parts parts;
+    uint64_t commit, ran_ms;
 };
 
 struct limits {
@@ -41,11 +51,70 @@ struct limits {
     struct limit_key keys[SHARED_KEYS + CLIENT_NODES_MAX];
     struct limit_client clients[CLIENTS_PER_NODE * CLIENT_NODES_MAX];
     uint32_t think_ms_max, hot_key;
+    uint32_t skips_in_four; /* how many calls skip the sync */
+    struct unsynced_call *unsynced;
+    uint32_t unsynced_count, unsynced_cap;
+    struct limit_cache *caches; /* one for each node */
+    atomic_bool has_legacy_limits[CLIENT_NODES_MAX];
+    uint64_t legacy_until_ms[CLIENT_NODES_MAX];
 };
 
 static uint32_t draw(struct limits *l, uint32_t below)
 {
     return run_draw(&l->run, below);
+}
+
+/* --- Replies that do not wait for the disk --- */
+
+static bool is_durable(const struct sim *s, uint32_t node, uint64_t commit)
+{
+    return flush_acknowledged(&sim_machine(s, node)->flush.state) >= commit;
+}
+
+/* Only the end of its node's process, before the sync, excuses the loss of a count. */
+static void settle_unsynced(struct limits *l)
+{
+    for (uint32_t i = l->unsynced_count; i-- > 0;) {
+        struct unsynced_call *u = &l->unsynced[i];
+        const struct limit_call *call = limit_part_call(&u->parts.items[0]);
+        const bool has_ended = sim_machine(l->run.sim, call->node)->incarnation != call->incarnation;
+        if (!has_ended && !is_durable(l->run.sim, call->node, u->commit)) continue;
+        for (uint32_t j = 0; j < u->parts.count; j++) limit_part_call(&u->parts.items[j])->may_be_lost = has_ended;
+        *u = l->unsynced[--l->unsynced_count];
+    }
+}
+
+/* Call when the reply to a call with skips_sync leaves. Each session has a worker of its own. */
+static void note_unsynced(struct limits *l, const struct limit_client *c)
+{
+    struct sim *s = l->run.sim;
+    const uint64_t commit = c->session.context.skipped_commit;
+    s->tally->checks[CHECK_LIMIT_UNSYNCED]++;
+    settle_unsynced(l);
+    for (uint32_t i = 0; i < l->unsynced_count; i++) {
+        const struct unsynced_call *u = &l->unsynced[i];
+        if (u->client == c && u->ran_ms >= c->opened_ms && u->ran_ms + UNSYNCED_MS_MAX < c->ran_ms)
+            oracle_fail(s, c->session.node, "LIMIT", "replies go on while the disk is over a second behind");
+    }
+    if (!limit_part_call(&c->parts.items[0])->is_admitted || is_durable(s, c->session.node, commit)) return;
+    l->unsynced = sim_grow(l->unsynced, &l->unsynced_cap, l->unsynced_count, sizeof *l->unsynced);
+    l->unsynced[l->unsynced_count++] = (struct unsynced_call){ c, c->parts, commit, c->ran_ms };
+}
+
+static bool may_skip_sync(const struct limit_client *c)
+{
+    return c->parts.skips_sync && c->level != CONSISTENCY_STRICT;
+}
+
+/* Call right after the request has run. `skipped` is the context's skipped_commit from before it. */
+static void check_wait(struct sim *s, const struct limit_client *c, uint64_t skipped)
+{
+    const struct command_context *context = &c->session.context;
+    const uint32_t node = c->session.node;
+    if (!may_skip_sync(c) && context->skipped_commit != skipped)
+        oracle_fail(s, node, "LIMIT", "a reply that must wait for the disk does not");
+    if (may_skip_sync(c) && is_durable(s, node, skipped) && !is_durable(s, node, context->wait_commit))
+        oracle_fail(s, node, "LIMIT", "a reply waits for a disk that is not behind");
 }
 
 /* --- Clients --- */
@@ -57,21 +126,59 @@ static struct limit_key *draw_shared_key(struct limits *l, uint32_t node)
     if (draw(l, 64) == 0) l->hot_key = draw(l, SHARED_KEYS);
     struct limit_key *key = &l->keys[draw(l, 4) > 0 ? l->hot_key : draw(l, SHARED_KEYS)];
     if (s->now_ms < key->idle_until_ms || (key->level != ANY_LEVEL && sim_machine(s, node)->region)) return NULL;
-    if (draw(l, 64) == 0) key->idle_until_ms = s->now_ms + draw(l, 3 * (uint32_t)key->log.rules[0].window_ms);
+    if (draw(l, 64) == 0) key->idle_until_ms = s->now_ms + draw(l, 3 * (uint32_t)key->logs[0].window_ms);
     return key;
+}
+
+static int64_t draw_cost(struct limits *l, const struct limit_client *c, uint32_t limit)
+{
+    if (c->habit == HABIT_RANDOM && draw(l, 2) == 0) return 1 + draw(l, c->parts.is_forced ? 2 * limit : limit);
+    return 1 + draw(l, 1 + limit / 30);
+}
+
+/* A call counts in all windows of a concurrent key, as docs/reference/limits.md asks: the key has one TTL. */
+static void add_parts(struct limits *l, struct limit_client *c, struct limit_key *key)
+{
+    const uint32_t count = key->is_concurrent ? key->logs_count : 1 + draw(l, key->logs_count);
+    const uint32_t first = draw(l, key->logs_count);
+    const bool is_read = draw(l, 16) == 0;
+    for (uint32_t i = 0; i < count; i++) {
+        struct limit_log *log = &key->logs[(first + i) % key->logs_count];
+        c->parts.items[c->parts.count++] =
+            (struct limit_part){ key, log, .cost = is_read ? 0 : draw_cost(l, c, (uint32_t)log->limit) };
+    }
+}
+
+static bool draw_call(struct limits *l, uint32_t node, struct limit_client *c, bool is_lone)
+{
+    struct limit_key *key = is_lone ? &l->keys[SHARED_KEYS + node] : draw_shared_key(l, node);
+    if (!key) return false;
+    if (draw(l, 128) == 0) c->habit = draw(l, HABIT_COUNT);
+    c->parts = (struct limit_parts){ .skips_sync = draw(l, 4) < l->skips_in_four };
+    c->parts.is_forced = key->takes_forced && (c->habit == HABIT_GREEDY || draw(l, 4) == 0);
+    add_parts(l, c, key);
+    if (is_lone || draw(l, 4) > 0) return true;
+    struct limit_key *other = &l->keys[(key - l->keys + SHARED_KEYS / 2) % SHARED_KEYS]; /* it has the same level */
+    if (l->run.sim->now_ms >= other->idle_until_ms && (other->takes_forced || !c->parts.is_forced))
+        add_parts(l, c, other);
+    return true;
+}
+
+static void open_session(struct limits *l, uint32_t node, struct limit_client *c)
+{
+    sim_session_open(&c->session, l->run.sim, node);
+    c->session.service.has_legacy_limits = &l->has_legacy_limits[node];
+    c->session.service.limit_cache = &l->caches[node];
+    c->opened_ms = l->run.sim->now_ms;
 }
 
 static void send_next(struct limits *l, uint32_t node, struct limit_client *c, bool is_lone)
 {
-    c->key = is_lone ? &l->keys[SHARED_KEYS + node] : draw_shared_key(l, node);
-    if (!c->key) return;
-    if (!c->repeats) {
-        c->request = c->key->log.rules[draw(l, c->key->log.rules_count)];
-        c->request.cost = draw(l, 2) == 0 ? 1 : draw(l, (uint32_t)c->request.limit + 1);
-    }
-    if (!sim_session_is_open(&c->session)) sim_session_open(&c->session, l->run.sim, node);
+    if (!c->has_next && !draw_call(l, node, c, is_lone)) return;
+    if (!sim_session_is_open(&c->session)) open_session(l, node, c);
+    const struct limit_key *key = c->parts.items[0].key;
     /* A client that chooses no level has the server's. */
-    enum consistency level = c->key->level == ANY_LEVEL ? draw(l, CONSISTENCY_COUNT) : c->key->level;
+    enum consistency level = c->level = key->level == ANY_LEVEL ? draw(l, CONSISTENCY_COUNT) : key->level;
     c->session.context.has_chosen_level = level < CONSISTENCY_EXACT || draw(l, 2) == 0;
     if (!c->session.context.has_chosen_level && level == CONSISTENCY_EXACT) level = draw(l, CONSISTENCY_STRICT);
     c->stage = CLIENT_WAITING;
@@ -79,48 +186,77 @@ static void send_next(struct limits *l, uint32_t node, struct limit_client *c, b
                                                                   USES_ALL_VALUES, .writes = true });
 }
 
-static struct limit_call begin_call(struct sim *s, uint32_t node, struct limit_request request)
+static struct limit_call begin_call(struct limits *l, uint32_t node)
 {
-    const int64_t true_ms = (int64_t)sim_wall_ms(s, node) - sim_machine(s, node)->clock.wall_offset_ms;
-    return (struct limit_call){ request, .node = node, true_ms, (int64_t)sim_expiry_clock_ms(s, node) };
-}
-
-static uint32_t run_call(struct limit_log *log, struct command_context *context, struct limit_call call)
-{
-    struct limit_view before;
-    limit_log_view(log, call.node, &before);
-    const enum err err =
-        command_limit(context, command_key(context, bytes_of_text(log->name)), &call.request, &call.result);
-    REQUIRE(err == ERR_OK || is_refusal(err) || err == ERR_SKEWED);
-    call.has_failed = err != ERR_OK;
-    sim_trace(log->sim, call.node, "limit: cost, is allowed", (uint64_t)call.request.cost, call.result.is_allowed);
-    return limit_log_add(log, call, &before);
+    struct sim *s = l->run.sim;
+    const struct machine *m = sim_machine(s, node);
+    const bool is_legacy = s->now_ms < l->legacy_until_ms[node];
+    atomic_store(&l->has_legacy_limits[node], is_legacy);
+    return (struct limit_call){ .true_ms = (int64_t)sim_wall_ms(s, node) - m->clock.wall_offset_ms,
+                                .clock_ms = (int64_t)sim_expiry_clock_ms(s, node),
+                                .node = node,
+                                .incarnation = m->incarnation,
+                                .is_legacy = is_legacy };
 }
 
 static void execute(struct limits *l, uint32_t node, struct limit_client *c)
 {
     struct command_context *context = &c->session.context;
     if (gate_is_closed(keyspace_merge_gate(c->session.service.keyspace))) return;
-    struct limit_call call = begin_call(l->run.sim, node, c->request);
-    call.is_ordered =
-        c->key->level == CONSISTENCY_STRICT || (c->key->level == CONSISTENCY_EXACT && !context->waits.fell_back);
-    c->call = run_call(&c->key->log, context, call);
+    const struct limit_key *key = c->parts.items[0].key;
+    const uint64_t skipped = context->skipped_commit;
+    struct limit_call call = begin_call(l, node);
+    call.is_ordered = !key->is_concurrent || (key->level == CONSISTENCY_EXACT && !context->waits.fell_back);
+    c->is_logged = limit_parts_run(&c->parts, context, call);
+    check_wait(l->run.sim, c, skipped);
+    c->ran_ms = l->run.sim->now_ms;
     c->stage = CLIENT_HELD;
     sim_session_end_feed(&c->session);
 }
 
-/* A lone client repeats a rejected request, mostly at the time that the reply gives. */
+/* Turns an admitted call into its refund, if its keys take one. A few refunds exceed their estimate. */
+static bool draw_refund(struct limits *l, struct limit_parts *parts)
+{
+    for (struct limit_part *p = parts->items; p < parts->items + parts->count; p++) {
+        if (!p->key->takes_forced || p->cost <= 0) return false;
+        p->cost = -1 - (int64_t)draw(l, (uint32_t)(draw(l, 16) == 0 ? p->log->limit : p->cost));
+    }
+    parts->is_forced = true;
+    return true;
+}
+
+/* A lone client repeats a rejected request, mostly at the time that the reply gives or just before it. */
+static void plan_next(struct limits *l, struct limit_client *c)
+{
+    const struct limit_part *p = &c->parts.items[c->parts.decisive];
+    const struct limit_call *call = limit_part_call(p);
+    const int64_t ms = p->log->window_ms;
+    if (c->habit == HABIT_PACED && p->cost > 0)
+        c->due_ms = c->ran_ms + (uint64_t)((ms * p->cost + p->log->limit - 1) / p->log->limit);
+    if (c->habit >= HABIT_BURSTY && call->is_admitted && call->result.remaining > 0) c->due_ms = 0;
+    if (c->habit == HABIT_GREEDY && call->is_forced && p->log->is_lone) /* it crowds the key */
+        c->due_ms = c->ran_ms + 10 + (uint64_t)ms / 300;
+    if (call->is_admitted) {
+        c->has_next = draw(l, p->key->is_concurrent ? 2 : 4) == 0 && draw_refund(l, &c->parts);
+        if (c->has_next && p->key->is_concurrent && draw(l, 4) > 0)
+            c->due_ms = (l->run.sim->now_ms / REFUND_PERIOD_MS + 1) * REFUND_PERIOD_MS;
+    } else if (c->habit == HABIT_BURSTY) {
+        c->due_ms += draw(l, (uint32_t)ms);
+    } else if (p->log->is_lone) {
+        c->has_next = true;
+        if (draw(l, 4) > 0) c->due_ms = c->ran_ms + (uint64_t)call->result.reset_ms - draw(l, 2);
+    }
+}
+
 static void end_call(struct limits *l, struct limit_client *c, bool is_acknowledged)
 {
-    struct limit_call *call = is_acknowledged ? &c->key->log.calls[c->call] : NULL;
-    const struct sim *s = l->run.sim;
-    if (call) call->is_acknowledged = true;
     c->stage = CLIENT_THINKING;
-    c->due_ms = s->now_ms + draw(l, l->think_ms_max);
-    c->repeats = call && c->key->log.is_lone && !call->has_failed && !call->result.is_allowed;
-    if (!c->repeats || draw(l, 4) == 0) return;
-    const int64_t wait_ms = call->clock_ms + call->result.reset_ms - (int64_t)sim_wall_ms(s, call->node);
-    c->due_ms = (uint64_t)((int64_t)s->now_ms + wait_ms) - draw(l, 2);
+    c->due_ms = l->run.sim->now_ms + draw(l, l->think_ms_max);
+    c->has_next = false;
+    if (!is_acknowledged || !c->is_logged) return;
+    for (uint32_t i = 0; i < c->parts.count; i++) limit_part_call(&c->parts.items[i])->is_acknowledged = true;
+    if (may_skip_sync(c)) note_unsynced(l, c);
+    plan_next(l, c);
 }
 
 /* The node may crash in any stage. */
@@ -135,9 +271,7 @@ static void advance(struct limits *l, uint32_t node, struct limit_client *c, boo
     } else if (c->stage == CLIENT_HELD) {
         const enum reply_verdict verdict = sim_session_reply(&c->session);
         if (verdict == REPLIES_UNCONFIRMED) end_call(l, c, false);
-        if (verdict != REPLIES_LEAVE) return;
-        if (flush_acknowledged(&sim_machine(s, node)->flush.state) >= c->session.context.wait_commit)
-            end_call(l, c, true);
+        if (verdict == REPLIES_LEAVE && is_durable(s, node, c->session.context.wait_commit)) end_call(l, c, true);
     }
 }
 
@@ -164,6 +298,7 @@ static void serve(struct limits *l, uint32_t ms_min, uint32_t ms_max, struct bad
         }
         if (link) bad_link_step(s, link);
         sim_run_ms(s, 1 + draw(l, 3));
+        settle_unsynced(l);
     }
 }
 
@@ -183,18 +318,20 @@ static void read_after_healing(struct limits *l)
     struct sim *s = l->run.sim;
     for (uint32_t i = 0; i < CLIENTS_PER_NODE * s->options.nodes; i++) disconnect(l, &l->clients[i]);
     if (!sim_run_until(s, has_replicated_all, RUN_CONVERGE_MS)) oracle_fail(s, 0, "CONVERGED", "writes do not arrive");
+    settle_unsynced(l);
     for (uint32_t node = 0; node < s->options.nodes; node++) {
-        struct sim_session *session = &l->clients[node * CLIENTS_PER_NODE].session;
+        struct limit_client *c = &l->clients[node * CLIENTS_PER_NODE];
         if (gate_is_closed(keyspace_merge_gate(node_keyspace(sim_node(s, node))))) continue;
-        sim_session_open(session, s, node);
+        open_session(l, node, c);
         for (struct limit_key *key = l->keys; key < l->keys + SHARED_KEYS + s->options.nodes; key++) {
-            for (uint32_t i = 0; i < key->log.rules_count; i++) {
-                struct limit_call call = begin_call(s, node, key->log.rules[i]);
-                call.is_after_healing = call.is_acknowledged = true;
-                (void)run_call(&key->log, &session->context, call);
-            }
+            struct limit_parts parts = { .count = key->logs_count };
+            for (uint32_t i = 0; i < parts.count; i++)
+                parts.items[i] = (struct limit_part){ key, .log = &key->logs[i] };
+            struct limit_call call = begin_call(l, node);
+            call.is_after_healing = call.is_acknowledged = true;
+            REQUIRE(limit_parts_run(&parts, &c->session.context, call));
         }
-        sim_session_close(session);
+        sim_session_close(&c->session);
     }
 }
 
@@ -203,7 +340,10 @@ static void run_round(struct limits *l)
     struct sim *s = l->run.sim;
     const uint32_t kind = draw(l, 6), node = draw(l, s->options.nodes);
     struct bad_link link = bad_link_draw(s);
+    /* On a stalled disk, a client gets no further than its first call that waits for the sync. */
+    l->skips_in_four = draw(l, 3) == 0 ? 0 : kind == 1 ? 4 : draw(l, 5);
     serve(l, 0, 3000, NULL);
+    if (draw(l, 2) == 0) read_after_healing(l);
     forces_begin(&l->run);
     if (kind == 0) bad_link_begin(s, &link);
     if (kind == 1) stalled_disk_begin(s, node, (enum disk_stall)draw(l, DISK_STALL_COUNT));
@@ -224,16 +364,28 @@ static void run_round(struct limits *l)
 static void draw_key(struct limits *l, uint32_t index, uint32_t skew_ms)
 {
     static const enum consistency levels[] = { CONSISTENCY_STRICT, CONSISTENCY_EXACT, ANY_LEVEL };
+    static const uint32_t limits_max[] = { 10, 16, 100, 5000 };
     struct limit_key *key = &l->keys[index];
-    struct limit_log *log = &key->log;
-    *log = (struct limit_log){ .sim = l->run.sim, .skew_ms = skew_ms, .is_lone = index >= SHARED_KEYS };
-    snprintf(log->name, sizeof log->name, "limit:%u", index);
-    key->level = log->is_lone ? draw(l, CONSISTENCY_COUNT) : levels[index % 3];
-    log->rules_count = 1 + draw(l, log->is_lone || key->level == CONSISTENCY_STRICT ? 2 : CONCURRENT_LENGTHS_MAX);
-    for (int64_t i = log->rules_count, window_ms = 0; i-- > 0;) {
+    const bool is_lone = index >= SHARED_KEYS;
+    snprintf(key->name, sizeof key->name, "limit:%u", index);
+    key->level = is_lone ? draw(l, CONSISTENCY_COUNT) : levels[index % 3];
+    key->is_concurrent = !is_lone && key->level != CONSISTENCY_STRICT;
+    key->takes_forced = draw(l, key->level == ANY_LEVEL ? 2 : 3) == 0;
+    key->logs_count = 1 + draw(l, LIMIT_KEY_WINDOWS_MAX);
+    for (int64_t i = key->logs_count, window_ms = 0; i-- > 0;) {
         window_ms += draw(l, 2) == 0 ? 1000u << draw(l, 4) : skew_ms + 30 + draw(l, 500);
-        log->rules[i] = (struct limit_request){ .limit = 1 + draw(l, LIMIT_LOG_LIMIT_MAX), .window_ms = window_ms };
+        const int64_t limit = 1 + draw(l, limits_max[draw(l, 4)]);
+        key->logs[i] = (struct limit_log){ l->run.sim, key->name, limit, window_ms, skew_ms, .is_lone = is_lone };
     }
+}
+
+/* The nodes stop writing legacy counts within a moment, or many seconds apart. */
+static void draw_upgrade(struct limits *l)
+{
+    const uint64_t first_ms = l->run.sim->now_ms + draw(l, 8000);
+    const uint32_t spread_ms = 100u << draw(l, 8);
+    for (uint32_t node = 0; node < l->run.sim->options.nodes; node++)
+        l->legacy_until_ms[node] = first_ms + draw(l, spread_ms);
 }
 
 static void planned(void *run, uint32_t what, uint32_t node)
@@ -255,11 +407,19 @@ void scenario_limits(uint64_t seed, struct tally *tally)
     for (uint32_t i = 0; i < SHARED_KEYS + nodes; i++) draw_key(&l, i, skew_ms);
     s->options.segment_bytes = STALLED_DISK_SEGMENT_BYTES << draw(&l, 4);
     l.think_ms_max = 20u << draw(&l, 5);
+    for (uint32_t i = 0; i < CLIENTS_PER_NODE * nodes; i++) l.clients[i].habit = draw(&l, HABIT_COUNT);
+    l.caches = calloc(nodes, sizeof *l.caches);
+    REQUIRE(l.caches);
     sim_plan(s, planned, &l.run);
     sim_start_all(s);
     sim_run_ms(s, FOUNDED_MS);
-    for (uint32_t rounds = 2 + draw(&l, 3); rounds > 0; rounds--) run_round(&l);
-    for (uint32_t i = 0; i < SHARED_KEYS + nodes; i++) limit_log_conclude(&l.keys[i].log);
+    if (draw(&l, 4) == 0) draw_upgrade(&l);
+    for (uint32_t rounds = 1 + draw(&l, 3); rounds > 0; rounds--) run_round(&l);
+    for (struct limit_key *key = l.keys; key < l.keys + SHARED_KEYS + nodes; key++) {
+        for (uint32_t i = 0; i < key->logs_count; i++) limit_log_conclude(&key->logs[i]);
+    }
+    free(l.caches);
+    free(l.unsynced);
     cluster_expect_memory_freed(s);
     run_converge(&l.run, "the limits have expired");
     sim_free(s);
