@@ -17,13 +17,16 @@ bool limit_upgrade_begin(int directory)
     return true;
 }
 
-void limit_upgrade_observe(atomic_bool *has_legacy_limits, const struct view *view)
+bool limit_upgrade_observe(atomic_bool *has_legacy_limits, const struct view *view)
 {
-    bool is_needed = false;
+    bool has_old = false, has_unknown = false, is_upgrading = atomic_load(has_legacy_limits);
     for (uint32_t i = 0; i < view->ring_count; i++) {
-        const char *version = view->ring[i]->status.usage.version;
-        if (!view->ring[i]->is_self)
-            is_needed |= version[0] ? strcmp(version, "0.7.0") == 0 : atomic_load(has_legacy_limits);
+        const struct view_member *m = view->ring[i];
+        if (m->is_self) continue;
+        has_old |= strcmp(m->status.usage.version, "0.7.0") == 0;
+        has_unknown |= m->status.usage.version[0] == '\0';
+        is_upgrading |= m->has_report && m->status.usage.has_legacy_limits;
     }
-    atomic_store(has_legacy_limits, is_needed);
+    const bool is_needed = has_old || (has_unknown && is_upgrading);
+    return atomic_exchange(has_legacy_limits, is_needed) != is_needed;
 }

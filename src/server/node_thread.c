@@ -223,7 +223,8 @@ static void publish_view(struct node_thread *nt)
     }
     if (nt->shard_watch) shard_watch_observe(nt->shard_watch, latest);
     views_replace(&nt->views, latest, ticket);
-    nt->options.published(nt->options.context, latest);
+    if (nt->options.published(nt->options.context, latest)) nt->measure_at_ms = 0;
+    report_usage(nt);
     nt->view_version = version;
 }
 

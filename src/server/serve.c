@@ -133,12 +133,12 @@ static void measure_usage(void *context, struct member_usage *ret_usage)
     server_usage(&s->server, ret_usage);
 }
 
-static void report_view(void *context, const struct view *view)
+static bool report_view(void *context, const struct view *view)
 {
     struct serve *s = context;
     failover_observe(&s->server.resp->failover, view, clock_ms());
-    limit_upgrade_observe(&s->server.has_legacy_limits, view);
     if (step_down_is_active(&s->step_down)) loop_wake(&s->report);
+    return limit_upgrade_observe(&s->server.has_legacy_limits, view);
 }
 
 /* Connections */
