@@ -26,10 +26,10 @@ COUNTING = mutants_of(
     ("limit_ignores_cost", "the whole cost has to fit",
      "used <= r->limit - r->cost;", "used < r->limit;"),
     ("limit_ttl_too_short", "the key lives until its newest bucket has lapsed",
-     ": s->now_ms * 2 / ms + 1;", ": s->now_ms * 2 / ms;"),
-    ("limit_ttl_too_long", "the key expires within one and a half windows",
-     ": s->now_ms * 2 / ms + 1;", ": s->now_ms * 2 / ms + 2;"),
-    ("limit_ttl_not_extended", "each half window extends the TTL",
+     "(s->now_ms / ms + 2) * ms;", "(s->now_ms / ms + 1) * ms;"),
+    ("limit_ttl_too_long", "the key expires within two windows",
+     "(s->now_ms / ms + 2) * ms;", "(s->now_ms / ms + 3) * ms;"),
+    ("limit_ttl_not_extended", "each window extends the TTL",
      "key.expires_ms < (uint64_t)expires_ms ?", "key.expires_ms == 0 ?"),
     ("limit_ttl_shortened", "a short window keeps the TTL of a long one",
      "key.expires_ms < (uint64_t)", "key.expires_ms != (uint64_t)"),
@@ -84,10 +84,8 @@ LEGACY = mutants_of(
      "* left_ms + ms - 1) / ms;", "* left_ms) / ms;"),
     ("limit_legacy_keeps_weight", "a legacy bucket lapses evenly",
      "|| left_ms >= ms ?", "|| left_ms >= ms / 2 ?"),
-    ("limit_legacy_ttl_too_short", "the key lives until a legacy bucket has lapsed",
-     "s->now_ms / ms * 2 + 2", "s->now_ms / ms * 2 + 1"),
     ("limit_legacy_not_written", "a node writes legacy buckets while a member needs them",
-     "return flag && atomic_load(flag);", "return !flag;"),
+     "if (is_legacy && atomic_load(is_legacy))", "if (!is_legacy)"),
 )
 
 READING = mutants_of(

@@ -99,7 +99,7 @@ static void record_key(struct limit_key *key, struct limit_parts *parts, const s
         writes[window] = call.is_admitted && p->cost != 0;
         writes_any |= writes[window];
         if (!call.is_admitted || p->cost <= 0) continue;
-        const int64_t ttl_ms = ((call.is_legacy ? 4 : 3) * p->log->window_ms + 1) / 2 + p->log->skew_ms;
+        const int64_t ttl_ms = 2 * p->log->window_ms + p->log->skew_ms;
         if (call.true_ms + ttl_ms > key->expires_ms_max) key->expires_ms_max = call.true_ms + ttl_ms;
         adds = true;
     }

@@ -5,7 +5,7 @@
  *  (1) A rejection, a read and an error leave every field and the TTL as they were. No call changes the amount in use
  *      of a limit that it does not name.
  *  (2) The call's result is that of the limit with the longest wait, or else with room for the fewest requests.
- *  (3) A key expires within one and a half windows of its last admission, or two for a legacy cost.
+ *  (3) A key expires within two windows of its last admission.
  *  (4) After an admission, a key has at most one field for each request that still counts, and a bounded number for
  *      each node that may write concurrently. */
 #ifndef QUIPU_SIM_LIMITS_LIMIT_KEYS_H

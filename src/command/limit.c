@@ -114,17 +114,11 @@ static void set_result(const struct limit_state *s, bool is_allowed)
 
 /* --- Counting --- */
 
-static bool writes_legacy(const struct limit_state *s)
+/* The TTL that the key needs, or 0 if its own is enough. It ends at a multiple of the window, so that it is written
+ * once in each, and covers a legacy bucket that another node writes concurrently. */
+static uint64_t needed_ttl_ms(const struct limit_state *s)
 {
-    const atomic_bool *flag = s->context->service->has_legacy_limits;
-    return flag && atomic_load(flag);
-}
-
-/* The TTL that the key needs, or 0 if its own is enough. It covers all buckets of this half window, to save writes. */
-static uint64_t needed_ttl_ms(const struct limit_state *s, bool is_legacy)
-{
-    const int64_t ms = s->item->request.window_ms, halves = is_legacy ? s->now_ms / ms * 2 + 2 : s->now_ms * 2 / ms + 1;
-    const int64_t expires_ms = (halves * ms + 1) / 2 + ms;
+    const int64_t ms = s->item->request.window_ms, expires_ms = (s->now_ms / ms + 2) * ms;
     return s->hash.key.expires_ms < (uint64_t)expires_ms ? (uint64_t)(expires_ms - s->hash.clock_ms) : 0;
 }
 
@@ -143,7 +137,8 @@ static bool may_join(const struct limit_state *s, const struct limit_bucket *b, 
 static struct limit_bucket choose_bucket(const struct limit_state *s)
 {
     const struct limit_request *r = &s->item->request;
-    if (writes_legacy(s))
+    const atomic_bool *is_legacy = s->context->service->has_legacy_limits;
+    if (is_legacy && atomic_load(is_legacy))
         return (struct limit_bucket){ r->window_ms, s->now_ms - s->now_ms % r->window_ms, 0, r->cost };
     struct limit_buckets live = limit_buckets_in(&s->hash.live);
     while (live.count > 0 && live.items[live.count - 1].start_ms > s->now_ms) live.count--;
@@ -160,21 +155,30 @@ static enum err write_bucket(struct limit_state *s, const struct limit_bucket *b
     return command_fields_write(s->context, s->item->key, &write, &field, 1, &s->hash.key);
 }
 
+/* For the reply. A legacy bucket stays whole, since each part would be rounded up. */
+static void note_added(struct limit_state *s, const struct limit_bucket *added)
+{
+    const struct limit_buckets live = limit_buckets_in(&s->hash.live);
+    for (size_t i = 0; added->limit == 0 && i < live.count; i++) {
+        if (live.items[i].limit > 0 || live.items[i].start_ms != added->start_ms) continue;
+        live.items[i].count += added->count;
+        return;
+    }
+    buffer_bytes(&s->hash.live, bytes_of(added, sizeof *added));
+}
+
 /* It deletes last, because a hash without fields would lose its TTL. */
 static enum err add_cost(struct limit_state *s)
 {
     const struct limit_bucket added = choose_bucket(s);
     const struct limit_buckets lapsed = limit_buckets_in(&s->hash.lapsed);
-    buffer_bytes(&s->hash.live, bytes_of(&added, sizeof added));
+    note_added(s, &added);
     if (s->hash.live.failed) return ERR_NOMEM;
-    const struct field_write add = { .kind = CHANGE_ADD, .ttl_ms = needed_ttl_ms(s, added.limit == 0) };
+    const struct field_write add = { .kind = CHANGE_ADD, .ttl_ms = needed_ttl_ms(s) };
     enum err err = write_bucket(s, &added, add);
     REQUIRE(added.start_ms <= s->now_ms && limit_bucket_end_ms(&added) > s->now_ms);
-    for (size_t i = 0; err == ERR_OK && i < lapsed.count; i++) {
-        const struct limit_bucket *b = &lapsed.items[i];
-        const bool is_refilled = b->window_ms == added.window_ms && b->start_ms == added.start_ms;
-        if (!is_refilled) err = write_bucket(s, b, (struct field_write){ .kind = CHANGE_DELETE });
-    }
+    for (size_t i = 0; err == ERR_OK && i < lapsed.count; i++)
+        err = write_bucket(s, &lapsed.items[i], (struct field_write){ .kind = CHANGE_DELETE });
     return err;
 }
 
@@ -211,7 +215,7 @@ static enum err plan_item(const struct limit_state *s, bool is_forced, struct li
     if (r->cost == 0 || !s->item->result.is_allowed) return ERR_OK;
     plan->writes = true;
     if (r->cost < 0) return s->hash.write_error;
-    plan->sets_ttl |= needed_ttl_ms(s, writes_legacy(s)) > 0;
+    plan->sets_ttl |= needed_ttl_ms(s) > 0;
     plan->creates_key |= !s->hash.key.exists;
     return s->hash.live.len == 0 && s->hash.windows_count == LIMIT_WINDOWS_MAX ? ERR_WINDOWS : s->hash.write_error;
 }

@@ -7,7 +7,7 @@
  *
  *  (1) No request counts for longer than a window, so a client within its limit is never refused. Only the later
  *      requests of one bucket can have lapsed early, so no window admits more than 1.1 times the limit.
- *  (2) A bucket is only incremented, and is deleted once it counts nothing. So the counts of all nodes add up.
+ *  (2) A bucket is only incremented, and is deleted once it has lapsed. So the counts of all nodes add up.
  *  (3) A call counts in all its limits or in none. A rejection, a read and an error write nothing.
  *  (4) The key lives until its newest bucket has lapsed. Of two concurrent TTLs the later wins, so if separate calls
  *      use different windows in one key, this holds only while the nodes see each other's writes.

@@ -125,7 +125,7 @@ static enum err read_field(struct limit_hash *h, const struct member_value *fiel
 {
     struct limit_bucket b = { .count = field->value };
     if (!bucket_parse(field->name, h->clock_ms, &b)) return ERR_WRONG_TYPE;
-    if (limit_bucket_end_ms(&b) <= h->clock_ms || (b.count == 0 && field->form == VALUE_INTEGER)) {
+    if (limit_bucket_end_ms(&b) <= h->clock_ms) {
         buffer_bytes(&h->lapsed, bytes_of(&b, sizeof b));
         return buffer_end(&h->lapsed);
     }

@@ -26,7 +26,7 @@ struct limit_hash {
     struct read_result key;
     int64_t window_ms, clock_ms;
     struct buffer live;   /* the buckets of that length, the oldest first */
-    struct buffer lapsed; /* the buckets of any length that count nothing any more */
+    struct buffer lapsed; /* the buckets of any length whose time has passed */
     enum err write_error; /* for a value, stored by a client, that an increment would fail on */
     uint32_t windows_count;
     int64_t windows_ms[LIMIT_WINDOWS_MAX]; /* the lengths that have a live bucket */

@@ -112,7 +112,7 @@ def test_a_window_edge_admits_no_second_burst(cluster):
     assert bursts_at(5) == {0}
     assert bursts_at(DAY_S - 600) == {0}
     assert bursts_at(DAY_S + 5) == {100}
-    assert counted(node, "OverHttp") == 100 and node.redis().expiretime("OverHttp") == midnight + DAY_S * 5 // 2
+    assert counted(node, "OverHttp") == 100 and node.redis().expiretime("OverHttp") == midnight + 3 * DAY_S
     assert bursts_at(3 * DAY_S + 5) == {100}
 
 
@@ -403,7 +403,9 @@ def test_explain_says_why_a_client_is_blocked(node, name):
                        "3 of 1 in 36 hours, free again in 1 d 12 h"]
     usage = node.http.get(f"/v1/keys/{name}").json["limits"][1]
     assert [usage[member] for member in ("window", "limit", "used", "remaining")] == ["15m", 5, 2, 3]
-    client.hset(name, mapping=dict.fromkeys(client.hkeys(name), 0))
+    fields = client.hkeys(name)
+    client.hset(name, bucket_name("1h", time.time() - 3601, 5), 5)
+    client.hdel(name, *fields)
     assert lines() == ["nothing is in use"]
     client.hset(name, "visits", 1)
     assert lines() == [] and "limits" not in node.http.get(f"/v1/keys/{name}").json

@@ -162,7 +162,7 @@ static struct limit_result request(struct history *h, int64_t cost)
     h->admitted[h->count].at_ms = now_ms;
     h->admitted[h->count++].cost = cost;
     assert_in_range(hash().value, 1, 23);
-    assert_in_range(hash().expires_ms, now_ms + h->window_ms, now_ms + (3 * h->window_ms + 1) / 2);
+    assert_in_range(hash().expires_ms, now_ms + h->window_ms + 1, now_ms + 2 * h->window_ms);
     return result;
 }
 
@@ -249,8 +249,8 @@ static void test_rejection_and_read_write_nothing(void **state)
     assert_int_equal(hash().value, 1);
     assert_int_equal(field("1m@aMYXFAAF"), 5);
     assert_int_equal(stats_get(&fixture.stats, STAT_bound_rejections), 1);
-    assert_int_equal(hash().expires_ms, START_MS + 90000);
-    set_clock(START_MS + 90001);
+    assert_int_equal(hash().expires_ms, START_MS + 2 * MINUTE_MS);
+    set_clock(START_MS + 2 * MINUTE_MS + 1);
     assert_false(hash().exists);
 }
 
@@ -263,7 +263,7 @@ static void test_lengths_count_separately_and_keep_the_longest_ttl(void **state)
         assert_true(ask(1, 1500, 1).is_allowed);
         assert_false(ask(1, MINUTE_MS, 1).is_allowed);
         assert_int_equal(hash().value, 2);
-        assert_int_equal(hash().expires_ms, START_MS + 90000);
+        assert_int_equal(hash().expires_ms, START_MS + 2 * MINUTE_MS);
     }
 }
 
@@ -381,16 +381,16 @@ static void test_refund_lapses_with_its_estimate_and_gives_no_credit(void **stat
     assert_result(ask(100, MINUTE_MS, 100), true, 0, MINUTE_MS);
 }
 
-/* As when a login is counted first, and returned if it succeeds. */
+/* As when a login is counted first, and returned if it succeeds. The key stays below 40 buckets. */
 static void test_small_limit_stays_exact_after_whole_refunds(void **state)
 {
     (void)state;
-    for (int64_t i = 0; i < 200; i++) {
+    for (int64_t i = 0; i < 78; i++) {
         set_clock(START_MS + i / 2 * 100);
         assert_result(ask(1, MINUTE_MS, 1), true, 0, MINUTE_MS);
         assert_result(ask(1, MINUTE_MS, 1), false, 0, MINUTE_MS);
         assert_result(force(1, MINUTE_MS, -1), true, 1, 0);
-        assert_true(hash().value == 1 && hash().expires_ms > 0);
+        assert_true(hash().value == i / 2 + 1); /* deleting an empty bucket would lose a concurrent refund */
     }
 }
 
