@@ -115,7 +115,9 @@ SYNCS = mutants_of(
     ("limit_strict_skips_sync", "NOSYNC has no effect under strict",
      "if (!c->service->waits || command_holds_strict_turn(c)) return;", "if (!c->service->waits) return;"),
     ("limit_skips_stuck_disk", "replies wait for a disk that is a second behind",
-     "greater(before, s->overdue);", "before;"),
+     ": before, s->overdue);", ": before, 0);"),
+    ("limit_skips_without_peer", "replies wait for the disk while the node goes on without a peer",
+     "c->waits.fell_back ? c->wait_commit : before", "before"),
     ("limit_skips_after_pause", "a pause between requests does not extend that second",
      "period == s->period + 1 ? s->previous : s->latest;", "s->previous;"),
 )

@@ -113,7 +113,10 @@ static void check_wait(struct sim *s, const struct limit_client *c, uint64_t ski
     const uint32_t node = c->session.node;
     if (!may_skip_sync(c) && context->skipped_commit != skipped)
         oracle_fail(s, node, "LIMIT", "a reply that must wait for the disk does not");
-    if (may_skip_sync(c) && is_durable(s, node, skipped) && !is_durable(s, node, context->wait_commit))
+    if (context->waits.fell_back && context->skipped_commit > greater(skipped, context->wait_commit))
+        oracle_fail(s, node, "LIMIT", "a node that went on without a peer replies early, though its disk may be stuck");
+    if (may_skip_sync(c) && !context->waits.fell_back && is_durable(s, node, skipped) &&
+        !is_durable(s, node, context->wait_commit))
         oracle_fail(s, node, "LIMIT", "a reply waits for a disk that is not behind");
 }
 

@@ -261,9 +261,8 @@ enum reply_verdict command_release_replies(struct command_context *c, uint64_t c
     return is_confirmed ? REPLIES_LEAVE : REPLIES_UNCONFIRMED;
 }
 
-void command_skip_sync(struct command_context *c, uint64_t before)
+static struct skipped_syncs *skipped_syncs_now(const struct command_context *c)
 {
-    if (!c->service->waits || command_holds_strict_turn(c)) return;
     struct skipped_syncs *s = &c->service->waits->skipped;
     const uint64_t period = waits_now_ms(c) / SKIP_PERIOD_MS;
     if (period != s->period) {
@@ -271,9 +270,25 @@ void command_skip_sync(struct command_context *c, uint64_t before)
         s->previous = s->latest;
         s->period = period;
     }
+    return s;
+}
+
+void command_skip_sync(struct command_context *c, uint64_t before)
+{
+    if (!c->service->waits || command_holds_strict_turn(c)) return;
+    struct skipped_syncs *s = skipped_syncs_now(c);
     s->latest = greater(s->latest, c->wait_commit);
     c->skipped_commit = greater(c->skipped_commit, c->wait_commit);
-    c->wait_commit = greater(before, s->overdue);
+    c->wait_commit = greater(c->waits.fell_back ? c->wait_commit : before, s->overdue);
+}
+
+bool command_await_skipped(struct command_context *c)
+{
+    const struct service *service = c->service;
+    if (!service->waits || !service->ops->is_durable || keyspace_writes_refused(service->keyspace) != ERR_OK)
+        return false;
+    const struct ack_wanted wanted = { .commit = skipped_syncs_now(c)->overdue, .local = true };
+    return !service->ops->is_durable(service->server, wanted.commit) && command_await_replicas(c, wanted) == ERR_OK;
 }
 
 /* --- Connections --- */

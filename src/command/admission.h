@@ -91,9 +91,11 @@ static inline bool command_holds_replies(const struct command_context *c)
 MUST_USE enum reply_verdict command_release_replies(struct command_context *c, uint64_t commit, bool may_block);
 
 /* Lets the reply of a command below `strict` leave before its commit is durable. `before` is the wait_commit from
- * before the command. The reply still waits for what this worker skipped over a second ago. That bounds the loss in a
- * crash, and stops a node whose disk is stuck from admitting requests that its peers never see. */
+ * before the command. The reply still waits for what this worker skipped over a second ago, which bounds the loss in a
+ * crash. It waits as usual if the command ran without a peer, since a node whose disk is stuck does that. */
 void command_skip_sync(struct command_context *c, uint64_t before);
+/* Takes the first of those waits before the request is admitted. True: the client is blocked. */
+bool command_await_skipped(struct command_context *c);
 
 static inline bool command_holds_strict_turn(const struct command_context *c)
 {

@@ -112,6 +112,8 @@ struct service_ops {
     void (*set_exclusive)(void *worker, bool is_exclusive);
     /* Writes a rate-limited log line (audit.h). NULL: the service has no log. */
     void (*audit)(const struct audit_event *event);
+    /* Whether replies that wait for this commit may leave. NULL: they always may. */
+    bool (*is_durable)(void *server, uint64_t commit);
 };
 
 struct dispatcher;

@@ -119,6 +119,11 @@ void server_usage(const struct server *s, struct member_usage *ret_usage)
         ret_usage->disk_free_bytes = (uint64_t)system.f_bavail * system.f_frsize;
 }
 
+static bool service_is_durable(void *server, uint64_t commit)
+{
+    return commit <= watermark_released(&((struct server *)server)->watermark);
+}
+
 static uint64_t service_stat(void *server, enum stats_item stat)
 {
     struct server *s = server;
@@ -196,6 +201,7 @@ const struct service_ops server_service_ops = {
     .join = service_join,
     .info = service_info,
     .stat = service_stat,
+    .is_durable = service_is_durable,
     .metrics = server_write_metrics,
     .verify = service_verify,
     .verify_cancel = verifier_cancel,

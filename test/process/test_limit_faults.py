@@ -192,6 +192,32 @@ def test_nosync_weakens_no_other_promise(cluster, before, options, after):
         assert b"*3\r\n:1\r\n:8" in b"".join(replies.result(10))
 
 
+def test_a_proxys_request_that_timed_out_on_a_slow_disk_is_not_counted(cluster):
+    powered = PoweredNode(cluster, "--workers", 1)
+    [node] = wait_exact([powered.node.start()])
+    with powered.stuck():
+        assert skip_sync_over_http(node)
+        pass_time(1.1)
+        with node.connect() as connection:
+            connection.sendall(f"POST {path_of('k', 9, sync='false')} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
+            pass_time(0.3)
+    wait_discarded(node, 1)
+    assert counted(node, "k") == 1
+
+
+def test_a_node_whose_disk_is_stuck_admits_no_second_limit(cluster):
+    [peer] = start(cluster, 1)
+    powered = PoweredNode(cluster, peers=[peer])
+    node = powered.node.start()
+    wait_mesh([peer, node])
+    wait_exact([peer, node])
+    with ThreadPoolExecutor(1) as pool, powered.stuck():
+        assert admitted(OverHttp(peer).batch(10, "k", 9)) == 9
+        late = pool.submit(skip_sync_over_http, node)
+        eventually(lambda: late.done() or node.log_lines("disk is stuck"), 20)
+        always(lambda: not (late.done() and late.result()), 0.5)
+
+
 def test_nosync_is_exact_on_three_nodes(cluster):
     def send(node):
         check = OverHttp(node)

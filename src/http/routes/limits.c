@@ -195,11 +195,25 @@ static void answer_result(struct exchange *x, const struct limit_call *call)
     a->quota = quota_of(item);
 }
 
+/* A proxy gives up on a slow node, closes the connection and asks another. So that the request does not count twice, it
+ * waits for a slow disk before it counts, and is dropped if its connection has closed during any wait. */
+static bool admit_call(struct exchange *x, const struct limit_call *call)
+{
+    const bool has_waited = x->was_counted;
+    if (has_waited && (call->serves_proxy || call->batch.skips_sync) && command_client_has_closed(x->context)) {
+        stats_add(x->service->stats, STAT_requests_discarded, 1);
+        answer_fail(x->answer, FAULT_CLOSING, command_refusal_text(x->context, ADMIT_ABANDONED));
+        return false;
+    }
+    x->is_deferred = call->batch.skips_sync && command_await_skipped(x->context);
+    return !x->is_deferred && exchange_admit(x, true);
+}
+
 /* A proxy takes 503 as a failed node, and tries another. That is right for a full disk, but the memory limit refuses
  * only new clients. */
 static void run_call(struct exchange *x, struct limit_call *call)
 {
-    if (!exchange_owns_keys(x) || !exchange_admit(x, true)) return;
+    if (!exchange_owns_keys(x) || !admit_call(x, call)) return;
     const enum err err = command_limit(x->context, &call->batch);
     if (call->serves_proxy && err == ERR_FULL)
         answer_fail(x->answer, FAULT_UNAVAILABLE, fault_title(FAULT_DISK_FULL));
