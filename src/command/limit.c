@@ -107,7 +107,6 @@ static void set_result(const struct limit_state *s, bool is_allowed)
     const struct limit_request *r = &s->item->request;
     const int64_t used = amount_at(s, s->now_ms), remaining = clamp(r->limit - used, r->limit);
     const int64_t awaited = is_allowed ? remaining + 1 : r->cost;
-    REQUIRE(awaited > remaining);
     s->item->result =
         (struct limit_result){ is_allowed, used, remaining, awaited > r->limit ? 0 : wait_ms(s, r->limit - awaited) };
 }
