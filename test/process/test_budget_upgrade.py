@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Requests on budgets continue on any node while a region upgrades from release 0.6.0, whose steps are the script's."""
+"""Requests on budgets continue through a rolling upgrade from release 0.7.0, and on the data of release 0.6.0."""
 import itertools
+import time
 
 import pytest
 
-from cluster import QUIPU
 from releases import release
-from support.budgets import DAY, HOUR, Failure, HttpBudgets, RespBudgets, fails
+from support.budgets import DAY, HOUR, Failure, RespBudgets, fails
 from support.levels import TOLERANT, wait_strict
 from support.voters import wait_voters
 from test_versions import start_earlier, upgrade
@@ -70,37 +70,28 @@ class Books:
                 spent, held, 1000 * len(self.topups) - spent - held, 0]
 
 
-def check_new_features_are_refused(node):
-    for api in Resending(node), HttpBudgets(node):
-        with fails("once all members of the region are upgraded"):
-            api.set("a", 10, "day")
-        with fails("once all members of the region are upgraded"):
-            api.topup("a", "trial", 10, ttl_ms=DAY)
-
-
 @pytest.mark.parametrize("standing", [0, 70], ids=["few holds", "cached sum"])
-def test_requests_continue_on_any_node_during_and_after_an_upgrade(cluster, standing):
-    nodes = start_earlier(cluster, release("0.6.0"), 3, *TOLERANT, "--peer-timeout-ms", 3000)
-    books = Books()
+@pytest.mark.parametrize("earlier, count", [("0.6.0", 1), ("0.7.0", 3)])
+def test_requests_continue_on_any_node_during_and_after_an_upgrade(cluster, standing, earlier, count):
+    nodes = start_earlier(cluster, release(earlier), count, *TOLERANT, "--peer-timeout-ms", 3000)
+    books, today = Books(), time.strftime("%Y-%m-%d", time.gmtime())
     books.begin(Resending(wait_strict(nodes)[0]), standing + 4)
     for upgraded in None, *nodes:
         if upgraded:
             upgrade(upgraded)
-        apis = [Resending(node) for node in (wait_voters if upgraded is nodes[-1] else wait_strict)(nodes)]
+        apis = [Resending(node) for node in (wait_voters if upgraded else wait_strict)(nodes)]
         books.end(apis[0], books.open[0])
-        for first, second in itertools.permutations([apis[0], apis[2]]):
+        for first, second in itertools.permutations([apis[0], apis[-1]]):
             books.begin(first, 4)
             for api, id in zip([first, second, second], books.open[-3:]):
                 books.end(api, id)
-        for api in apis[0], apis[2]:
+        for api in apis[0], apis[-1]:
             books.resend_all(api)
-        if upgraded in nodes[:-1]:
-            assert nodes[2].program != QUIPU and apis[0].charge("c", f"fee {upgraded.port}", 1, cap=9) == "charged"
-            assert apis[2].settle("c", f"fee {upgraded.port}", 1) == "settled"
-            check_new_features_are_refused(upgraded)
-    api = apis[1]
-    assert [api.charge("c", f"fee {node.port}", 1) for node in nodes[:-1]] == ["charged"] * 2
-    assert [row["name"] for row in api.list()] == ["a", "c", FURTHER] and api.balance("c") == (2, 0, 7)
+        if upgraded:
+            apis[0].set("c", 9, "month", start=today)
+            assert [api.charge("c", f"fee {upgraded.port}", 1) for api in apis] == ["charged"] * count
+    api = apis[-1]
+    assert [row["name"] for row in api.list()] == ["a", "c", FURTHER] and api.balance("c") == (count, 0, 9 - count)
     assert sorted(row["id"] for row in api.history("a") if row["type"] == "topup") == sorted(books.topups)
     spent, held, available = api.balance("a")
     api.set("a", 10, "month", start="2020-01-01T00:00:00Z")

@@ -222,22 +222,14 @@ static struct buffer *begin_field(struct record *q)
     return &q->run->text;
 }
 
-static void write_step(struct record *q, enum recorded_step step, decimal amount, int64_t ttl_ms)
-{
-    struct buffer *text = begin_field(q);
-    if (step != RECORDED_RELEASE) word_add_amount(text, amount);
-    if (step == RECORDED_SETTLE) word_add_integer(text, q->run->now_ms);
-    run_write_field(q->run, q->key, bytes_of_text(recorded_step_names[step]),
-                    ttl_to_last(q, &q->hash, ttl_ms + retention_ms(q)));
-}
-
 void record_add_reservation(struct record *q, decimal amount, int64_t ttl_ms)
 {
     if (q->steps[RECORDED_RESERVE].exists) {
         record_retain(q, ttl_ms);
         return;
     }
-    write_step(q, RECORDED_RESERVE, amount, ttl_ms);
+    word_add_amount(begin_field(q), amount);
+    run_write_field(q->run, q->key, bytes_of_text("reserve"), ttl_to_last(q, &q->hash, ttl_ms + retention_ms(q)));
     if (q->run->call->count == 1) return;
     add_others(q, PART_SUMS + 1, begin_field(q));
     run_write_field(q->run, q->key, bytes_of_text("others"), 0);
@@ -261,10 +253,6 @@ void record_end(struct record *q, enum recorded_step step, decimal amount)
     struct budget_run *r = q->run;
     REQUIRE(step < ENDING_STEPS);
     if (q->steps[step].exists) return;
-    if (!run_is_upgraded(r)) {
-        write_step(q, step, amount, 0);
-        return;
-    }
     const bool has_others = r->call->count > 1, was_reserved = q->steps[RECORDED_RESERVE].exists;
     const struct digest digest = has_others ? digest_of(q, r->call->count) : (struct digest){ 0 };
     struct buffer *text = run_text(r);

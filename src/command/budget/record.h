@@ -3,8 +3,7 @@
  *
  *  (1) An open request is the hash NAME:request:ID, as the script stores it, with one field for each step.
  *  (2) The step that ends a request replaces that hash by one small field of a key NAME:entries:ended:N. Each of those
- *      keys takes new fields for a quarter of the retention, and then expires as a whole. Until all members are
- *      upgraded, the step goes into the hash instead.
+ *      keys takes new fields for a quarter of the retention, and then expires as a whole.
  *  (3) The record is the union of both, and each step has its own field, so a merge loses none.
  *  (4) A key of ended requests lasts a little longer than its records count. A deletion can therefore void a large one
  *      by making it expire, also on the nodes whose clocks are behind. */

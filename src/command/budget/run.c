@@ -96,13 +96,6 @@ enum err run_end(struct budget_run *r)
     return r->err;
 }
 
-/* A region chooses its voters only when all its members are upgraded, and cannot go back. */
-bool run_is_upgraded(const struct budget_run *r)
-{
-    const struct wait_queue *waits = r->context->service->waits;
-    return !waits || atomic_load(&waits->options.strict->has_voters);
-}
-
 void run_require_memory(struct budget_run *r)
 {
     if (r->err != ERR_OK || !keyspace_is_full(r->context->service->keyspace)) return;

@@ -53,8 +53,6 @@ void run_refuse_stored(struct budget_run *r, struct bytes name, enum budget_part
 /* For "%.*s". */
 #define SHOWN(text, len_max) (int)lesser((text).len, (len_max)), (text).len > 0 ? (const char *)(text).ptr : ""
 
-/* Whether no member of the region runs release 0.6.0, whose script knows only its own keys and fields. */
-bool run_is_upgraded(const struct budget_run *r);
 /* Fails if the node has reached its memory limit, which the writes of a section ignore. */
 void run_require_memory(struct budget_run *r);
 

@@ -31,10 +31,6 @@ void spending_require_terms(struct budget_run *r)
         (void)run_refuse(r, REFUSAL_INVALID,
                          "with an allowance or an expiring top-up, %s needs the level strict, not %s",
                          r->call->step->name, consistency_name(r->call->level));
-    if (!run_is_upgraded(r))
-        (void)run_refuse(r, REFUSAL_NOT_UPGRADED,
-                         "allowances and expiring top-ups are available once all members of "
-                         "the region are upgraded, and `quipu status` shows its voters");
 }
 
 static void refuse_step(struct spending *s, enum recorded_step step)
