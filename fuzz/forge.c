@@ -480,10 +480,12 @@ static void forge_resync(struct random *r, struct buffer *out)
     }
 }
 
-static void forge_beat(struct random *r, struct buffer *out)
+static void forge_beat(struct random *r, enum frame_kind kind, struct buffer *out)
 {
     const uint64_t wall_s = one_in(r, 2) ? CLOCK_US / 1000000 : random_below(r, 6000);
     beat_write(out, &(struct beat){ random_below(r, 6000000), wall_s });
+    const struct clock_report report = { wall_s * 1000, one_in(r, 2) ? wall_s * 1000 : CLOCK_US / 1000, one_in(r, 2) };
+    if (kind == FRAME_PONG && !one_in(r, 4)) clock_report_write(out, &report);
 }
 
 static void forge_scripts(struct random *r, struct buffer *out)
@@ -602,7 +604,7 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
         break;
     case FRAME_PING:
     case FRAME_PONG:
-        forge_beat(r, out);
+        forge_beat(r, kind, out);
         break;
     case FRAME_STABLE:
     case FRAME_REPLICATED:

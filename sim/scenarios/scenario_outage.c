@@ -4,7 +4,7 @@
 
 #include "crdt/replicas.h"
 #include "node/counters.h"
-#include "node/peers/skew.h"
+#include "node/peers/timekeeper.h"
 #include "node/replication/finalize.h"
 #include "sim/run.h"
 #include "sim/world/lifecycle.h"

@@ -2,7 +2,6 @@
 /* Changes of the voters that random runs rarely reach, or that they exclude because an operator is involved. */
 #include "node/context.h"
 #include "node/strict/electorate.h"
-#include "node/strict/founding.h"
 #include "sim/scenarios/scenario_common.h"
 #include "sim/strict/scripted.h"
 #include "sim/strict/strict.h"
@@ -162,60 +161,6 @@ static void run_large_region(uint64_t seed, struct tally *tally)
     scripted_finish(c);
 }
 
-/* --- An upgrade that waits for members that are down --- */
-
-static void expect_no_error(struct strict_clients *c, uint32_t node, uint64_t sent_ms, const enum strict_reply *reply)
-{
-    (void)sent_ms;
-    scenario_expect(c->sim, node > 2 || !reply || *reply == REPLY_ACKNOWLEDGED, "n0 to n2 give no error");
-}
-
-/* Five members have the enrolment that release 0.6.0 left them, and two of them are down. */
-static struct strict_clients *start_upgraded(uint64_t seed, struct tally *tally)
-{
-    struct strict_clients *c = prepare((struct sim_options){ .seed = seed, .nodes = 5, .seeds = 2 }, tally);
-    struct sim *s = c->sim;
-    sim_start_all(s);
-    sim_hold_disk(s, 4, true); /* so that no voters are chosen */
-    sim_run_ms(s, 1000);
-    for (uint32_t i = 0; i < 3; i++) {
-        struct member_item item = { .node = bytes_of_text(sim_machine(s, i)->name), .replica = { "enrolled" } };
-        little_endian_store(item.replica.bytes + sizeof(uint64_t), founding_id(sim_node(s, i)), sizeof(uint64_t));
-        REQUIRE(founding_size(sim_node(s, i)) == 5 && founding_recover(sim_node(s, i), &item));
-    }
-    sim_kill(s, 3);
-    sim_kill(s, 4);
-    sim_run_ms(s, DOWN_MS);
-    return c;
-}
-
-static void run_upgrade(uint64_t seed, struct tally *tally)
-{
-    struct strict_clients *c = start_upgraded(seed, tally);
-    c->think_ms_max = 2;
-    c->observe = expect_no_error;
-    strict_clients_serve(c, 100 + sim_random(c->sim, 50));
-    forget(c, 0, 4);
-    scenario_expect(c->sim, !status_of(c->sim, 0).is_chosen, "the first configuration waits for all members");
-    forget(c, 1, 3);
-    scenario_expect(c->sim, status_of(c->sim, 0).is_chosen, "it is chosen once the others are forgotten");
-    scripted_finish(c);
-}
-
-static void run_enrolment(uint64_t seed, struct tally *tally)
-{
-    struct strict_clients *c = start_upgraded(seed, tally);
-    expect_service(c, 0, true, "three of five enrolled members serve");
-    sim_kill(c->sim, 2);
-    sim_run_ms(c->sim, 10);
-    forget(c, 0, 4);
-    expect_service(c, 0, false, "two of four cannot enrol");
-    scenario_expect(c->sim, founding_must_enrol(sim_node(c->sim, 0)), "each has only one source");
-    sim_start(c->sim, 2);
-    expect_service(c, 0, true, "three can");
-    scripted_finish(c);
-}
-
 /* --- Leaving --- */
 
 static void run_refused_leave(uint64_t seed, struct tally *tally)
@@ -351,27 +296,6 @@ static void run_lost_region(uint64_t seed, struct tally *tally)
     scripted_finish(c);
 }
 
-static void run_moves(uint64_t seed, struct tally *tally)
-{
-    struct strict_clients *c = start(seed, tally, 2);
-    struct sim *s = c->sim;
-    const struct id128 replica = *replicas_id(sim_node(s, 1)->replicas, sim_node(s, 1)->own);
-    sim_stop(s, 1);
-    strict_clients_serve(c, 2000);
-    c->idle_nodes = 1u << 1;
-    sim_machine(s, 1)->region = "west";
-    sim_start(s, 1);
-    scenario_expect(s, !id128_equal(&replica, replicas_id(sim_node(s, 1)->replicas, sim_node(s, 1)->own)),
-                    "its earlier writes do not become those of another region");
-    expect_service(c, 0, true, "a voter that runs in another region is gone");
-    sim_kill(s, 1);
-    sim_machine(s, 1)->region = NULL;
-    sim_start(s, 1);
-    c->idle_nodes = 0;
-    expect_service(c, 1, true, "it joins again when it moves back");
-    scripted_finish(c);
-}
-
 /* --- A stop that is accepted --- */
 
 /* All nodes crash when two of three voters have accepted a stop. */
@@ -465,8 +389,6 @@ void scenario_strict_voters(uint64_t seed, struct tally *tally)
         run_slow_region,
         run_merge,
         run_large_region,
-        run_upgrade,
-        run_enrolment,
         run_refused_leave,
         run_lost_disks,
         run_half_with_lost_disk,
@@ -474,7 +396,6 @@ void scenario_strict_voters(uint64_t seed, struct tally *tally)
         run_override,
         run_new_node_beyond_partition,
         run_lost_region,
-        run_moves,
         run_interrupted_change,
         run_unannounced_change,
         run_hasty_replacement,

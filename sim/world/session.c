@@ -14,7 +14,13 @@ static uint64_t node_ms(void *session)
 static uint64_t wall_us(void *session)
 {
     const struct sim_session *x = session;
-    return sim_wall_ms(x->sim, x->node) * 1000;
+    return sim_expiry_clock_ms(x->sim, x->node) * 1000;
+}
+
+static void tick_clock(void *session)
+{
+    const struct sim_session *x = session;
+    sim_tick_clock(x->sim, x->node);
 }
 
 static void request_step(void *session)
@@ -76,6 +82,7 @@ static void wake(void *session)
 void sim_session_open(struct sim_session *x, struct sim *s, uint32_t node)
 {
     static const struct service_ops ops = { .wall_us = wall_us,
+                                            .tick_clock = tick_clock,
                                             .commit = request_step,
                                             .waker_new = waker_new,
                                             .waker_wake = waker_wake,

@@ -165,7 +165,7 @@ void sim_event(struct sim *s, uint32_t node, struct event *event);
 void sim_execute_actions(struct sim *s, uint32_t node);
 void sim_arm(struct sim *s, uint32_t node); /* schedules its next wake-up */
 uint64_t sim_wall_ms(const struct sim *s, uint32_t node);
-uint64_t sim_expiry_clock_ms(struct sim *s, uint32_t node); /* the time that its node uses for expiry (skew.h) */
+uint64_t sim_expiry_clock_ms(struct sim *s, uint32_t node); /* the time that its node uses for expiry (timekeeper.h) */
 void sim_tick_clock(struct sim *s, uint32_t node);          /* of its keyspace, as each event loop does */
 uint32_t sim_random(struct sim *s, uint32_t up_to);
 uint64_t sim_node_ms(const struct sim *s, uint32_t node);

@@ -9,11 +9,9 @@
 #include <gnutls/crypto.h>
 #include <gnutls/gnutls.h>
 
-enum form { FORM_TRIMMED, FORM_VERBATIM, FORM_COUNT };
-
 struct keyring {
     struct buffer text;
-    struct bytes keys[SECRETS_MAX][FORM_COUNT]; /* point into text */
+    struct bytes keys[SECRETS_MAX]; /* point into text */
     uint32_t count;
 };
 
@@ -33,8 +31,7 @@ static const char *keyring_add(struct keyring *ring, const struct line *line)
     if (key.len < SECRET_BYTES_MIN) return "a secret must be at least 16 bytes long";
     if (key.len > SECRET_BYTES_MAX) return "a secret must be at most 1,024 bytes long";
     if (ring->count == SECRETS_MAX) return "the file has more than 8 secrets; remove unused ones";
-    ring->keys[ring->count][FORM_TRIMMED] = key;
-    ring->keys[ring->count++][FORM_VERBATIM] = line->verbatim;
+    ring->keys[ring->count++] = key;
     return NULL;
 }
 
@@ -123,7 +120,7 @@ static void hmac(struct bytes key, struct bytes text, uint8_t ret_mac[SIGNATURE_
 void secrets_sign(const struct secrets *s, struct bytes text, uint8_t ret_signature[SIGNATURE_BYTES])
 {
     spinlock_take(lock_of(s));
-    hmac(s->ring.keys[0][FORM_TRIMMED], text, ret_signature);
+    hmac(s->ring.keys[0], text, ret_signature);
     spinlock_give(lock_of(s));
 }
 
@@ -133,11 +130,8 @@ static const struct bytes *find_signer(const struct keyring *ring, struct bytes 
     const struct bytes *found = NULL;
     uint8_t mac[SIGNATURE_BYTES];
     for (uint32_t i = 0; i < ring->count; i++) {
-        for (unsigned form = 0; form < FORM_COUNT; form++) {
-            const struct bytes *key = &ring->keys[i][form];
-            hmac(*key, text, mac);
-            if (secret_is_equal(bytes_of(mac, sizeof mac), bytes_of(signature, sizeof mac))) found = key;
-        }
+        hmac(ring->keys[i], text, mac);
+        if (secret_is_equal(bytes_of(mac, sizeof mac), bytes_of(signature, sizeof mac))) found = &ring->keys[i];
     }
     return found;
 }

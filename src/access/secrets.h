@@ -3,10 +3,7 @@
  * Thread-safe.
  *
  * A line that starts with # is a comment, unless it is the file's only line and a single word. Elsewhere, a secret that
- * starts with # is written \#.
- *
- * A secret's verbatim line, including a byte order mark and blanks, is accepted too: release 0.6.0 signs with it when
- * it redials after a connection was closed during authentication. Comments are never accepted. */
+ * starts with # is written \#. */
 #ifndef QUIPU_ACCESS_SECRETS_H
 #define QUIPU_ACCESS_SECRETS_H
 

@@ -98,7 +98,7 @@ struct member {
     /* Written by outage.c. */
     struct absence absence;
 
-    /* Written by catch_up.c, lock.c, peer_wait.c, readiness.c, region.c. */
+    /* Written by catch_up.c, lock.c, peer_wait.c, region.c. */
     struct coordination coordination;
 };
 

@@ -36,6 +36,7 @@ enum err hello_read(struct bytes body, struct hello *ret_hello)
 }
 
 #define BEAT_HAS_WALL (UINT64_C(1) << 63) /* always set */
+#define CLOCK_MS_BITS 44u                 /* until the year 2527, which is beyond the range of Linux */
 #define BEAT_US_BITS 30u
 #define BEAT_US_MASK ((UINT64_C(1) << BEAT_US_BITS) - 1)
 
@@ -57,6 +58,22 @@ enum err beat_read(struct bytes body, struct beat *ret_beat)
 uint64_t beat_age_us(const struct beat *beat, uint64_t now_us)
 {
     return (now_us - beat->now_us) & BEAT_US_MASK;
+}
+
+void clock_report_write(struct buffer *out, const struct clock_report *report)
+{
+    buffer_u64(out, report->steady_ms);
+    buffer_u64(out, report->time_ms);
+    buffer_u8(out, report->is_confirmed);
+}
+
+enum err clock_report_read(struct bytes body, struct clock_report *ret_report)
+{
+    struct reader r = reader_of(body);
+    ret_report->steady_ms = reader_u64(&r);
+    ret_report->time_ms = reader_u64(&r);
+    ret_report->is_confirmed = reader_u8(&r) != 0;
+    return (ret_report->steady_ms | ret_report->time_ms) >> CLOCK_MS_BITS != 0 ? ERR_CORRUPT : reader_end(&r);
 }
 
 void digest_begin(struct buffer *out, bool is_full)

@@ -31,7 +31,7 @@ struct hello {
 void hello_write(struct buffer *out, const struct hello *hello);
 MUST_USE enum err hello_read(struct bytes body, struct hello *ret_hello);
 
-/* PING's token, which comes back as PONG: the sender's wall clock, and when it was sent. */
+/* PING's token, which comes back as PONG: the sender's time, and when it was sent. */
 struct beat {
     uint64_t now_us; /* monotonic; read from a token: its low 30 bits */
     uint64_t wall_s; /* since 1970 */
@@ -40,6 +40,15 @@ void beat_write(struct buffer *out, const struct beat *beat);
 MUST_USE enum err beat_read(struct bytes body, struct beat *ret_beat);
 /* The age of the token by its sender's clock; it wraps after 17 minutes. */
 uint64_t beat_age_us(const struct beat *beat, uint64_t now_us);
+
+/* Follows the token in a PONG to a peer with OPTION_CLOCK (node/peers/timekeeper.h). */
+struct clock_report {
+    uint64_t steady_ms, time_ms; /* since 1970 */
+    bool is_confirmed;
+};
+#define BEAT_BYTES 8u
+void clock_report_write(struct buffer *out, const struct clock_report *report);
+MUST_USE enum err clock_report_read(struct bytes body, struct clock_report *ret_report);
 
 struct digest_item {
     struct id128 replica;
@@ -76,6 +85,7 @@ bool range_request_next(struct reader *items, struct range_request *ret_request)
 #define OPTION_UNSYNCED 4096u  /* it takes FRAME_UNSYNCED, and the entries that this announces */
 #define OPTION_PAXOS 16384u    /* it takes types 5 to 9 of FRAME_VOTE */
 #define OPTION_VOTERS 32768u   /* it takes announcements and stops */
+#define OPTION_CLOCK 65536u    /* it takes and sends clock reports */
 /* Every release since 0.6.0 sends these bits in every state. Earlier ones lack 8192. */
 #define OPTIONS_REQUIRED (256u | 512u | 8192u)
 void options_put(struct buffer *out, uint64_t options);

@@ -9,6 +9,8 @@
 #include "node/meters.h"
 
 #define SKIP_PERIOD_MS 500u
+#define LOADING_TEXT "this node is still receiving the cluster's data; retry, or use another node"
+#define SHARD_DOWN_TEXT "this node lacks its shard's data and reaches no ready member; GET /readyz gives the cause"
 
 static bool may_wait_for_peers(const struct command_context *c)
 {
@@ -219,11 +221,21 @@ const char *command_refusal_text(const struct command_context *c, enum request_v
     static const char *const no_replicas[] = { STRICT_REFUSAL_LIST(X) };
 #undef X
     if (verdict == ADMIT_ABANDONED) return "request discarded: the connection was closed while this node was stalled";
-    if (verdict == ADMIT_LOADING) return "this node is still receiving the cluster's data; retry, or use another node";
-    if (verdict == ADMIT_SHARD_DOWN)
-        return "CLUSTERDOWN this node lacks its shard's data and reaches no ready member; GET /readyz gives the cause";
+    if (verdict == ADMIT_LOADING) return LOADING_TEXT;
+    if (verdict == ADMIT_SHARD_DOWN) return "CLUSTERDOWN " SHARD_DOWN_TEXT;
     REQUIRE(verdict == ADMIT_NO_REPLICAS && c->waits.refusal != STRICT_ADMITTED);
     return no_replicas[c->waits.refusal];
+}
+
+/* The checks of `decide`, and then those of command_atomic_begin_writes. */
+const char *command_strict_obstacle(const struct service *service, const struct view *view)
+{
+    if (shard_table_own_state(service->shard_table) == OWN_SLOTS_DOWN) return SHARD_DOWN_TEXT;
+    if (status_is_loading(service)) return LOADING_TEXT;
+    if (view->strict.refusal != STRICT_ADMITTED) return strict_refusal_text(view->strict.refusal);
+    const enum err refused = keyspace_writes_refused(service->keyspace);
+    if (refused != ERR_OK) return err_text(refused);
+    return keyspace_ttls_refused(service->keyspace) ? err_text(ERR_SKEWED) : NULL;
 }
 
 /* --- Replies --- */

@@ -57,6 +57,9 @@ enum request_verdict {
 MUST_USE enum request_verdict command_admit(struct command_context *c, const struct request_profile *r);
 /* The message for a verdict that refuses, other than ADMIT_NO_MEMORY. */
 const char *command_refusal_text(const struct command_context *c, enum request_verdict verdict);
+/* For health checks: why a strict write, such as a budget step, would be refused now, or NULL. It leaves out the memory
+ * limit, at which clients still need the node to settle holds and delete keys. */
+const char *command_strict_obstacle(const struct service *service, const struct view *view);
 /* Before each further slice of a request. Under `exact` and `strict`, other nodes take their turns between the slices,
  * unless the client has kept the turn. ADMIT_NO_REPLICAS: one of its strict turns has failed. Its jobs are dropped, the
  * session ends it, and its reply is UNCONFIRMED. */

@@ -65,9 +65,7 @@ void command_atomic_suspend(struct command_context *c)
     keyspace_end_section(service->keyspace, c->section);
     const bool wakes_node = gate_leave(keyspace_merge_gate(service->keyspace), c->merge_ticket);
     if (wakes_node && service->ops->commit) service->ops->commit(service->server);
-    /* Catch the clock up for waiting clients. All workers read it, so it is written only if the millisecond changed. */
-    const uint64_t wall_us = service->ops->wall_us(service->server);
-    if (wall_us / 1000 != keyspace_clock_ms(service->keyspace)) keyspace_tick_clock(service->keyspace, wall_us, 0);
+    if (service->ops->tick_clock) service->ops->tick_clock(service->server); /* for the waiting clients */
     key_locks_release(service);
 }
 

@@ -5,7 +5,6 @@
 #include "command/atomic.h"
 #include "command/fields.h"
 
-#define AHEAD_MS_MAX 60000 /* a later bucket comes from a wrong clock */
 #define BUCKETS_PER_LIMIT 10
 #define FEW_BUCKETS 16u     /* below this, a changed limit opens a bucket, so that the key records it */
 #define CROWDED_BUCKETS 40u /* a constant limit needs at most 23, unless costs are forced */
@@ -66,8 +65,8 @@ static enum err read_state(struct limit_state *s, struct limit_item *item)
     for (size_t i = live.count; i-- > 0;) {
         struct limit_bucket *b = &live.items[i];
         const int64_t ahead_ms = b->start_ms - s->hash.clock_ms;
-        if (ahead_ms > AHEAD_MS_MAX && ahead_ms >= b->window_ms) s->hash.live.len -= sizeof *b;
-        if (ahead_ms <= AHEAD_MS_MAX && b->start_ms > s->now_ms) s->now_ms = b->start_ms;
+        if (ahead_ms > CLOCK_SPREAD_MS && ahead_ms >= b->window_ms) s->hash.live.len -= sizeof *b;
+        if (ahead_ms <= CLOCK_SPREAD_MS && b->start_ms > s->now_ms) s->now_ms = b->start_ms;
         const int128 count = b->count - deficit;
         b->count = clamp(count, INT64_MAX);
         deficit = b->count - count;

@@ -13,7 +13,8 @@
  *      use different windows in one key, this holds only while the nodes see each other's writes.
  *  (5) Unless other requests are admitted meanwhile, a rejected request is admitted after reset_ms, and not earlier.
  *      But reset_ms is at most the window, even if a legacy bucket or another node's clock makes the wait longer.
- *  (6) A node whose clock is behind takes the start of the newest bucket as the time, if that is within a minute. */
+ *  (6) A node whose clock is behind takes the start of the newest bucket as the time, if that is within
+ *      CLOCK_SPREAD_MS. A later bucket comes from a wrong clock. */
 #ifndef QUIPU_COMMAND_LIMIT_H
 #define QUIPU_COMMAND_LIMIT_H
 

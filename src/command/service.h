@@ -69,8 +69,10 @@ struct service_ops {
      * cancelled first. Returns NULL if out of memory. */
     void *(*verify)(void *worker, verify_done *done, void *context);
     void (*verify_cancel)(void *handle);
-    /* Wall clock, microseconds since 1970. */
+    /* The node's time (keyspace_time_us), in microseconds since 1970. */
     uint64_t (*wall_us)(void *server);
+    /* Moves the keyspace's clock forward to that time. May be NULL. */
+    void (*tick_clock)(void *server);
     /* Appends the TZif file of a time zone. ERR_NOT_FOUND, ERR_NOMEM. May be NULL. */
     enum err (*read_zone)(struct bytes name, struct buffer *out);
     /* Sends the node an admin request; completes like verify. A cancelled request is still executed. name is the member

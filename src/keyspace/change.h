@@ -90,7 +90,7 @@ struct changed {
 };
 
 /* ERR_RANGE: the `applied` of a saturated ADD would not fit, or the own entry would exceed NET_MAX.
- * ERR_SKEWED: it would set a TTL while the node's clock is known to be wrong.
+ * ERR_SKEWED: it would set a TTL while the node does not know the time.
  * ERR_NOT_INTEGER, ERR_NOT_NUMBER: an ADD cannot use the value. ERR_VALUE_TOO_LONG: beyond TEXT_BYTES_MAX.
  * ERR_NOMEM also if text would grow beyond the memory limit.
  * ERR_FULL, ERR_FENCED, ERR_CLOSED, ERR_NOMEM, ERR_INVALID as for keyspace_add. After an error nothing has changed. */
@@ -143,15 +143,19 @@ void keyspace_end_work(struct keyspace *k);
 /* Once writes are refused and this returns false, no further write can happen. */
 bool keyspace_has_work(const struct keyspace *k);
 
+/* Clocks within this agree (node/peers/timekeeper.h). It is just under 2 s, to allow for the error of measuring. */
+#define CLOCK_TOLERANCE_MS 1900
+#define CLOCK_SPREAD_MS 4000 /* the times of connected nodes differ by less */
+
 /* Sets the clock for expiry and timestamps, in Unix microseconds. */
 void keyspace_set_clock(struct keyspace *k, uint64_t now_us);
-/* Reports the wall clock. Any thread may call it, and each event loop does once per iteration. Jumps are ignored here,
- * and left to the node thread. */
+/* The node's time is its monotonic clock plus lead_us, or the wall clock if that agrees and is not ignored. */
+void keyspace_correct_clock(struct keyspace *k, int64_t lead_us, bool ignores_wall);
+uint64_t keyspace_time_us(const struct keyspace *k, uint64_t wall_us, uint64_t monotonic_us);
+/* Moves the clock forward to that time. Any thread may call it, and each event loop does once per iteration. */
 void keyspace_tick_clock(struct keyspace *k, uint64_t wall_us, uint64_t monotonic_us);
-/* Sets the offset that is added to the wall clock. */
-void keyspace_correct_clock(struct keyspace *k, int64_t offset_us, uint64_t monotonic_us);
 uint64_t keyspace_clock_ms(const struct keyspace *k);
-/* Setting a TTL is refused while this node's clock is far from its peers'. */
+/* Setting a TTL is refused while the node does not know the time. */
 void keyspace_refuse_ttls(struct keyspace *k, bool refused);
 bool keyspace_ttls_refused(const struct keyspace *k);
 /* Whether the memory limit is reached, so that writes that would create a counter are refused. */

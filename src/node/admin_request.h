@@ -17,7 +17,7 @@ enum admin_request_kind {
     ADMIN_CONFIRM, /* this node holds all that was recorded before a time, in decimal ms (meters/confirmation.h) */
 };
 
-#define QUERY_BYTES_MAX (64u << 10)       /* of a question, and of an answer to a node of release 0.6.0 */
+#define QUERY_BYTES_MAX (64u << 10)       /* of a question, and of an answer about busy keys */
 #define QUERY_ANSWER_BYTES_MAX (4u << 20) /* of one peer's answer */
 /* Writes this node's answer to a peer's question. False declines it. */
 typedef bool query_responder(void *context, struct bytes question, struct buffer *out);

@@ -27,7 +27,7 @@
 #define NODE_PARTS(X) \
     X(commit_queue) X(staging) X(snapshots) X(recovery) X(boot_marker) X(rotation) X(salvage) /* the journal */ \
     X(link_table) X(tunnels) X(roster) X(merge_guard) X(admin_requests) X(queries) X(readiness) /* peers */ \
-    X(skew) X(drift) /* the clock */ \
+    X(timekeeper) /* the clock */ \
     X(frame_cache) X(pull) X(initial_sync) X(merge_queue) X(history) X(divergences) /* replication */ \
     X(gc) X(stability) X(outage) X(checkpoints) X(resync) X(reconcile) X(retire) /* garbage collection */ \
     X(acks) X(barrier) X(read_barrier) X(catch_up) X(lock) X(lock_role) X(pauses) X(sharing) /* waiting clients */ \
@@ -94,9 +94,8 @@ struct node {
     uint64_t now_ms, now_us, started_ms; /* monotonic */
     bool started;
 
-    /* Written by node.c, skew.c. */
-    uint64_t wall_ms;
-    uint64_t clock_ms; /* the corrected wall time at the start of the step, by which keys expire */
+    /* Written by timekeeper.c. */
+    uint64_t clock_ms; /* the Unix time at the start of the step, by which keys expire */
 
     /* Written by any part. */
     struct random random;

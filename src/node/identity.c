@@ -15,7 +15,6 @@
 #include "node/rotation.h"
 #include "node/snapshots.h"
 #include "node/strict/electorate.h"
-#include "node/strict/founding.h"
 #include "node/strict/voters_record.h"
 
 struct recovery {
@@ -66,14 +65,13 @@ static enum err recover_members(struct node *n, struct bytes record)
     enum err err;
     struct reader items = reader_of(record);
     outage_discard(n);
-    founding_discard(n);
     region_discard(n);
     boot_marker_discard(n);
     while ((err = member_next(&items, &item)) == ERR_OK) {
         uint32_t member;
         enum membership_change change;
         struct membership_status status = { item.epoch, item.left };
-        if (founding_recover(n, &item) || voters_record_is_item(&item) || boot_marker_recover(n, &item)) continue;
+        if (voters_record_is_item(&item) || boot_marker_recover(n, &item)) continue;
         if (bytes_equal(item.node, bytes_of_text(n->name))) { /* may be a peer's item, if this node was renamed */
             if (item.epoch > n->epoch) n->epoch = item.epoch;
             continue;
@@ -321,13 +319,14 @@ enum err identity_finish_recovery(struct node *n)
 {
     const bool may_be_outdated = rotation_is_copy(n) || salvage_is_corrupt(n);
     if (may_be_outdated || n->config.grace_ms == 0) outage_discard(n);
-    const bool has_lost_votes = electorate_finish_recovery(n, may_be_outdated);
-    if (has_lost_votes) founding_discard(n);
+    enum directory_state directory = may_be_outdated ? DIRECTORY_MAY_BE_OUTDATED : DIRECTORY_INTACT;
+    if (n->own != REPLICA_NONE && rotation_restore_point(n).replica == n->own) directory = DIRECTORY_RESTORED;
     enum err err = salvage_is_corrupt(n) ? salvage_finish(n) : take_identity(n);
     if (err == ERR_OK) err = check_own(n);
     if (err == ERR_OK) checkpoint_finish_recovery(n, salvage_is_corrupt(n));
     if (err == ERR_OK) err = rotation_start(n);
-    if (has_lost_votes) acceptor_clear_value(n);
+    electorate_finish_recovery(n, directory);
+    if (salvage_is_corrupt(n)) acceptor_clear_value(n);
     if (err == ERR_OK) err = mark_recovered_durable(n);
     return err;
 }

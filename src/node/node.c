@@ -20,7 +20,7 @@
 #include "node/peers/query.h"
 #include "node/peers/removal.h"
 #include "node/peers/roster.h"
-#include "node/peers/skew.h"
+#include "node/peers/timekeeper.h"
 #include "node/replication/divergence.h"
 #include "node/replication/early_release.h"
 #include "node/replication/finalize.h"
@@ -167,7 +167,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     keyspace_end_recovery(n->keyspace);
     n->view_version++; /* its replica ID may have changed */
     n->now_ms = n->started_ms = now_ms;
-    n->wall_ms = n->clock_ms = wall_ms;
+    timekeeper_advance(n, wall_ms);
     while (keyspace_expire(n->keyspace, UINT32_MAX)) continue;
     /* The peers may lack its last entries, and their lock would wait for them. */
     if (boot_marker_was_found(n) && last_writer != REPLICA_NONE && !salvage_is_corrupt(n))
@@ -183,7 +183,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     catch_up_start(n);
     keyspace_set_catching_up(n->keyspace, !membership_is_alone(&n->members));
     roster_tick(n);
-    skew_evaluate(n);
+    timekeeper_step(n, true);
     n->actions = NULL;
     return n->failed ? ERR_NOMEM : ERR_OK;
 }
@@ -331,8 +331,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     if (timed) roster_tick(n);
     if (timed) removal_step(n);
     if (timed) rotation_step(n);
-    if (timed || !n->ready) skew_evaluate(n);
-    if (timed) drift_evaluate(n);
+    timekeeper_step(n, timed);
     if (timed) snapshots_tick(n);
     n->wake.gc |= timed;
     turns_conclude(n);
@@ -377,9 +376,9 @@ enum err node_step(struct node *n, const struct event *event, struct actions *ac
     REQUIRE(event->now_ms >= n->now_ms);
     n->actions = actions;
     const uint64_t gap_ms = event->now_ms - n->now_ms;
-    skew_update_clock(n, event->now_ms, event->wall_ms);
     n->now_ms = event->now_ms;
     n->now_us = event->now_us;
+    timekeeper_advance(n, event->wall_ms);
     stall_detect(n, gap_ms);
     if (n->commits.merged < n->commits.written) resume_merging(n);
     take_event(n, event);

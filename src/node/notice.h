@@ -32,24 +32,25 @@
     X(PAUSED, WARN)          /* this process was suspended; number: milliseconds */                                    \
     X(WRITES_REFUSED, ERROR) /* detail: why */                                                                         \
     X(WRITES_TAKEN, INFO)                                                                                              \
-    X(LEAVING, INFO)         /* writes are refused until the peers have all of this node's data */                     \
-    X(LEAVE_FAILED, WARN)    /* detail: why; writes are accepted again */                                              \
-    X(DAMAGED, ERROR)        /* number: corrupt journal ranges; detail: the first, and the replica id */               \
-    X(GUESSED, ERROR)        /* ... number: replicas whose incarnation history was lost */                             \
-    X(RECONCILED, INFO)      /* entries were removed that this peer had collected */                                   \
-    X(EXCUSED, WARN)         /* garbage collection continues without this member */                                    \
-    X(STALLED, WARN)         /* it is connected and stores no entries, so it gets none */                              \
-    X(PROBATION, WARN)       /* it keeps restarting; number: how long it gets no entries, in ms */                     \
-    X(AWAITED, INFO)         /* garbage collection includes it again */                                                \
-    X(ROTATED, INFO)         /* a running node takes a new replica id; detail: which */                                \
-    X(STRICT_OUTDATED, WARN) /* the region still voted as release 0.5.0 did */                                         \
-    X(VOTERS_CHANGED, INFO)  /* number: how many the region has now */                                                 \
+    X(LEAVING, INFO)        /* writes are refused until the peers have all of this node's data */                      \
+    X(LEAVE_FAILED, WARN)   /* detail: why; writes are accepted again */                                               \
+    X(DAMAGED, ERROR)       /* number: corrupt journal ranges; detail: the first, and the replica id */                \
+    X(GUESSED, ERROR)       /* ... number: replicas whose incarnation history was lost */                              \
+    X(RECONCILED, INFO)     /* entries were removed that this peer had collected */                                    \
+    X(EXCUSED, WARN)        /* garbage collection continues without this member */                                     \
+    X(STALLED, WARN)        /* it is connected and stores no entries, so it gets none */                               \
+    X(PROBATION, WARN)      /* it keeps restarting; number: how long it gets no entries, in ms */                      \
+    X(AWAITED, INFO)        /* garbage collection includes it again */                                                 \
+    X(ROTATED, INFO)        /* a running node takes a new replica id; detail: which */                                 \
+    X(STRICT_WARNING, WARN) /* detail: that of struct view_strict */                                                   \
+    X(VOTERS_CHANGED, INFO) /* number: how many the region has now */                                                  \
+    X(REGION_RENAMED, INFO)                                                                                            \
     X(VOTE_OVERRIDDEN, WARN) /* an operator has forced this voter out */                                               \
     X(FORMAT_UPGRADED, INFO)                                                                                           \
     X(SNAPSHOT_FAILED, ERROR)                                                                                          \
-    X(CLOCK_OFF, ERROR)      /* TTLs are refused; number: seconds; detail: "behind" or "ahead of" */                   \
-    X(CLOCK_RIGHT, INFO)     /* ... and accepted again */                                                              \
-    X(CLOCK_SKEWED, WARN)    /* by too little to refuse TTLs; as CLOCK_OFF */                                          \
+    X(CLOCK_OFF, ERROR)      /* by over a minute; number: seconds; detail: the direction and the effect */             \
+    X(CLOCK_RIGHT, INFO)     /* ... and no longer */                                                                   \
+    X(CLOCK_SKEWED, WARN)    /* by less; as CLOCK_OFF */                                                               \
     X(CLOCK_ALIGNED, INFO)   /* ... and no longer */                                                                   \
     X(MERGE_REFUSED, ERROR)  /* detail: the remedy */                                                                  \
     X(PEER_UNREACHED, WARN)  /* node: a configured address; detail: the last error */                                  \

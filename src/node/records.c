@@ -5,7 +5,6 @@
 #include "node/context.h"
 #include "node/peers/format.h"
 #include "node/peers/region.h"
-#include "node/strict/founding.h"
 #include "node/strict/voters_record.h"
 
 static struct record record_from(struct node *n, uint8_t kind, struct buffer *body)
@@ -81,7 +80,6 @@ static void write_members(const struct node *n, struct buffer *out)
     /* An item under the node's own name records its epoch. */
     const struct member_item self = { bytes_of_text(n->name), *replicas_id(n->replicas, n->own), n->epoch, false };
     if (n->epoch > 0) member_put(out, &self);
-    founding_write(n, out);
     voters_record_put_items(n, out);
     boot_marker_write(n, out);
 }

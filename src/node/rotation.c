@@ -6,7 +6,6 @@
 #include "keyspace/replica.h"
 #include "node/boot_marker.h"
 #include "node/context.h"
-#include "node/strict/electorate.h"
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -157,8 +156,7 @@ enum err rotation_start(struct node *n)
 {
     n->has_new_id = id128_equal(replicas_id(n->replicas, n->own), &n->rotation->offered);
     const bool is_open = (boot_marker_is_stale(n) || acceptor_has_own_writes(n)) && !n->has_new_id;
-    const bool rotates = !n->rotation->keeps_id &&
-                         (is_open || is_due(n) || is_lone_copy(n) || (electorate_has_moved(n) && !n->has_new_id));
+    const bool rotates = !n->rotation->keeps_id && (is_open || is_due(n) || is_lone_copy(n));
     const enum err err = rotates ? rotate(n, is_open ? OPEN_END : last_seq(n, n->own)) : ERR_OK;
     keyspace_set_own(n->keyspace, n->own);
     for (uint32_t replica = n->own; replica != REPLICA_NONE;) replica = mark_predecessor(n, replica);

@@ -12,10 +12,7 @@
  * A node also takes a new id if it may have lost entries that it had sent (boot_marker.h), or has proposed entries
  * without learning the outcome (strict/turns.h). It cannot know the last sequence number then, so the hash leaves the
  * end open, and the node drains whatever its peers return of that replica. Such a link holds only while there is no
- * sign of a clone.
- *
- * So does a node that has changed its region. The floors of the level `strict` leave out the current ids of other
- * regions, but must keep the writes that this node made in its former one. */
+ * sign of a clone. */
 #ifndef QUIPU_NODE_ROTATION_H
 #define QUIPU_NODE_ROTATION_H
 

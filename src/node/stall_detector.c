@@ -4,7 +4,7 @@
 #include "node/context.h"
 #include "node/peers/peer_wait.h"
 #include "node/peers/roster.h"
-#include "node/peers/skew.h"
+#include "node/peers/timekeeper.h"
 
 #define LONG_STALL_MS 1000u
 
@@ -14,7 +14,7 @@ void stall_detect(struct node *n, uint64_t gap_ms)
     if (stall_is_unnoticed(&catch_up_status(n)->stall, n->now_ms)) catch_up_after_stall(n);
     if (gap_ms > n->config.heartbeat_ms + LONG_STALL_MS) {
         n->started_ms += gap_ms; /* unknown members could not connect meanwhile (finalize.h) */
-        skew_paused(n, n->now_ms);
+        timekeeper_paused(n);
         roster_restart_timeouts(n, n->now_ms);
         node_notice(n, NOTICE_PAUSED, n->name, gap_ms, "");
     }

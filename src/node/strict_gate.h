@@ -17,6 +17,10 @@
     X(NO_MAJORITY, "no majority of the region's voters answers")                                                       \
     X(NOT_FOUNDED, "the region has no voters yet: start or forget each member that is down, and start or remove each " \
                    "address in --peers")                                                                               \
+    X(UNHEARD, "other nodes may have later votes: start or forget each member that is down, and start or remove each " \
+               "address in --peers")                                                                                   \
+    X(MERGING, "this node's new --region already has voters: restore its former one, or run quipu leave and restart "  \
+               "it with an empty data directory")                                                                      \
     X(NOT_VOTER, "this node has yet to catch up and become a voter")                                                   \
     X(BEHIND, "this node is still catching up, or its disk is full or stuck")                                          \
     X(UNSUPPORTED, "strict needs --reclaim on, on all members of the region")                                          \
@@ -41,7 +45,6 @@ struct strict_gate {
     atomic_uint_fast64_t ended, failed; /* the latest turn that has ended, and the latest that ended unconfirmed */
     struct turn_queue others;
     atomic_bool is_closed;
-    atomic_bool has_voters; /* the region has chosen its first configuration */
 };
 
 struct node;

@@ -3,7 +3,7 @@
 
 #include "node/cluster_id.h"
 #include "node/context.h"
-#include "node/peers/skew.h"
+#include "node/peers/timekeeper.h"
 #include "node/rotation.h"
 #include "node/routing.h"
 #include "node/strict/strict_status.h"
@@ -178,9 +178,7 @@ enum err node_view(const struct node *n, uint64_t now_ms, const struct view **re
     v->sync_percent = initial_sync_percent(n);
     v->stopping = n->stopping;
     v->forget_after_ms = n->members.forget_after_ms;
-    v->clock_ahead_ms = skew_ahead_ms(n);
-    v->clock_is_off = skew_status(n).is_off;
-    v->clock_skew_ms = drift_ahead_ms(n);
+    v->clock = timekeeper_status(n);
     show_self(n, &v->members[0]);
     for (uint32_t i = 0; i < n->members.members_count; i++)
         show_member(n, now_ms, &n->members.members[i], &v->members[i + 1]);
@@ -191,4 +189,12 @@ enum err node_view(const struct node *n, uint64_t now_ms, const struct view **re
     show_replicas(n, v);
     *ret_view = v;
     return ERR_OK;
+}
+
+const char *view_clock_effect(struct view_clock clock)
+{
+    if (clock.source == TIME_ELAPSED) return "where it was, so the node goes by elapsed time for up to 5 minutes";
+    if (clock.source != TIME_DISPUTED) return "its peers, so the node uses their time";
+    return clock.is_off ? "its peers, and no majority knows the time, so the node refuses to set TTLs"
+                        : "its peers, and no majority knows the time, so TTLs and holds can end early or late";
 }

@@ -79,12 +79,24 @@ const char *sync_state_text(enum sync_state state);
 /* The level `strict` in this node's region. */
 struct view_strict {
     enum strict_refusal refusal; /* why a command would be refused */
+    const char *warning;         /* a static sentence that lacks the node as its subject, or NULL */
     bool is_chosen;              /* the region has chosen its voters. Until then the counts are of its members */
     bool is_used;                /* the region has had a strict command */
     bool needs_node;             /* without this node, the remaining voters would have no majority */
     uint32_t voters, reachable;
     uint32_t spare; /* how many more voters may fail */
 };
+
+/* Where the node's time comes from (peers/timekeeper.h). All but the first cause a warning. */
+enum time_source { TIME_WALL, TIME_ELAPSED, TIME_PEERS, TIME_DISPUTED };
+
+struct view_clock {
+    enum time_source source;
+    bool is_off;      /* by over a minute */
+    int64_t ahead_ms; /* of the wall clock, relative to the peers or to the elapsed time */
+};
+/* Completes "the clock is ahead of" or "the clock is behind". */
+const char *view_clock_effect(struct view_clock clock);
 
 struct view {
     atomic_uint holders;
@@ -97,9 +109,7 @@ struct view {
     enum sync_state sync_state;
     uint32_t sync_percent;
     struct view_strict strict;
-    int64_t clock_ahead_ms;      /* relative to most peers; 0 if they disagree */
-    bool clock_is_off;           /* by so much that TTLs are refused */
-    int64_t clock_skew_ms;       /* as clock_ahead_ms, but 0 unless it is confirmed to be about 2 s or more */
+    struct view_clock clock;
     struct view_member *members; /* by name, the node itself among them */
     uint32_t members_count;
     uint32_t ring_count;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* clock: the monotonic and the wall clock. All timing uses the monotonic one. It includes time spent suspended;
- * otherwise a resume would look like a wall clock jump, which is not trusted at once (skew.h). */
+ * otherwise a resume would look like a wall clock jump, which is not trusted at once (timekeeper.h). */
 #ifndef QUIPU_OS_CLOCK_H
 #define QUIPU_OS_CLOCK_H
 

@@ -45,20 +45,18 @@ static const char *const templates[NOTICE_COUNT] = {
     [NOTICE_PROBATION] = "member %n keeps restarting: it gets this node's writes once it has stayed up for %u ms",
     [NOTICE_STALLED] = "member %n does not store this node's writes, and gets none until it recovers; check its disk",
     [NOTICE_AWAITED] = "member %n is no longer excused",
-    [NOTICE_STRICT_OUTDATED] =
-        ("this region still voted as release 0.5.0 did; strict commands need all its members once, "
-         "so start or forget any that are down"),
+    [NOTICE_STRICT_WARNING] = "this node %d",
     [NOTICE_VOTERS_CHANGED] = "the region has new voters for strict commands, %u in all",
+    [NOTICE_REGION_RENAMED] = "the voters have renamed the region to this node's --region",
     [NOTICE_VOTE_OVERRIDDEN] =
         ("forgetting the voter %n overrides the vote: strict writes that only forgotten voters hold "
          "are lost, and if they still run, they can grant the same credit again"),
     [NOTICE_ROTATED] = "continuing under the new replica ID %d",
     [NOTICE_SNAPSHOT_FAILED] = "snapshot failed: %d",
-    [NOTICE_CLOCK_OFF] = "this node's clock is %u s %d its peers: TTLs cannot be set until it is corrected; check NTP",
-    [NOTICE_CLOCK_RIGHT] = "this node's clock agrees with its peers again",
-    [NOTICE_CLOCK_SKEWED] =
-        "this node's clock is about %u s %d its peers, so TTLs and holds end early or late; check NTP",
-    [NOTICE_CLOCK_ALIGNED] = "this node's clock is within 2 s of its peers again",
+    [NOTICE_CLOCK_OFF] = "this node's clock is %u s %d; check NTP",
+    [NOTICE_CLOCK_RIGHT] = "this node goes by its own clock again",
+    [NOTICE_CLOCK_SKEWED] = "this node's clock is about %u s %d; check NTP",
+    [NOTICE_CLOCK_ALIGNED] = "this node goes by its own clock again",
     [NOTICE_MERGE_REFUSED] = "link with %n refused: %d",
     [NOTICE_PEER_UNREACHED] = "configured peer %n has not been reached: %d; values served here may lack its counts",
     [NOTICE_SETTING_DIFFERS] = "peer %n has a different %d; it must be the same on all nodes",

@@ -140,8 +140,15 @@ static void *service_verify(void *worker, verify_done *done, void *context)
 
 static uint64_t service_wall_us(void *server)
 {
-    (void)server;
-    return clock_wall_us();
+    return keyspace_time_us(((const struct server *)server)->keyspace, clock_wall_us(), clock_us());
+}
+
+/* All workers read the clock, so it is written only if the millisecond has changed. */
+static void service_tick_clock(void *server)
+{
+    struct keyspace *k = ((const struct server *)server)->keyspace;
+    const uint64_t wall_us = clock_wall_us();
+    if (wall_us / 1000 != keyspace_clock_ms(k)) keyspace_tick_clock(k, wall_us, clock_us());
 }
 
 static void *service_schedule(void *worker, void (*run_slice)(void *context), void *context)
@@ -206,6 +213,7 @@ const struct service_ops server_service_ops = {
     .verify = service_verify,
     .verify_cancel = verifier_cancel,
     .wall_us = service_wall_us,
+    .tick_clock = service_tick_clock,
     .read_zone = zone_file_read,
     .admin_request = node_call_admin_request,
     .admin_request_cancel = node_call_cancel,

@@ -185,9 +185,10 @@ static bool warn_of_clock(const struct output *out, const char *node, const json
     const bool is_off = ask_text_is(report, "clock", "off");
     int64_t ahead_ms = 0;
     if (!ask_integer(report, is_off ? "clock_ahead_ms" : "clock_skew_ms", &ahead_ms) || ahead_ms == 0) return false;
-    output_error(out, "the clock of %s is about %.0f s %s its peers, so %s; check NTP", node,
+    const char *effect = ask_text(report, "clock_effect");
+    output_error(out, "the clock of %s is about %.0f s %s %s; check NTP", node,
                  (double)ahead_ms / (ahead_ms < 0 ? -1000 : 1000), ahead_ms < 0 ? "behind" : "ahead of",
-                 is_off ? "it refuses to set TTLs" : "TTLs and holds end early or late");
+                 effect ? effect : "its peers");
     return true;
 }
 

@@ -13,6 +13,7 @@ struct voters {
     bool is_chosen, is_used;
     uint32_t count, reachable, spare;
     const char *refusal; /* NULL if strict is available */
+    const char *warning; /* may be NULL */
 };
 
 static struct voters voters_of(const json_t *cluster)
@@ -23,7 +24,8 @@ static struct voters voters_of(const json_t *cluster)
                             .count = (uint32_t)json_integer_value(json_object_get(strict, "voters")),
                             .reachable = (uint32_t)json_integer_value(json_object_get(strict, "reachable")),
                             .spare = (uint32_t)json_integer_value(json_object_get(strict, "failures_tolerated")),
-                            .refusal = ask_text(strict, "reason") };
+                            .refusal = ask_text(strict, "reason"),
+                            .warning = ask_text(strict, "warning") };
 }
 
 bool voters_include(const json_t *member)
@@ -90,7 +92,7 @@ void voters_show(struct output *out, const json_t *cluster)
     } else if (v.count == 1) {
         buffer_text(&out->text, ": available; this node will be the only voter");
     } else {
-        buffer_text(&out->text, ": voters not chosen yet; all members must be upgraded and connected");
+        buffer_text(&out->text, ": voters not chosen yet; all members must be connected");
     }
     buffer_text(&out->text, "\n");
 }
@@ -120,6 +122,7 @@ bool voters_warn(const struct output *out, const json_t *cluster, json_t *report
     }
     for (void *at = json_object_iter(reports); at; at = json_object_iter_next(reports, at)) {
         const struct voters v = voters_of(json_object_iter_value(at));
+        if (v.warning) output_error(out, "warning: %s %s", json_object_iter_key(at), v.warning); /* --check passes */
         if (!v.is_used || !v.refusal || (is_refused && strcmp(v.refusal, own.refusal) == 0)) continue;
         output_error(out, "%s refuses strict commands and budgets: %s", json_object_iter_key(at), v.refusal);
         warned = true;

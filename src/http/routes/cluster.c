@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* This node's view of the cluster, membership changes, the digest for verify, and health checks. */
 #include "command/admin.h"
+#include "command/admission.h"
 #include "http/exchange.h"
 
 #include <inttypes.h>
@@ -120,17 +121,17 @@ static void write_figures(struct buffer *out, const struct service *service, con
                   sync_state_text(view->sync_state), view->sync_percent);
 }
 
-static void write_strict(struct buffer *out, const struct view_strict *strict)
+static void write_strict(struct buffer *out, const struct view_strict *strict, const char *obstacle)
 {
-    buffer_printf(out, ",\"strict\":{\"available\":%s,\"voters_chosen\":%s,\"used\":%s",
-                  strict->refusal == STRICT_ADMITTED ? "true" : "false", strict->is_chosen ? "true" : "false",
-                  strict->is_used ? "true" : "false");
+    buffer_printf(out, ",\"strict\":{\"available\":%s,\"voters_chosen\":%s,\"used\":%s", obstacle ? "false" : "true",
+                  strict->is_chosen ? "true" : "false", strict->is_used ? "true" : "false");
     buffer_printf(out, ",\"voters\":%" PRIu32 ",\"reachable\":%" PRIu32 ",\"failures_tolerated\":%" PRIu32,
                   strict->voters, strict->reachable, strict->spare);
     if (strict->needs_node) buffer_text(out, ",\"leave_ends_majority\":true");
-    if (strict->refusal != STRICT_ADMITTED) {
+    if (strict->warning) buffer_printf(out, ",\"warning\":\"%s\"", strict->warning);
+    if (obstacle) {
         buffer_text(out, ",\"reason\":");
-        json_write_text(out, bytes_of_text(strict_refusal_text(strict->refusal)));
+        json_write_text(out, bytes_of_text(obstacle));
     }
     buffer_u8(out, '}');
 }
@@ -145,8 +146,8 @@ void cluster_get(struct exchange *x)
     write_id(body, &view->replica);
     buffer_text(body, ",\"cluster\":");
     json_write_text(body, bytes_of_text(view->cluster));
-    buffer_printf(body, ",\"clock_ahead_ms\":%" PRId64 ",\"clock\":\"%s\",\"members\":[", view->clock_ahead_ms,
-                  view->clock_is_off ? "off" : "ok");
+    buffer_printf(body, ",\"clock_ahead_ms\":%" PRId64 ",\"clock\":\"%s\",\"members\":[", view->clock.ahead_ms,
+                  view->clock.is_off ? "off" : "ok");
     for (uint32_t i = 0; i < view->members_count; i++) {
         if (i > 0) buffer_u8(body, ',');
         write_member(body, view, &view->members[i]);
@@ -154,9 +155,11 @@ void cluster_get(struct exchange *x)
     buffer_u8(body, ']');
     write_contacts(body, view);
     write_figures(body, x->service, view);
-    buffer_printf(body, ",\"clock_skew_ms\":%" PRId64, view->clock_skew_ms);
+    const bool is_skewed = view->clock.source != TIME_WALL;
+    buffer_printf(body, ",\"clock_skew_ms\":%" PRId64, is_skewed ? view->clock.ahead_ms : 0);
+    if (is_skewed) buffer_printf(body, ",\"clock_effect\":\"%s\"", view_clock_effect(view->clock));
     write_waits(body, view);
-    write_strict(body, &view->strict);
+    write_strict(body, &view->strict, command_strict_obstacle(x->service, view));
     buffer_u8(body, '}');
     view_drop(view);
 }
@@ -302,16 +305,16 @@ static const char *unready_for_strict(const struct service *service, const struc
 
 bool cluster_is_ready_for_strict(const struct service *service, const struct view *view)
 {
-    return !unready_for_strict(service, view) && view->strict.refusal == STRICT_ADMITTED;
+    return !unready_for_strict(service, view) && !command_strict_obstacle(service, view);
 }
 
 void strict_get(struct exchange *x)
 {
     const struct view *view = x->service->ops->view(x->service->server);
-    const char *reason = unready_for_strict(x->service, view);
-    if (reason || view->strict.refusal == STRICT_ADMITTED)
+    const char *reason = unready_for_strict(x->service, view), *obstacle = command_strict_obstacle(x->service, view);
+    if (reason || !obstacle)
         answer_health(x, "", reason);
     else
-        answer_health(x, "not ready for strict: ", strict_refusal_text(view->strict.refusal));
+        answer_health(x, "not ready for strict: ", obstacle);
     view_drop(view);
 }

@@ -228,12 +228,12 @@ static void write_cluster(struct buffer *out, const struct service *service)
     metric_header(out, "quipu_initial_sync_ratio", "gauge", "Progress of the initial sync, 1 if none is pending.");
     buffer_text(out, "quipu_initial_sync_ratio");
     write_fraction(out, (struct fraction){ (uint64_t)view->sync_percent * 10, 1000 });
-    metric_gauge(out, "quipu_clock_off", view->clock_is_off, "Whether setting a TTL is refused because of clock skew.");
+    metric_gauge(out, "quipu_clock_off", view->clock.is_off, "Whether this node's clock is wrong by over a minute.");
     metric_header(out, "quipu_clock_ahead_seconds", "gauge",
                   "How far this node's clock is ahead of the majority of its peers.");
-    buffer_printf(out, "quipu_clock_ahead_seconds %" PRId64 "\n", view->clock_ahead_ms / 1000);
-    metric_gauge(out, "quipu_clock_skewed", view->clock_skew_ms != 0,
-                 "Whether this node's clock differs from most peers' by 2 s or more.");
+    buffer_printf(out, "quipu_clock_ahead_seconds %" PRId64 "\n", view->clock.ahead_ms / 1000);
+    metric_gauge(out, "quipu_clock_skewed", view->clock.source != TIME_WALL,
+                 "Whether this node's clock differs from most peers', or has just jumped, by 2 s or more.");
     if (view->self && view->self->status.usage.disk_bytes > 0)
         metric_gauge(out, "quipu_disk_free_bytes", view->self->status.usage.disk_free_bytes,
                      "Free space on the data directory's file system.");

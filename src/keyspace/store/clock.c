@@ -3,33 +3,33 @@
 #include "keyspace/change.h"
 #include "keyspace/store/stripe.h"
 
-/* A thread can be delayed between reading the time and reporting it, so a step back of less than this is ignored. Only
- * the node thread makes larger steps, in either direction. */
-#define CLOCK_STEP_US 60000000u
+#include <stdlib.h>
 
-void keyspace_correct_clock(struct keyspace *k, int64_t offset_us, uint64_t monotonic_us)
+/* Every worker reads these, so they are written only if they have changed. */
+void keyspace_correct_clock(struct keyspace *k, int64_t lead_us, bool ignores_wall)
 {
-    atomic_store_explicit(&k->clock_corrected_us, monotonic_us, memory_order_relaxed);
-    atomic_store_explicit(&k->clock_offset_us, offset_us, memory_order_relaxed);
+    if (atomic_load(&k->clock_lead_us) != lead_us) atomic_store(&k->clock_lead_us, lead_us);
+    if (atomic_load(&k->ignores_wall) != ignores_wall) atomic_store(&k->ignores_wall, ignores_wall);
+}
+
+uint64_t keyspace_time_us(const struct keyspace *k, uint64_t wall_us, uint64_t monotonic_us)
+{
+    const uint64_t expected_us = monotonic_us + (uint64_t)atomic_load(&k->clock_lead_us);
+    const bool has_jumped = llabs((int64_t)(wall_us - expected_us)) > INT64_C(1000) * CLOCK_TOLERANCE_MS;
+    return has_jumped || atomic_load(&k->ignores_wall) ? expected_us : wall_us;
 }
 
 void keyspace_set_clock(struct keyspace *k, uint64_t now_us)
 {
-    uint64_t current_us = atomic_load_explicit(&k->clock_us, memory_order_relaxed);
-    while (now_us > current_us || current_us - now_us >= CLOCK_STEP_US) {
-        if (atomic_compare_exchange_weak_explicit(&k->clock_us, &current_us, now_us, memory_order_relaxed,
-                                                  memory_order_relaxed))
-            break;
-    }
+    atomic_store(&k->clock_us, now_us);
 }
 
+/* The correction is read after the clock, so that an outdated one cannot undo the node thread's step back. */
 void keyspace_tick_clock(struct keyspace *k, uint64_t wall_us, uint64_t monotonic_us)
 {
-    const uint64_t corrected_us = atomic_load_explicit(&k->clock_corrected_us, memory_order_relaxed);
-    const uint64_t step_us = CLOCK_STEP_US + (monotonic_us > corrected_us ? monotonic_us - corrected_us : 0);
-    const uint64_t now_us = wall_us + (uint64_t)atomic_load_explicit(&k->clock_offset_us, memory_order_relaxed);
-    const uint64_t current_us = atomic_load_explicit(&k->clock_us, memory_order_relaxed);
-    if (now_us > current_us && now_us - current_us < step_us) keyspace_set_clock(k, now_us);
+    uint64_t current_us = atomic_load(&k->clock_us), now_us;
+    do now_us = keyspace_time_us(k, wall_us, monotonic_us);
+    while (now_us > current_us && !atomic_compare_exchange_weak(&k->clock_us, &current_us, now_us));
 }
 
 uint64_t keyspace_clock_ms(const struct keyspace *k)

@@ -94,8 +94,8 @@ struct keyspace {
     atomic_uint own, work_count; /* work_count: see keyspace_begin_work */
     atomic_int refused;
     _Atomic(uint64_t) clock_us;
-    _Atomic(int64_t) clock_offset_us;
-    _Atomic(uint64_t) clock_corrected_us;
+    _Atomic(int64_t) clock_lead_us;
+    atomic_bool ignores_wall;
     atomic_bool ttls_refused;
     atomic_bool has_collections, is_catching_up;
     _Atomic(uint64_t) unsynced_commit; /* changes only while the region lock moves */

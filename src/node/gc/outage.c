@@ -6,7 +6,7 @@
 #include "node/context.h"
 #include "node/gc/horizon.h"
 #include "node/peers/heartbeat.h"
-#include "node/peers/skew.h"
+#include "node/peers/timekeeper.h"
 
 /* Covers the error in the peers' clock readings from heartbeats. */
 #define CONTACT_MARGIN_MS 2000u
@@ -52,8 +52,8 @@ static uint64_t latest_clock_ms(const struct node *n)
 {
     int64_t lead_ms = 0;
     FOR_EACH_LINK (n, l) {
-        if (!l->has_wall_clock) continue;
-        const int64_t ahead_ms = l->wall_lead_ms + (int64_t)n->now_ms - (int64_t)n->clock_ms;
+        if (!l->clock.is_known) continue;
+        const int64_t ahead_ms = timekeeper_peer_ms(n, l) - (int64_t)n->clock_ms;
         if (ahead_ms > lead_ms && ahead_ms <= SKEW_MS_MAX) lead_ms = ahead_ms;
     }
     return n->clock_ms + (uint64_t)lead_ms + CONTACT_MARGIN_MS;
@@ -348,7 +348,7 @@ void outage_send(struct node *n, struct peer_link *l)
         if (m->absence.state < ABSENCE_OVERDUE) continue;
         buffer_string(&body, bytes_of_text(m->name));
         buffer_u64(&body, m->absence.contact_ms);
-        buffer_u8(&body, 3); /* unused, but release 0.6.0 expects the byte */
+        buffer_u8(&body, 3); /* unused */
     }
     node_send_body(n, l, FRAME_OVERDUE, &body);
     l->outage.version_sent = n->outage->version;

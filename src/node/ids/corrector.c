@@ -34,7 +34,7 @@ void corrector_start(struct node *n)
     receipt_sync_locate(n);
     spinlock_take(&r->lock);
     /* Corruption may have destroyed the receipt of a correction, which must not be made again. */
-    if (salvage_is_corrupt(n) && r->logs_count > 0) receipts_raise_horizon(r, n->wall_ms);
+    if (salvage_is_corrupt(n) && r->logs_count > 0) receipts_raise_horizon(r, n->clock_ms);
     spinlock_give(&r->lock);
 }
 

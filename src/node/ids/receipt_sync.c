@@ -126,14 +126,10 @@ void receipt_sync_report(struct node *n, struct peer_link *l)
 {
     struct receipts *r = n->receipts;
     struct buffer body = { 0 };
-    uint32_t linked = 0;
     buffer_u8(&body, RECEIPTS_REPORT);
     buffer_u8(&body, receipt_sync_corrector(n) == n->members.members[l->member].name);
     buffer_u64(&body, keyspace_clock_ms(n->keyspace));
-    /* Only release 0.6.0 and older read this list. They relay the logs of the incarnations that it lacks. */
-    FOR_EACH_PEER (n, other) linked++;
-    buffer_u32(&body, linked);
-    FOR_EACH_PEER (n, other) buffer_u64(&body, other->incarnation_id);
+    buffer_u32(&body, 0); /* the length of a list that is no longer used */
     spinlock_take(&r->lock);
     buffer_u64(&body, r->horizon_ms);
     for (uint32_t i = 0; i < r->logs_count; i++) {

@@ -3,7 +3,7 @@
 
 #include "node/context.h"
 #include "node/meters/full_poll.h"
-#include "node/peers/skew.h"
+#include "node/peers/timekeeper.h"
 
 #define TIMEOUT_MS 2000u
 #define NEW_NODE_MS 1900u
@@ -18,15 +18,15 @@ struct waiter {
     uint64_t ticket, deadline_ms;
 };
 
-/* A peer whose clock is far behind most others goes by their time (skew.h). A heartbeat understates a clock. */
+/* A peer that reports a time far behind the others' is about to adopt theirs (timekeeper.h). */
 static enum admin_result check_time(const struct node *n, uint64_t time_ms)
 {
     const int64_t own_ms = (int64_t)keyspace_clock_ms(n->keyspace);
-    if (keyspace_ttls_refused(n->keyspace) && !skew_status(n).is_corrected) return ADMIN_RESULT_SKEWED;
+    if (keyspace_ttls_refused(n->keyspace)) return ADMIN_RESULT_SKEWED;
     int64_t earliest_ms = own_ms;
     FOR_EACH_PEER (n, l) {
-        const int64_t peer_ms = l->wall_lead_ms + (int64_t)n->now_ms;
-        if (!l->has_wall_clock || own_ms - peer_ms > SKEW_MS_MAX) continue;
+        const int64_t peer_ms = timekeeper_peer_ms(n, l);
+        if (!l->clock.is_known || own_ms - peer_ms > SKEW_MS_MAX) continue;
         if (peer_ms < earliest_ms) earliest_ms = peer_ms;
     }
     return earliest_ms >= (int64_t)time_ms ? ADMIN_RESULT_DONE : ADMIN_RESULT_NOT_YET;

@@ -5,7 +5,7 @@
 #include "keyspace/meter/sweep.h"
 #include "node/context.h"
 #include "node/meters/full_poll.h"
-#include "node/peers/skew.h"
+#include "node/peers/timekeeper.h"
 
 #define STEP_PAUSE_MS 4u
 #define FOLLOW_UP_MS 1000u
@@ -51,7 +51,7 @@ static bool may_sweep(const struct node *n)
 {
     FOR_EACH_PEER (n, l) {
         const struct member *m = &n->members.members[l->member];
-        if (strcmp(m->name, n->name) < 0 || !l->has_wall_clock || !readiness_has_report(m)) return false;
+        if (strcmp(m->name, n->name) < 0 || !l->clock.is_known || !readiness_has_report(m)) return false;
         if (!has_retention(&m->status.usage) || !has_last_pass(n, l)) return false;
     }
     return n->ready && !resync_is_pending(n);
@@ -83,12 +83,10 @@ static struct meter_times choose_limits(const struct node *n, uint64_t *ret_ids_
     FOR_EACH_PEER (n, l) {
         peers++;
         voters += member_is_voter(&n->members.members[l->member]);
-        if (l->wall_lead_ms + (int64_t)n->now_ms < clock_ms) clock_ms = l->wall_lead_ms + (int64_t)n->now_ms;
+        if (timekeeper_peer_ms(n, l) < clock_ms) clock_ms = timekeeper_peer_ms(n, l);
     }
     struct meter_times limits = floors_of_retention(&retention, clock_ms > 0 ? (uint64_t)clock_ms : 0);
-    const uint64_t jumped_ms = skew_status(n).jumped_ms;
-    const uint64_t steady_since_ms = jumped_ms > n->started_ms ? jumped_ms : n->started_ms;
-    const bool trusts_clock = peers > 0 || n->now_ms >= steady_since_ms + STEADY_CLOCK_MS;
+    const bool trusts_clock = peers > 0 || n->now_ms >= timekeeper_steady_since_ms(n) + STEADY_CLOCK_MS;
     if (!trusts_clock || !knows_all || !quorum_is_majority(&n->members, voters)) limits.ms[RESOLUTION_HOUR] = 0;
     if (!trusts_clock || full_poll_obstacle(n) != ADMIN_RESULT_DONE || n->now_ms < n->sweeper->days_at_ms)
         limits.ms[RESOLUTION_DAY] = 0;

@@ -17,8 +17,10 @@
 #include "node/peers/heartbeat.h"
 #include "node/peers/query.h"
 #include "node/peers/roster.h"
+#include "node/rotation.h"
 #include "node/strict/electorate.h"
 #include "node/strict/reconfiguration.h"
+#include "node/strict/vote_quorum.h"
 
 #define STOP_WITHIN_MS 1000u
 #define VOTE_TIMEOUTS 4u /* barrier timeouts that a stop waits for the vote, and a leave without strict clients */
@@ -145,7 +147,10 @@ static void forget(struct node *n, struct admin_request *request, struct bytes n
     }
     const uint32_t member = membership_find(&n->members, name);
     const struct member *m = &n->members.members[member];
-    const bool may_override = request->kind == ADMIN_FORGET || !acceptor_is_used(n);
+    /* An operator who restores a backup has given up the later writes of its voters. */
+    const bool is_restoring =
+        rotation_restore_point(n).replica != REPLICA_NONE && vote_quorum_reachable(n, electorate_voters(n)).intact == 0;
+    const bool may_override = request->kind == ADMIN_FORGET || !acceptor_is_used(n) || is_restoring;
     request->kind = ADMIN_FORGET;
     if (may_override && reconfiguration_needs_override(n, m->name_hash)) {
         electorate_force_out(n, m->name_hash);

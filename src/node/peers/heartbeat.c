@@ -3,12 +3,12 @@
 
 #include "node/context.h"
 #include "node/peers/region.h"
-#include "node/peers/skew.h"
+#include "node/peers/timekeeper.h"
 
 void heartbeat_send(struct node *n, struct peer_link *l)
 {
     struct buffer token = { 0 };
-    beat_write(&token, &(struct beat){ n->now_us, n->wall_ms / 1000 });
+    beat_write(&token, &(struct beat){ n->now_us, n->clock_ms / 1000 });
     node_send_body(n, l, FRAME_PING, &token);
 }
 
@@ -19,20 +19,32 @@ void heartbeat_ping(struct node *n, struct peer_link *l, struct bytes token)
         link_broken(n, l, "malformed heartbeat");
         return;
     }
-    skew_peer_time(n, l, beat.wall_s * 1000);
-    drift_peer_time(n, l, beat.wall_s * 1000);
+    if (!(l->options & OPTION_CLOCK)) { /* release 0.7.0 sends only whole seconds, after its last PONG */
+        const struct clock_report report = { beat.wall_s * 1000, beat.wall_s * 1000, false };
+        timekeeper_receive(n, l, &report,
+                           1000 + n->now_ms - lesser(greater(l->answered_us / 1000, l->opened_ms), n->now_ms));
+    }
     sync_confirm_requested(n, l);
-    if (node_may_answer(l)) node_send(n, l, frame_new(FRAME_PONG, token));
+    if (!node_may_answer(l)) return;
+    const struct clock_report own = timekeeper_report(n);
+    struct buffer body = { 0 };
+    buffer_bytes(&body, token);
+    if (l->options & OPTION_CLOCK) clock_report_write(&body, &own);
+    node_send_body(n, l, FRAME_PONG, &body);
 }
 
-void heartbeat_pong(struct node *n, struct peer_link *l, struct bytes token)
+void heartbeat_pong(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct beat beat;
-    if (beat_read(token, &beat) != ERR_OK) {
+    struct clock_report report;
+    const bool has_report = body.len > BEAT_BYTES;
+    if (beat_read(bytes_of(body.ptr, lesser(body.len, BEAT_BYTES)), &beat) != ERR_OK ||
+        (has_report && clock_report_read(bytes_after(body, BEAT_BYTES), &report) != ERR_OK)) {
         link_broken(n, l, "malformed heartbeat");
         return;
     }
     l->rtt_us = beat_age_us(&beat, n->now_us);
     l->answered_us = n->now_us - l->rtt_us;
     region_note_round_trip(n, l);
+    if (has_report) timekeeper_receive(n, l, &report, l->rtt_us / 1000);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* heartbeat: PING and PONG. Besides liveness they give the round-trip time and the peer's wall clock, and a PING asks
+/* heartbeat: PING and PONG. Besides liveness they give the round-trip time and the peer's clock, and a PING asks
  * for a prompt confirmation of the sender's entries. Private to src/node. */
 #ifndef QUIPU_NODE_PEERS_HEARTBEAT_H
 #define QUIPU_NODE_PEERS_HEARTBEAT_H
@@ -8,6 +8,6 @@
 
 void heartbeat_send(struct node *n, struct peer_link *l);
 void heartbeat_ping(struct node *n, struct peer_link *l, struct bytes token);
-void heartbeat_pong(struct node *n, struct peer_link *l, struct bytes token);
+void heartbeat_pong(struct node *n, struct peer_link *l, struct bytes body);
 
 #endif

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 node_sources += files(
-  'drift.c',
   'heartbeat.c',
   'initial_sync.c',
   'link_monitor.c',
@@ -16,6 +15,6 @@ node_sources += files(
   'relay.c',
   'removal.c',
   'roster.c',
-  'skew.c',
+  'timekeeper.c',
   'tunnel.c',
 )

@@ -10,11 +10,11 @@
 #include "node/gc/resync.h"
 #include "node/gc/watermarks.h"
 #include "node/ids/receipt_sync.h"
-#include "node/peers/drift.h"
 #include "node/peers/link_monitor.h"
 #include "node/peers/peering.h"
 #include "node/peers/readiness.h"
 #include "node/peers/region.h"
+#include "node/peers/timekeeper.h"
 #include "node/peers/tunnel.h"
 #include "node/replication/acks.h"
 #include "node/replication/barrier.h"
@@ -70,10 +70,6 @@ struct peer_link {
     uint64_t answered_us; /* when the last answered heartbeat was sent */
     uint64_t rtt_us;
 
-    /* Written by skew.c. */
-    bool has_wall_clock;  /* its heartbeats have reported its wall clock, */
-    int64_t wall_lead_ms; /* ... which is this far ahead of this node's monotonic clock */
-
     /* Written by roster.c. */
     uint64_t gossip_seq_sent, members_ms; /* the last member change that it was sent, and when */
 
@@ -101,10 +97,12 @@ struct peer_link {
     /* Written by checkpoint.c, send_scheduler.c, reconcile.c, resync.c. */
     struct resync_link resync;
 
+    /* Written by timekeeper.c. */
+    struct peer_clock clock;
+
     /* Private to the part that declares the type. */
     struct peering_link peering;
     struct readiness_link readiness;
-    struct drift_link drift;
     struct region_distance distance;
     struct send_scheduler scheduler;
     struct reassembly reassembly;

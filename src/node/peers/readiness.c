@@ -4,9 +4,7 @@
 #include "cluster/quorum.h"
 #include "node/context.h"
 #include "node/peers/region.h"
-#include "node/peers/skew.h"
 #include "node/routing.h"
-#include "node/staging.h"
 
 struct readiness {
     uint64_t timeout_at_ms; /* when the node is ready without having caught up */
@@ -63,9 +61,7 @@ void readiness_receive(struct node *n, struct peer_link *l, struct bytes body)
     }
     m->status_link = l->id;
     m->status_incarnation_id = l->incarnation_id;
-    const bool is_foreign = strcmp(m->status.region, n->status.region) != 0;
-    if (is_foreign != m->coordination.is_foreign) staging_request(n, RECORD_MEMBERS);
-    m->coordination.is_foreign = is_foreign;
+    region_review(n, l);
     if (has_adopted) n->readiness->has_changed = n->wake.readiness = true;
     if (!had_report || before.is_ready != m->status.is_ready || before.rank != m->status.rank ||
         before.is_outranked != m->status.is_outranked || before.primary != m->status.primary)
@@ -180,7 +176,7 @@ static void update_ready(struct node *n)
 {
     bool alone = membership_is_alone(&n->members);
     bool met = false;
-    FOR_EACH_LINK (n, l) met |= l->digest.received_full;
+    FOR_EACH_LINK (n, l) met |= l->digest.received_full && (l->clock.is_known || !(l->options & OPTION_CLOCK));
     if (!n->readiness->caught_up && n->commits.synced >= 1 && met && !pull_is_behind(n) && !resync_is_pending(n)) {
         n->readiness->caught_up = true;
         node_notice(n, NOTICE_CAUGHT_UP, n->name, n->now_ms - n->started_ms, "");
@@ -204,7 +200,7 @@ void readiness_step(struct node *n, bool timed)
     if (timed || n->wake.readiness) review_members(n);
     const bool is_ready = readiness_serves(n) && keyspace_writes_refused(n->keyspace) == ERR_OK;
     uint32_t rank = 0;
-    if (is_ready && r->has_majority && !skew_status(n).is_off)
+    if (is_ready && r->has_majority && !keyspace_ttls_refused(n->keyspace))
         rank = n->status.rank > 0 ? n->status.rank : next_rank(n);
     if (is_ready != n->status.is_ready || rank != n->status.rank) {
         n->status.is_ready = is_ready;

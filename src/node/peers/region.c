@@ -2,6 +2,8 @@
 #include "node/peers/region.h"
 
 #include "node/context.h"
+#include "node/staging.h"
+#include "node/strict/electorate.h"
 
 #define EVIDENCE_NEEDED 120u /* round trips under load */
 #define EVIDENCE_QUIET 40u   /* the weight of one without load */
@@ -24,6 +26,18 @@ void region_recover(const struct node *n, struct member *m, const struct id128 *
 void region_discard(struct node *n)
 {
     FOR_EACH_MEMBER (n, m) m->coordination.is_foreign = false;
+}
+
+void region_review(struct node *n, const struct peer_link *l)
+{
+    struct member *m = &n->members.members[l->member];
+    if (m->status_link != l->id || (l->options & OPTION_STRICT && l->votes.report.token == 0)) return;
+    const bool is_foreign = strcmp(m->status.region, n->status.region) != 0 &&
+                            l->votes.report.region != electorate_configuration(n, 0)->region;
+    if (is_foreign == m->coordination.is_foreign) return;
+    m->coordination.is_foreign = is_foreign;
+    staging_request(n, RECORD_MEMBERS);
+    n->view_version++;
 }
 
 bool region_is_foreign_replica(const struct node *n, uint32_t replica)

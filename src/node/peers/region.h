@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* region: which members a node's clients wait for, and how it reaches them quickly. Private to src/node.
  *
- * A member counts as part of this node's region until it has reported another. */
+ * A member counts as part of this node's region until it has reported another. A node that is moving
+ * (strict/electorate.h) is part of both its regions. */
 #ifndef QUIPU_NODE_PEERS_REGION_H
 #define QUIPU_NODE_PEERS_REGION_H
 
@@ -22,6 +23,8 @@ static inline bool region_includes(const struct member *m)
     return member_is_active(m) && !m->coordination.is_foreign;
 }
 
+/* Call when the peer has reported its region, or the region in which it or this node votes has changed. */
+void region_review(struct node *n, const struct peer_link *l);
 /* Whether a member of another region writes under that replica ID. */
 bool region_is_foreign_replica(const struct node *n, uint32_t replica);
 

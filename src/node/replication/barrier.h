@@ -25,7 +25,7 @@
 enum barrier_kind { BARRIER_READ, BARRIER_POLL, BARRIER_LOCK, BARRIER_KINDS };
 enum barrier_message { BARRIER_REQUEST, BARRIER_REPLY, BARRIER_BUSY };
 
-/* The round of a permission that was not requested: lock.h, rule (9). Release 0.6.0 ignores it. */
+/* The round of a permission that was not requested: lock.h, rule (9). */
 #define ROUND_WITHDRAWN UINT64_MAX
 
 enum barrier_reply_state {

@@ -248,7 +248,8 @@ static void greet(struct node *n, struct peer_link *l)
 
 static void take_options(struct node *n, struct peer_link *l, uint64_t options)
 {
-    if ((options & OPTIONS_REQUIRED) != OPTIONS_REQUIRED) { /* the HELLO of 0.3.0 to 0.5.0 does not reveal them */
+    const uint64_t required = OPTIONS_REQUIRED | (options & OPTION_STRICT ? OPTION_VOTERS : 0);
+    if ((options & required) != required) { /* the HELLO of 0.3.0 to 0.6.0 does not reveal them */
         n->members.members[l->member].old_incarnation_id = l->incarnation_id;
         link_close_refused(n, l, link_name(n, l), FORMAT_REFUSAL);
         return;

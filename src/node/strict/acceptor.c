@@ -76,18 +76,6 @@ void acceptor_accept(struct node *n, uint64_t number, const struct frontier *flo
     take_value(n, number, writes, next);
 }
 
-bool acceptor_adopt(struct node *n, const struct acceptor_state *other)
-{
-    struct acceptor *a = n->acceptor;
-    const bool is_later = other->accepted > a->state.accepted;
-    if (a->reserved > 0 && (is_later || a->state.accepted < a->reserved)) return false;
-    if (!frontier_is_held(n, &other->floor) || (n->journal_full && other->writes.bytes)) return false;
-    frontier_raise(n, &a->state.floor, &other->floor);
-    raise_promise(n, other->promised);
-    if (is_later) take_value(n, other->accepted, &other->writes, &other->next);
-    return true;
-}
-
 void acceptor_clear_value(struct node *n)
 {
     struct acceptor *a = n->acceptor;

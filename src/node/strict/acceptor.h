@@ -45,9 +45,7 @@ const struct acceptor_state *acceptor_state(const struct node *n);
 void acceptor_promise(struct node *n, uint64_t number);
 void acceptor_accept(struct node *n, uint64_t number, const struct frontier *floor, const struct writes *writes,
                      const struct configuration *next);
-/* For founding.h: takes over the promise, the floor and any later value. False: not yet, by rule (3) or (7). */
-bool acceptor_adopt(struct node *n, const struct acceptor_state *other);
-/* Rule (6). Also for a data directory that may lack what the node has voted for. */
+/* Rule (6). Also for a corrupt journal, which may lack the floor. */
 void acceptor_clear_value(struct node *n);
 /* Marks that voter in an accepted stop. */
 void acceptor_force_out(struct node *n, uint64_t name_hash);

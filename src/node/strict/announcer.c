@@ -46,11 +46,9 @@ static void review(struct node *n)
     struct announcer *a = n->announcer;
     if (a->own_version == 0 || a->electorate_version != electorate_version(n)) note_configuration(n);
     a->has_caught_up = a->has_caught_up || has_caught_up(n);
-    if (a->own.configuration_id == 0 && n->config.gc_enabled) founding_enrol(n, a->has_caught_up);
     const uint32_t flags = (a->has_caught_up && !n->journal_full && !n->stopping ? REPORT_FIT : 0) |
                            (a->retires || n->leave != LEAVE_NONE ? REPORT_RETIRING : 0) |
                            (!electorate_voters(n) && founding_may_take_part(n) ? REPORT_FOUNDING : 0) |
-                           (founding_enrolled_id(n) != 0 ? REPORT_ENROLLED : 0) |
                            (n->journal_full ? REPORT_DISK_FULL : 0) | (electorate_is_durable(n) ? REPORT_DURABLE : 0) |
                            (acceptor_is_used(n) ? REPORT_USED : 0);
     a->own_version += flags != a->own.flags;
@@ -76,8 +74,7 @@ void announcer_step(struct node *n, bool timed)
     review(n);
     if (!timed && !n->wake.readiness && version == n->announcer->own_version) return; /* a peer's options set that */
     FOR_EACH_PEER (n, l) {
-        const bool takes_it = l->options & OPTION_STRICT && !vote_link_is_old(l);
-        if (takes_it && l->votes.announced_version != n->announcer->own_version) announce(n, l);
+        if (l->options & OPTION_STRICT && l->votes.announced_version != n->announcer->own_version) announce(n, l);
     }
 }
 
@@ -103,7 +100,9 @@ void announcer_receive(struct node *n, struct peer_link *l, struct bytes body)
     l->votes.report = report;
     n->announcer->peers_version++;
     n->view_version++;
-    if (report.flags & REPORT_USED && report.region == electorate_configuration(n, 0)->region) electorate_note_use(n);
+    electorate_step(n, false); /* the region may have been renamed */
+    if (report.flags & REPORT_USED) electorate_note_use(n, report.region);
+    region_review(n, l);
 }
 
 const struct voter_report *announcer_own_report(const struct node *n)

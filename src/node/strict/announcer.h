@@ -11,8 +11,7 @@
 
 #include "node/strict/vote_link.h"
 
-/* Call after electorate_step, and again after a change that must reach the peers before the region lock does. It also
- * has the node enrol (founding.h). */
+/* Call after electorate_step, and again after a change that must reach the peers before the region lock does. */
 void announcer_step(struct node *n, bool timed);
 /* For a message of the kind VOTE_ANNOUNCE. */
 void announcer_receive(struct node *n, struct peer_link *l, struct bytes body);

@@ -8,6 +8,7 @@
 #define VOTERS_MAX 15u
 #define SEAT_NONE UINT32_MAX
 #define CONFIGURATION_NUMBER_MAX (UINT64_MAX / 2) /* so that numbers cannot overflow */
+#define TOKEN_FORWARD UINT64_MAX
 
 /* A voter is a node together with its data directory, so a node that has lost its disk is not the voter that it was. */
 struct seat {
@@ -28,10 +29,19 @@ uint64_t configuration_id(const struct configuration *c);
 /* The index of that node's seat, or SEAT_NONE. */
 uint32_t configuration_find(const struct configuration *c, uint64_t name_hash);
 void configuration_add(struct configuration *c, struct seat seat);
-/* Whether a stop in `current` may name it. */
+/* A forward is the last configuration under the former name of a region. Its only seat holds the new name. */
+static inline struct configuration configuration_forward(uint64_t region, const struct configuration *to)
+{
+    return (struct configuration){ region, to->number, 1, { { to->region, TOKEN_FORWARD } }, 0 };
+}
+static inline bool configuration_is_forward(const struct configuration *c)
+{
+    return c->count == 1 && c->seats[0].token == TOKEN_FORWARD && c->seats[0].name_hash != c->region;
+}
+/* Whether a stop in `current` may name it. With another region, the stop renames the region. */
 static inline bool configuration_may_follow(const struct configuration *c, const struct configuration *current)
 {
-    return c->region == current->region && c->number > current->number && c->number <= CONFIGURATION_NUMBER_MAX;
+    return c->number > current->number && c->number <= CONFIGURATION_NUMBER_MAX;
 }
 /* Keeps the later of the two, which may be unrelated, or unites their forced_out. Returns whether *c has changed. */
 bool configuration_merge(struct configuration *c, const struct configuration *other);

@@ -12,7 +12,8 @@ struct electorate {
     uint64_t current_id, latest_id, installed_append;
     uint64_t version, view_version; /* the second is that for which is_founding was computed */
     bool is_founding;
-    bool was_renamed, has_moved; /* the recovered record is of another name, or another region */
+    uint64_t named_region;   /* the hash of --region */
+    uint64_t recovered_name; /* the hash of the name in the journal */
 };
 
 static void note_change(struct node *n, enum format_version layout)
@@ -27,30 +28,71 @@ static bool is_member(const struct node *n, uint64_t name_hash)
     FOR_EACH_MEMBER (n, m) {
         if (m->name_hash == name_hash) return member_is_active(m);
     }
-    return true; /* gossip has yet to name it, or it is this node */
+    return name_hash == n->electorate->own.name_hash;
+}
+
+/* The bit of that node's seat if the node has begun anew in another region, and otherwise 0. */
+static uint32_t abandoned_seat(const struct configuration *c, struct seat node, uint64_t region)
+{
+    const uint32_t seat = node.token != 0 && region != c->region ? configuration_find(c, node.name_hash) : SEAT_NONE;
+    return seat != SEAT_NONE && c->seats[seat].token != node.token ? 1u << seat : 0;
 }
 
 uint32_t electorate_gone(const struct node *n, const struct configuration *c)
 {
-    uint32_t gone = 0;
+    uint32_t gone = abandoned_seat(c, n->electorate->own, n->electorate->current.region);
     for (uint32_t i = 0; c->forced_out >> i != 0; i++) {
         if (c->forced_out >> i & 1 && !is_member(n, c->seats[i].name_hash)) gone |= 1u << i;
     }
     FOR_EACH_PEER (n, l) {
-        if (l->votes.report.token == 0 || l->votes.report.region == c->region) continue;
-        const uint32_t seat = configuration_find(c, n->members.members[l->member].name_hash);
-        if (seat != SEAT_NONE) gone |= 1u << seat;
+        const struct seat seat = { n->members.members[l->member].name_hash, l->votes.report.token };
+        gone |= abandoned_seat(c, seat, l->votes.report.region);
     }
     return gone;
+}
+
+static bool has_voters(const struct node *n, const struct configuration *c)
+{
+    return electorate_gone(n, c) != (1u << c->count) - 1;
 }
 
 static void review_voters(struct node *n)
 {
     struct electorate *e = n->electorate;
-    const bool is_founding = electorate_gone(n, &e->current) == (1u << e->current.count) - 1;
+    const bool is_founding = !has_voters(n, &e->current);
     n->view_version += is_founding != e->is_founding;
     e->is_founding = is_founding;
     e->view_version = view_version_of(n);
+}
+
+/* NULL: there is no room. */
+static struct configuration *find_foreign(struct node *n, uint64_t region)
+{
+    struct electorate *e = n->electorate;
+    for (uint32_t i = 0; i < e->foreign_count; i++) {
+        if (e->foreign[i].region == region) return &e->foreign[i];
+    }
+    if (e->foreign_count + 1 >= REGIONS_MAX) return NULL;
+    struct configuration *foreign = node_grow(n, e->foreign, e->foreign_count, &e->foreign_cap, sizeof *foreign);
+    if (!foreign) return NULL;
+    e->foreign = foreign;
+    foreign[e->foreign_count] = (struct configuration){ .region = region };
+    return &foreign[e->foreign_count++];
+}
+
+/* The former region's configuration takes the place of the new one among the foreign ones. */
+static void change_region(struct node *n, uint64_t region)
+{
+    struct electorate *e = n->electorate;
+    struct configuration *known = find_foreign(n, region);
+    e->latest = known ? *known : (struct configuration){ .region = region };
+    if (known) *known = e->current;
+    e->current = e->latest;
+    e->current_id = e->latest_id = configuration_id(&e->current);
+    acceptor_clear_value(n);
+    note_change(n, FORMAT_6);
+    FOR_EACH_PEER (n, l) region_review(n, l);
+    review_voters(n);
 }
 
 /* Rule (3). */
@@ -63,15 +105,19 @@ static void install(struct node *n)
     if (e->current_id == e->latest_id) return;
     e->current_id = e->latest_id;
     acceptor_clear_value(n);
-    founding_discard(n);
+    if (!configuration_is_forward(&e->current)) node_notice(n, NOTICE_VOTERS_CHANGED, n->name, e->current.count, "");
     e->installed_append = acceptor_persist(n);
-    node_notice(n, NOTICE_VOTERS_CHANGED, n->name, e->current.count, "");
 }
 
 void electorate_step(struct node *n, bool timed)
 {
     struct electorate *e = n->electorate;
     if (electorate_is_superseded(n) || e->latest.forced_out != e->current.forced_out) install(n);
+    if (configuration_is_forward(&e->current) && !acceptor_is_reserved(n)) { /* rule (7) */
+        change_region(n, e->current.seats[0].name_hash);
+        e->installed_append = acceptor_persist(n);
+        if (!electorate_is_moving(n)) node_notice(n, NOTICE_REGION_RENAMED, n->name, 0, "");
+    }
     if (timed || e->view_version != view_version_of(n)) review_voters(n);
 }
 
@@ -97,21 +143,6 @@ struct seat electorate_own_seat(const struct node *n)
     return n->electorate->own;
 }
 
-/* NULL: there is no room. */
-static struct configuration *find_foreign(struct node *n, uint64_t region)
-{
-    struct electorate *e = n->electorate;
-    for (uint32_t i = 0; i < e->foreign_count; i++) {
-        if (e->foreign[i].region == region) return &e->foreign[i];
-    }
-    if (e->foreign_count + 1 >= REGIONS_MAX) return NULL;
-    struct configuration *foreign = node_grow(n, e->foreign, e->foreign_count, &e->foreign_cap, sizeof *foreign);
-    if (!foreign) return NULL;
-    e->foreign = foreign;
-    foreign[e->foreign_count] = (struct configuration){ .region = region };
-    return &foreign[e->foreign_count++];
-}
-
 void electorate_learn(struct node *n, const struct configuration *c)
 {
     struct electorate *e = n->electorate;
@@ -123,6 +154,13 @@ void electorate_learn(struct node *n, const struct configuration *c)
         e->latest_id = configuration_id(&e->latest);
         install(n);
     }
+}
+
+void electorate_learn_stop(struct node *n, uint64_t region, const struct configuration *next)
+{
+    const struct configuration forward = configuration_forward(region, next);
+    electorate_learn(n, next);
+    if (next->region != region) electorate_learn(n, &forward);
 }
 
 bool electorate_is_superseded(const struct node *n)
@@ -143,9 +181,46 @@ void electorate_force_out(struct node *n, uint64_t name_hash)
     acceptor_force_out(n, name_hash);
 }
 
-void electorate_note_use(struct node *n)
+/* --- Regions --- */
+
+bool electorate_includes(const struct node *n, const struct member *m)
 {
-    if (acceptor_is_used(n)) return;
+    const struct peer_link *l = region_link(n, m);
+    const bool has_report = l && l->votes.report.token != 0;
+    return region_includes(m) && (!has_report || l->votes.report.region == n->electorate->current.region);
+}
+
+bool electorate_is_moving(const struct node *n)
+{
+    return n->electorate->current.region != n->electorate->named_region;
+}
+
+static const struct configuration *find_known(const struct node *n, uint64_t foreign_region)
+{
+    const struct configuration *c = electorate_configuration(n, 1);
+    for (uint32_t i = 2; c && c->region != foreign_region; i++) c = electorate_configuration(n, i);
+    return c;
+}
+
+const struct configuration *electorate_destination(const struct node *n)
+{
+    return find_known(n, n->electorate->named_region);
+}
+
+bool electorate_is_merging(const struct node *n)
+{
+    const struct configuration *c = electorate_destination(n);
+    return c && !configuration_is_forward(c) && has_voters(n, c);
+}
+
+/* A node without a disk, or one that has missed the first use, learns only from its seat that it is moving. */
+void electorate_note_use(struct node *n, uint64_t region)
+{
+    const struct electorate *e = n->electorate;
+    const struct configuration *c = e->is_founding && !electorate_is_moving(n) ? find_known(n, region) : NULL;
+    const uint32_t seat = c ? configuration_find(c, e->own.name_hash) : SEAT_NONE;
+    if (seat != SEAT_NONE && !(c->forced_out >> seat & 1) && !acceptor_is_reserved(n)) change_region(n, region);
+    if (region != e->current.region || acceptor_is_used(n)) return;
     acceptor_set_used(n, true);
     note_change(n, FORMAT_5);
 }
@@ -176,12 +251,10 @@ void electorate_write(const struct node *n, struct buffer *out)
 enum err electorate_recover(struct node *n, struct reader *r)
 {
     struct electorate *e = n->electorate;
-    const uint64_t name_hash = reader_u64(r);
+    e->recovered_name = reader_u64(r);
     e->own.token = reader_u64(r);
     acceptor_set_used(n, reader_u8(r) != 0);
     if (!configuration_read(r, &e->current) || e->own.token == 0) return ERR_CORRUPT;
-    e->was_renamed = name_hash != e->own.name_hash;
-    e->has_moved = e->current.region != member_name_hash(n->status.region);
     e->foreign_count = 0;
     for (uint32_t left = reader_u8(r); left > 0; left--) {
         struct configuration c;
@@ -197,31 +270,33 @@ void electorate_discard(struct node *n)
 {
     struct electorate *e = n->electorate;
     e->own.token = n->incarnation_id;
-    e->current = (struct configuration){ .region = member_name_hash(n->status.region) };
+    e->current = (struct configuration){ .region = e->named_region };
     e->foreign_count = 0;
 }
 
-bool electorate_has_moved(const struct node *n)
-{
-    return n->electorate->has_moved;
-}
-
-bool electorate_finish_recovery(struct node *n, bool may_be_outdated)
+void electorate_finish_recovery(struct node *n, enum directory_state directory)
 {
     struct electorate *e = n->electorate;
-    const bool discards = may_be_outdated || e->was_renamed || e->has_moved;
-    if (discards) electorate_discard(n);
     if (acceptor_layout(n) == FORMAT_5) acceptor_set_used(n, true);
     e->latest = e->current;
     e->current_id = e->latest_id = configuration_id(&e->current);
+    const bool is_bound = acceptor_is_used(n) && directory != DIRECTORY_RESTORED;
+    const bool moves = electorate_is_moving(n) && !is_bound, was_renamed = e->recovered_name != e->own.name_hash;
+    if (was_renamed) electorate_force_out(n, e->recovered_name);
+    if (moves) change_region(n, e->named_region);
+    if (was_renamed || moves || directory != DIRECTORY_INTACT) {
+        e->own.token = n->incarnation_id;
+        if (acceptor_layout(n) == FORMAT_6) note_change(n, FORMAT_6);
+    }
     review_voters(n);
-    return discards;
 }
 
 static void init(struct node *n, const struct node_options *options)
 {
-    n->electorate->own = (struct seat){ member_name_hash(options->name), options->incarnation_id };
-    n->electorate->current.region = member_name_hash(options->region ? options->region : "");
+    struct electorate *e = n->electorate;
+    e->own = (struct seat){ member_name_hash(options->name), options->incarnation_id };
+    e->recovered_name = e->own.name_hash;
+    e->current.region = e->named_region = member_name_hash(options->region ? options->region : "");
 }
 
 static void release(struct node *n)

@@ -3,12 +3,10 @@
 
 #include "node/commit.h"
 #include "node/context.h"
-#include "node/peers/region.h"
 #include "node/replication/early_release.h"
 #include "node/replication/gossip.h"
 #include "node/strict/announcer.h"
 #include "node/strict/electorate.h"
-#include "node/strict/founding.h"
 #include "node/strict/reconfiguration.h"
 #include "node/strict/vote_quorum.h"
 #include "node/strict/voter.h"
@@ -31,6 +29,7 @@ struct proposer {
     struct vote_request request;
     uint64_t writes_append; /* rule (6) */
     uint64_t vote_append;   /* to be synced for the own vote; 0: not known yet */
+    uint64_t region;        /* in which the round began */
     size_t transfer_bytes;
     struct vote_id chosen; /* rule (3); zero if the node has no such number */
 };
@@ -38,7 +37,7 @@ struct proposer {
 /* Members that are no voters accept proposals too. That does not count, but lets them take turns. */
 static bool takes_part(const struct node *n, const struct peer_link *l)
 {
-    return l->options & OPTION_STRICT && region_includes(&n->members.members[l->member]);
+    return l->options & OPTION_STRICT && electorate_includes(n, &n->members.members[l->member]);
 }
 
 /* --- Rule (3) --- */
@@ -63,7 +62,7 @@ bool proposer_is_current(const struct node *n)
 {
     const struct acceptor_state *state = acceptor_state(n);
     if (state->accepted == 0 || state->accepted != voter_highest(n) || state->writes.bytes) return false;
-    return state->next.number == 0 && !voter_may_have_missed_turn(n) && has_next_number(n);
+    return state->next.number == 0 && electorate_voters(n) && !voter_may_have_missed_turn(n) && has_next_number(n);
 }
 
 void proposer_hand_over(struct node *n)
@@ -107,6 +106,7 @@ static void open_round(struct node *n, bool is_probe)
     REQUIRE(p->phase == PHASE_IDLE);
     p->phase = PHASE_OPEN;
     p->is_probe = is_probe;
+    p->region = electorate_configuration(n, 0)->region;
     p->writes_append = p->transfer_bytes = 0;
 }
 
@@ -178,7 +178,7 @@ static bool has_refused(const struct node *n, const struct peer_link *l)
     return reply_of(n, l) == VOTE_REFUSE;
 }
 
-/* Rules (1) and (5). Votes count only while their link lasts, since that tells the peer's token. */
+/* Rules (1), (5) and (7). Votes count only while their link lasts, since that tells the peer's token. */
 static bool collect_votes(struct node *n)
 {
     struct proposer *p = n->proposer;
@@ -186,11 +186,15 @@ static bool collect_votes(struct node *n)
     if (p->vote_append > n->commits.appended) commit_hurry(n, true);
     if (n->commits.published < p->writes_append) (void)early_release_publish(n); /* or its sync does that */
     if (n->commits.published < p->writes_append) return false;
+    bool awaits_promise = false;
     FOR_EACH_PEER (n, l) {
-        if (takes_part(n, l)) vote_link_ask(n, l, &p->request);
+        if (!takes_part(n, l)) continue;
+        vote_link_ask(n, l, &p->request);
+        awaits_promise |= p->phase == PHASE_PREPARE && !has_voted(n, l) && vote_quorum_is_responsive(n, l);
     }
     const bool is_synced = n->commits.synced >= p->vote_append;
-    if (!vote_quorum_is_met(vote_quorum_count(n, electorate_voters(n), is_synced, has_voted))) return false;
+    const struct vote_count votes = vote_quorum_count(n, electorate_voters(n), is_synced, has_voted);
+    if (!vote_quorum_is_met(votes) || (awaits_promise && !vote_quorum_is_majority(votes))) return false;
     const struct configuration *next = &p->request.next;
     return next->number == 0 || vote_quorum_is_met(vote_quorum_count(n, next, is_synced, has_voted));
 }
@@ -217,32 +221,6 @@ static const struct acceptor_state *find_latest(const struct node *n)
         if (has_voted(n, l) && l->votes.peer.accepted > latest->accepted) latest = &l->votes.peer;
     }
     return latest;
-}
-
-/* Rules (2) and (7). False: the turn has been overtaken. */
-static bool end_phase_1(struct node *n)
-{
-    struct proposer *p = n->proposer;
-    const struct acceptor_state *latest = find_latest(n);
-    if (p->is_probe) {
-        propose_found(n, latest, p->request.id.number + 1);
-    } else if (latest == acceptor_state(n)) {
-        take_number(n, p->request.id.number + 1);
-        begin_phase(n, PHASE_PROPOSE);
-    }
-    return p->phase == PHASE_PROPOSE;
-}
-
-/* Rule (7). */
-static bool must_prepare_again(const struct node *n)
-{
-    const struct proposer *p = n->proposer;
-    if (p->is_probe || electorate_voters(n)) return false;
-    FOR_EACH_PEER (n, l) {
-        const bool is_tied = has_refused(n, l) && l->votes.peer.promised == p->request.id.number;
-        if (p->phase == PHASE_PREPARE && is_tied) return true;
-    }
-    return p->request.id.electorate != electorate_id(n);
 }
 
 /* Rule (4): a probe merges the writes that it has completed. */
@@ -277,14 +255,12 @@ enum proposal_outcome proposer_step(struct node *n)
     REQUIRE(p->phase > PHASE_OPEN);
     note_transfers(n);
     while (p->phase < PHASE_CHOSEN) {
-        if (founding_must_enrol(n)) return p->is_probe ? PROPOSAL_REFUSED : PROPOSAL_PENDING;
-        if (p->has_own_vote && must_prepare_again(n)) prepare(n);
         if (!p->has_own_vote || p->request.id.electorate != electorate_id(n)) return PROPOSAL_REFUSED;
         if (!collect_votes(n)) return has_failed(n) ? PROPOSAL_REFUSED : PROPOSAL_PENDING;
         if (p->phase == PHASE_PROPOSE)
             p->phase = PHASE_CHOSEN;
-        else if (!end_phase_1(n))
-            return PROPOSAL_REFUSED;
+        else
+            propose_found(n, find_latest(n), p->request.id.number + 1);
     }
     return learn(n);
 }
@@ -294,7 +270,7 @@ static void take_chosen(struct node *n)
     const struct vote_request *request = &n->proposer->request;
     n->proposer->chosen = request->id;
     if (request->next.number == 0) return;
-    electorate_learn(n, &request->next);
+    electorate_learn_stop(n, n->proposer->region, &request->next);
     commit_hurry(n, true);
 }
 

@@ -6,14 +6,14 @@
  *      with the highest number among them. That is a probe. It decides every earlier proposal for good.
  *  (3) A node that has had a number chosen may use the next one without phase 1, or hand it over to one peer. It
  *      does so once, and only in the same electorate.
- *  (4) Commands run under that number only when the node holds the chosen value: its floor and its writes.
+ *  (4) Commands run under that number only when the node holds the chosen value: its floor and its writes. None
+ *      run in the founding electorate, which can change during a turn.
  *  (5) A probe that finds no open value proposes a stop, if one is suggested (reconfiguration.h). Nothing follows a
  *      stop in its configuration. The next one begins once a quorum of its voters has accepted the stop too, so that
  *      each of its quorums holds the floor.
  *  (6) Writes are sent only once a restart would find them, or take a new replica ID for another reason.
- *  (7) Only the founding electorate can change during a turn. The turn is then proposed again after a new phase 1,
- *      unless that finds a later value. A peer that enrols meanwhile may adopt the promise for that ballot, and then
- *      has to refuse it, so the turn takes a higher one. */
+ *  (7) If the quorum is no majority, phase 1 also needs the other members that answer. One of them may have accepted a
+ *      value under its former name. */
 #ifndef QUIPU_NODE_STRICT_PROPOSER_H
 #define QUIPU_NODE_STRICT_PROPOSER_H
 

@@ -47,7 +47,7 @@ static void sort_voter(const struct node *n, const struct voter_report *own, str
     const struct peer_link *l = m && m->link != 0 ? link_find(n, m->link) : NULL;
     const struct voter_report *report = is_own ? own : l ? &l->votes.report : NULL;
     if (m && !region_includes(m)) return;
-    if (report && (report->flags & REPORT_RETIRING || (report->token != 0 && report->region != own->region))) return;
+    if (report && report->flags & REPORT_RETIRING) return;
     if (report && is_fit(n, report)) seat.token = report->token;
     const bool is_absent = m && (!member_is_reachable(m) || (l && m->coordination.is_silent));
     configuration_add(is_absent ? absent : present, seat);
@@ -64,9 +64,12 @@ static void add_if_fit(const struct node *n, uint64_t name_hash, const struct vo
 static struct configuration choose_voters(const struct node *n, const struct voter_report *own)
 {
     const struct configuration *c = electorate_configuration(n, 0);
-    const uint64_t increment = electorate_gone(n, c) & c->forced_out ? OVERRIDE_INCREMENT : 1;
+    const uint32_t gone = electorate_gone(n, c);
+    const uint64_t increment = gone & c->forced_out ? OVERRIDE_INCREMENT : 1;
     struct configuration next = { .region = c->region, .number = c->number + increment }, absent = { 0 };
-    for (uint32_t i = 0; i < c->count; i++) sort_voter(n, own, c->seats[i], &next, &absent);
+    for (uint32_t i = 0; i < c->count; i++) {
+        if (!(gone >> i & 1)) sort_voter(n, own, c->seats[i], &next, &absent);
+    }
     add_if_fit(n, electorate_own_seat(n).name_hash, own, &next);
     FOR_EACH_PEER (n, l) {
         const struct member *m = &n->members.members[l->member];
@@ -93,21 +96,38 @@ static bool is_fit_peer(const struct node *n, const struct peer_link *l)
     return is_fit(n, &l->votes.report);
 }
 
-/* Rule (1). */
-static bool may_found(const struct node *n)
+bool reconfiguration_can_found(const struct node *n)
 {
-    if (!acceptor_is_used(n) && !(n->config.gc_enabled && membership_has_members(&n->members))) return false;
     const struct vote_count fit = vote_quorum_count(n, NULL, is_fit(n, announcer_own_report(n)), is_fit_peer);
     return fit.intact + fit.no_history == fit.voters;
+}
+
+/* Rule (8). */
+static bool all_are_moving(const struct node *n)
+{
+    if (!electorate_is_moving(n) || electorate_is_merging(n)) return false;
+    FOR_EACH_MEMBER (n, m) {
+        if (!electorate_includes(n, m)) continue;
+        const struct peer_link *l = region_link(n, m);
+        if (!l || !is_fit_peer(n, l) || m->coordination.is_silent) return false;
+        if (m->status_link != l->id || strcmp(m->status.region, n->status.region) != 0) return false;
+    }
+    return is_fit(n, announcer_own_report(n));
 }
 
 bool reconfiguration_suggest(const struct node *n, struct configuration *ret_next)
 {
     const struct configuration *c = electorate_voters(n);
-    if (!c && !may_found(n)) return false;
-    const struct configuration next = choose_voters(n, announcer_own_report(n));
+    const bool needs_voters = acceptor_is_used(n) || (n->config.gc_enabled && membership_has_members(&n->members));
+    if (!c && !(needs_voters && reconfiguration_can_found(n))) return false;
+    struct configuration next = choose_voters(n, announcer_own_report(n));
+    if (all_are_moving(n)) {
+        const struct configuration *former = electorate_destination(n);
+        next.region = member_name_hash(n->status.region);
+        if (former) next.number = greater(next.number, former->number + OVERRIDE_INCREMENT);
+    }
     if (!configuration_may_follow(&next, electorate_configuration(n, 0))) return false;
-    if (c && c->forced_out == 0 && has_same_voters(c, &next)) return false;
+    if (c && c->forced_out == 0 && c->region == next.region && has_same_voters(c, &next)) return false;
     if (!has_quorum(n, c) || !has_quorum(n, &next)) return false; /* rule (4) */
     *ret_next = next;
     return true;

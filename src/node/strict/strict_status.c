@@ -13,11 +13,25 @@ struct strict_status {
     uint64_t version; /* of the members and announcements for which that was computed */
 };
 
+static const char *find_warning(const struct node *n)
+{
+    if (electorate_is_moving(n))
+        return "votes in another region than its --region until all members there have the same one; to move it "
+               "alone, run quipu leave and empty its data directory";
+    if (!acceptor_is_used(n) || !membership_has_members(&n->members)) return NULL;
+    for (uint32_t i = 0; i < n->members.contacts_count; i++) {
+        if (contact_is_configured(&n->members.contacts[i]) && !n->members.contacts[i].is_self) return NULL;
+    }
+    return "lists no other node in --peers, so if it loses its disk, it starts a new cluster and grants used credit "
+           "again; add the other members";
+}
+
 static struct view_strict evaluate(const struct node *n)
 {
     const struct configuration *c = electorate_voters(n), *next = &acceptor_state(n)->next;
     const struct vote_count count = vote_quorum_reachable(n, c);
     struct view_strict status = { .refusal = turns_expected_refusal(n),
+                                  .warning = find_warning(n),
                                   .is_chosen = c != NULL,
                                   .is_used = acceptor_is_used(n),
                                   .voters = count.voters,
@@ -32,10 +46,12 @@ void strict_status_step(struct node *n, bool timed)
     struct strict_status *s = n->strict_status;
     if (!timed && s->version == view_version_of(n) + announcer_version(n)) return;
     const struct view_strict status = evaluate(n);
-    n->view_version += status.refusal != s->shown.refusal || status.voters != s->shown.voters ||
-                       status.reachable != s->shown.reachable || status.spare != s->shown.spare;
+    if (status.warning && status.warning != s->shown.warning)
+        node_notice(n, NOTICE_STRICT_WARNING, n->name, 0, status.warning);
+    n->view_version += status.warning != s->shown.warning || status.refusal != s->shown.refusal ||
+                       status.voters != s->shown.voters || status.reachable != s->shown.reachable ||
+                       status.spare != s->shown.spare;
     s->shown = status;
-    turns_show_voters(n);
     s->version = view_version_of(n) + announcer_version(n);
 }
 

@@ -94,16 +94,10 @@ static void open_gate(struct node *n)
 
 /* --- Admission --- */
 
-void turns_show_voters(struct node *n)
-{
-    atomic_store(&n->turns->gate.has_voters, electorate_voters(n) != NULL);
-}
-
 static void begin_turn(struct node *n, enum strict_refusal refusal)
 {
     struct turns *t = n->turns;
     struct strict_gate *g = &t->gate;
-    turns_show_voters(n);
     REQUIRE(atomic_load(&g->turns.holders) == 0);
     t->deadline_ms = 0;
     g->refusal = refusal;
@@ -124,14 +118,15 @@ static bool has_peer_without_votes(const struct node *n)
 static enum strict_refusal find_obstacle(const struct node *n)
 {
     const struct configuration *c = electorate_voters(n);
-    const enum standing own = vote_quorum_own_standing(n, c);
     if (!n->config.gc_enabled && founding_size(n) > 1) return STRICT_UNSUPPORTED;
-    if (founding_must_enrol(n) || !vote_quorum_is_met(vote_quorum_reachable(n, c))) {
-        if (has_peer_without_votes(n)) return STRICT_UNSUPPORTED;
-        return c || (own == STANDING_INTACT && !founding_must_enrol(n)) ? STRICT_NO_MAJORITY : STRICT_NOT_FOUNDED;
-    }
-    const bool is_surplus = c && c->count == VOTERS_MAX && announcer_own_report(n)->flags & REPORT_FIT;
-    return !c || own == STANDING_INTACT || is_surplus ? STRICT_ADMITTED : STRICT_NOT_VOTER;
+    const struct vote_count count = vote_quorum_reachable(n, c);
+    const bool has_quorum = c ? vote_quorum_is_met(count) : reconfiguration_can_found(n);
+    if (!has_quorum && has_peer_without_votes(n)) return STRICT_UNSUPPORTED;
+    if (c && founding_awaits_nodes(n, count.intact)) return STRICT_UNHEARD;
+    if (!has_quorum) return c ? STRICT_NO_MAJORITY : STRICT_NOT_FOUNDED;
+    if (electorate_is_merging(n)) return STRICT_MERGING;
+    if (!c || vote_quorum_own_standing(n, c) == STANDING_INTACT) return STRICT_ADMITTED;
+    return c->count == VOTERS_MAX && announcer_own_report(n)->flags & REPORT_FIT ? STRICT_ADMITTED : STRICT_NOT_VOTER;
 }
 
 static bool is_unstable(const struct node *n)
@@ -181,7 +176,8 @@ static bool needs_probe(const struct node *n)
 static bool may_probe(const struct node *n)
 {
     const enum strict_refusal obstacle = find_obstacle(n);
-    return obstacle == STRICT_ADMITTED || (obstacle == STRICT_NOT_VOTER && announcer_own_report(n)->flags & REPORT_FIT);
+    if (obstacle == STRICT_ADMITTED || obstacle == STRICT_MERGING) return true;
+    return obstacle == STRICT_NOT_VOTER && announcer_own_report(n)->flags & REPORT_FIT;
 }
 
 static bool request_lock(struct node *n)
@@ -195,7 +191,7 @@ static bool request_lock(struct node *n)
     if (!is_wanted) t->deadline_ms = 0;
     if (!is_wanted || atomic_load(&t->gate.turns.holders) > 0) return false;
     if (has_waiters(n) && !acceptor_is_used(n)) {
-        electorate_note_use(n);
+        electorate_note_use(n, electorate_configuration(n, 0)->region);
         announcer_step(n, false); /* before the request for the lock, so that no peer goes on without it */
     }
     if (!must_probe && is_unstable(n)) {

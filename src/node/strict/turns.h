@@ -35,8 +35,6 @@ bool turns_step(struct node *n);
 bool turns_is_timed(const struct node *n);
 /* Why a command would be refused now, as far as the node can tell without a round. */
 enum strict_refusal turns_expected_refusal(const struct node *n);
-/* Updates has_voters in the gate. */
-void turns_show_voters(struct node *n);
 /* What the current turn is waiting for, or WAIT_CAUSES if there is no turn and no client wants one. */
 enum wait_cause turns_wait_cause(const struct node *n);
 

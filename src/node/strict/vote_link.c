@@ -8,19 +8,14 @@
 #define PART_BYTES (32u << 10)
 #define PART_BYTES_TINY 64u /* when forced */
 
-bool vote_link_is_old(const struct peer_link *l)
-{
-    return (l->options & (OPTION_STRICT | OPTION_VOTERS)) == OPTION_STRICT;
-}
-
 static bool has_state(enum vote_message kind)
 {
-    return kind == VOTE_REFUSE || kind == VOTE_UNENROLLED || kind == VOTE_PROMISE;
+    return kind == VOTE_REFUSE || kind == VOTE_PROMISE;
 }
 
 static bool is_request(enum vote_message kind)
 {
-    return kind == VOTE_QUERY || kind == VOTE_PREPARE || kind == VOTE_PROPOSE;
+    return kind == VOTE_PREPARE || kind == VOTE_PROPOSE;
 }
 
 /* --- Sending --- */
@@ -83,14 +78,12 @@ void vote_link_ask(struct node *n, struct peer_link *l, const struct vote_reques
     const bool is_asked = link->asked.electorate == request->id.electorate && link->asked.number == request->id.number;
     const bool is_proposal = request->kind == VOTE_PROPOSE;
     if (is_asked || !node_may_answer(l)) return;
-    if (is_proposal && request->next.number > 0 && vote_link_is_old(l)) return;
     link->asked = request->id;
     link->reply = VOTE_NONE;
     writes_set(&link->peer.writes, NULL);
     struct buffer head =
         begin_message(request->kind, request->id, request->follows, is_proposal ? &request->next : NULL);
-    if (request->kind == VOTE_QUERY) frontier_write(n, &request->floor, &head); /* it has two empty vectors */
-    if (request->kind != VOTE_PREPARE) frontier_write(n, &request->floor, &head);
+    if (is_proposal) frontier_write(n, &request->floor, &head);
     send_message(n, l, &link->transfers[TRANSFER_REQUEST], &head, is_proposal ? &request->writes : NULL);
     if (n->own >= request->floor.count) return;
     link->awaited_seq = request->floor.positions[n->own].known;
@@ -101,8 +94,7 @@ void vote_link_reply(struct node *n, struct peer_link *l, enum vote_message repl
 {
     const struct acceptor_state *state = acceptor_state(n);
     const struct vote_id id = l->votes.request.id;
-    const bool has_value = reply == VOTE_PROMISE || id.number == NUMBER_QUERY;
-    REQUIRE(state->next.number == 0 || !vote_link_is_old(l));
+    const bool has_value = reply == VOTE_PROMISE;
     struct buffer head = begin_message(reply, id, state->promised, has_value ? &state->next : NULL);
     if (has_state(reply)) frontier_write(n, &state->floor, &head);
     if (has_state(reply)) buffer_u64(&head, state->accepted);
@@ -148,9 +140,7 @@ struct vote_header {
 static bool read_request(struct node *n, struct vote_link *link, struct reader *r, const struct vote_header *header)
 {
     struct vote_request *request = &link->request;
-    if (header->id.electorate == 0) return false;
-    if (header->kind == VOTE_QUERY ? header->id.number != NUMBER_QUERY : header->id.number < TURNS_PER_BALLOT)
-        return false;
+    if (header->id.electorate == 0 || header->id.number < TURNS_PER_BALLOT) return false;
     request->kind = header->kind;
     request->id = header->id;
     request->follows = header->other_number;
@@ -158,8 +148,6 @@ static bool read_request(struct node *n, struct vote_link *link, struct reader *
     writes_set(&request->writes, NULL);
     link->received_ms = n->now_ms;
     link->verdict = VOTE_NONE;
-    link->was_told_unenrolled = false;
-    if (header->kind == VOTE_QUERY) (void)reader_bytes(r, reader_left(r)); /* two empty vectors */
     if (header->kind != VOTE_PROPOSE) return true;
     return frontier_read(n, r, &request->floor) &&
            (header->next.number > 0 || read_writes(n, link, r, &request->writes));
@@ -183,7 +171,7 @@ static bool read_header(struct reader *r, uint8_t first, struct vote_header *hea
     header->id.electorate = reader_u64(r);
     header->id.number = reader_u64(r);
     header->other_number = reader_u64(r);
-    if (header->kind < VOTE_QUERY || header->kind >= VOTE_PART) return false;
+    if (header->kind < VOTE_ACCEPT || header->kind >= VOTE_PART) return false;
     if (first & VOTE_HAS_STOP && !configuration_read(r, &header->next)) return false;
     return !r->failed && (header->id.number | header->other_number) <= NUMBER_MAX;
 }
@@ -194,6 +182,7 @@ enum vote_message vote_link_receive(struct node *n, struct peer_link *l, struct 
     struct vote_header header;
     struct reader r = reader_of(body);
     const uint8_t first = reader_u8(&r);
+    if (first == VOTE_OBSOLETE) return VOTE_NONE;
     if (first == VOTE_PART) {
         link->part_ms = n->now_ms;
         if (!read_part(n, link, &r)) link_broken(n, l, "malformed vote message");
@@ -202,7 +191,6 @@ enum vote_message vote_link_receive(struct node *n, struct peer_link *l, struct 
     bool is_valid = read_header(&r, first, &header);
     const enum vote_message kind = header.kind;
     const struct vote_id id = header.id;
-    if (is_valid && id.electorate % 2 == 1) return VOTE_NONE; /* a peer on 0.6.0 still votes as release 0.5.0 did */
     if (is_valid && is_request(kind))
         is_valid = read_request(n, link, &r, &header);
     else if (is_valid && has_state(kind))

@@ -8,30 +8,26 @@
 
 #include "node/strict/acceptor.h"
 
-#define NUMBER_QUERY 0u /* the request asks only for the acceptor's state */
-
 enum vote_message {
-    VOTE_NONE,       /* not sent */
-    VOTE_QUERY,      /* from a node that enrols (founding.h) */
-    VOTE_ACCEPT,     /* phase 2b */
-    VOTE_REFUSE,     /* with the acceptor's state; also the reply to a query */
-    VOTE_UNENROLLED, /* the reply to a query from a node that has never enrolled. VOTE_REFUSE follows once it has */
-    VOTE_PROMISE,    /* phase 1b, with the acceptor's state */
-    VOTE_PREPARE,    /* phase 1a */
-    VOTE_PROPOSE,    /* phase 2a */
-    VOTE_HANDOVER,   /* the number was chosen, and the receiver may use the next (proposer.h) */
-    VOTE_PART,       /* the start of the writes of a later message */
-    VOTE_ANNOUNCE,   /* announcer.h */
+    VOTE_NONE,        /* not sent */
+    VOTE_OBSOLETE,    /* release 0.7.0 may send it; it is ignored */
+    VOTE_ACCEPT,      /* phase 2b */
+    VOTE_REFUSE,      /* with the acceptor's state */
+    VOTE_PROMISE = 5, /* phase 1b, with the acceptor's state */
+    VOTE_PREPARE,     /* phase 1a */
+    VOTE_PROPOSE,     /* phase 2a */
+    VOTE_HANDOVER,    /* the number was chosen, and the receiver may use the next (proposer.h) */
+    VOTE_PART,        /* the start of the writes of a later message */
+    VOTE_ANNOUNCE,    /* announcer.h */
 };
 
 #define VOTE_HAS_STOP 0x80u /* added to the kind: the next configuration follows the three numbers */
 
-#define REPORT_FIT 1u       /* announcer.h (2) */
-#define REPORT_RETIRING 2u  /* announcer.h (3) */
-#define REPORT_FOUNDING 4u  /* it takes part in the founding electorate (founding.h) */
-#define REPORT_DURABLE 8u   /* its configuration is on its disk */
-#define REPORT_USED 16u     /* acceptor_is_used */
-#define REPORT_ENROLLED 32u /* it has enrolled in some founding electorate */
+#define REPORT_FIT 1u      /* announcer.h (2) */
+#define REPORT_RETIRING 2u /* announcer.h (3) */
+#define REPORT_FOUNDING 4u /* it takes part in the founding electorate (founding.h) */
+#define REPORT_DURABLE 8u  /* its configuration is on its disk */
+#define REPORT_USED 16u    /* acceptor_is_used */
 #define REPORT_DISK_FULL 64u
 
 /* What a node announces about itself. */
@@ -80,7 +76,6 @@ struct vote_link {
     uint64_t received_ms;
     enum vote_message verdict; /* VOTE_NONE: not decided yet */
     uint64_t verdict_append;   /* to be synced before the verdict is sent */
-    bool was_told_unenrolled;
 
     /* This node's request. */
     struct vote_id asked;
@@ -122,9 +117,6 @@ void vote_link_pump(struct node *n, struct peer_link *l);
 /* Stores the message in the link. Returns its kind, and in *ret_id its electorate and the highest number that it
  * reveals. VOTE_NONE: it was a part or is ignored, or it was malformed and the link is closed. */
 enum vote_message vote_link_receive(struct node *n, struct peer_link *l, struct bytes body, struct vote_id *ret_id);
-
-/* Whether the peer runs release 0.6.0, which knows no configurations. */
-bool vote_link_is_old(const struct peer_link *l);
 
 /* The peer's reply to that request, or VOTE_NONE. */
 static inline enum vote_message vote_link_reply_to(const struct vote_link *link, struct vote_id id)

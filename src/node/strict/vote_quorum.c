@@ -2,18 +2,17 @@
 #include "node/strict/vote_quorum.h"
 
 #include "node/context.h"
-#include "node/peers/region.h"
 #include "node/strict/announcer.h"
 #include "node/strict/electorate.h"
 #include "node/strict/founding.h"
 
 static enum standing standing_of(const struct configuration *c, uint64_t name_hash, const struct voter_report *report)
 {
-    if (!c && !(report->flags & REPORT_FOUNDING)) return STANDING_NO_VOTER;
-    if (!c) return report->flags & REPORT_ENROLLED ? STANDING_INTACT : STANDING_NO_HISTORY;
+    if (!c) return report->flags & REPORT_FOUNDING ? STANDING_NO_HISTORY : STANDING_NO_VOTER;
     const uint32_t seat = configuration_find(c, name_hash);
-    if (seat == SEAT_NONE || report->token == 0 || report->region != c->region) return STANDING_NO_VOTER;
-    return c->seats[seat].token == report->token ? STANDING_INTACT : STANDING_NO_HISTORY;
+    if (seat == SEAT_NONE || report->token == 0) return STANDING_NO_VOTER;
+    if (c->seats[seat].token == report->token) return STANDING_INTACT;
+    return report->region == c->region ? STANDING_NO_HISTORY : STANDING_NO_VOTER;
 }
 
 enum standing vote_quorum_own_standing(const struct node *n, const struct configuration *c)
@@ -21,12 +20,10 @@ enum standing vote_quorum_own_standing(const struct node *n, const struct config
     return standing_of(c, electorate_own_seat(n).name_hash, announcer_own_report(n));
 }
 
-/* A node that has ever enrolled votes only after it has done so again, and so does release 0.6.0. */
 enum standing vote_quorum_standing(const struct node *n, const struct configuration *c, const struct peer_link *l)
 {
     const struct member *m = &n->members.members[l->member];
-    if (!c && !region_includes(m)) return STANDING_NO_VOTER;
-    if (!c && vote_link_is_old(l)) return electorate_id(n) == founding_id(n) ? STANDING_INTACT : STANDING_NO_VOTER;
+    if (!c && !electorate_includes(n, m)) return STANDING_NO_VOTER;
     return standing_of(c, m->name_hash, &l->votes.report);
 }
 
@@ -48,21 +45,25 @@ struct vote_count vote_quorum_count(const struct node *n, const struct configura
     return count;
 }
 
-static bool is_responsive(const struct node *n, const struct peer_link *l)
+bool vote_quorum_is_responsive(const struct node *n, const struct peer_link *l)
 {
     return !n->members.members[l->member].coordination.is_silent && !(l->votes.report.flags & REPORT_DISK_FULL);
 }
 
 struct vote_count vote_quorum_reachable(const struct node *n, const struct configuration *c)
 {
-    return vote_quorum_count(n, c, true, is_responsive);
+    return vote_quorum_count(n, c, true, vote_quorum_is_responsive);
+}
+
+bool vote_quorum_is_majority(struct vote_count count)
+{
+    return 2 * count.intact + (count.no_history > 0) > count.voters;
 }
 
 bool vote_quorum_is_met(struct vote_count count)
 {
-    const uint32_t counted = count.intact + count.no_history;
-    if (2 * count.intact + (count.no_history > 0) > count.voters) return true; /* rules (1) and (2) */
-    return counted > 0 && counted + count.gone == count.voters;                /* rule (3) */
+    if (vote_quorum_is_majority(count)) return true;
+    return count.voters > 0 && count.intact + count.no_history + count.gone == count.voters; /* rule (3) */
 }
 
 uint32_t vote_quorum_spare(struct vote_count count)

@@ -4,7 +4,6 @@
 #include "node/context.h"
 #include "node/replication/gossip.h"
 #include "node/strict/electorate.h"
-#include "node/strict/founding.h"
 
 #define REQUEST_TIMEOUTS 8u /* by then its sender has given up */
 
@@ -20,10 +19,9 @@ enum vote_message voter_receive(struct node *n, struct peer_link *l, struct byte
     struct voter *v = n->voter;
     const enum vote_message kind = vote_link_receive(n, l, body, ret_id);
     const struct coordination *peer = &n->members.members[l->member].coordination;
-    if (kind == VOTE_NONE || peer->is_foreign) return VOTE_NONE;
+    if (kind == VOTE_NONE || !electorate_includes(n, &n->members.members[l->member])) return VOTE_NONE;
     const uint64_t number = ret_id->number;
     const bool asks_for_vote = kind == VOTE_PREPARE || kind == VOTE_PROPOSE;
-    if (number > 0 && vote_link_is_old(l)) electorate_note_use(n); /* it draws numbers only for clients */
     if (number > v->highest) v->highest = number;
     /* The lock does not wait for a silent peer, so this node could still compete with it. */
     if (asks_for_vote && number > v->heard && !peer->is_silent) v->heard = number;
@@ -81,11 +79,6 @@ static void learn_from_floor(struct node *n, const struct frontier *floor, uint6
 static enum vote_message decide(struct node *n, struct peer_link *l)
 {
     const struct vote_request *request = &l->votes.request;
-    if (request->id.number == NUMBER_QUERY) {
-        if (founding_enrolled_id(n) != 0) return VOTE_REFUSE;
-        return l->votes.was_told_unenrolled ? VOTE_NONE : VOTE_UNENROLLED;
-    }
-    if (founding_must_enrol(n)) return VOTE_NONE; /* rule (3) */
     if (is_refused(n, request)) return VOTE_REFUSE;
     if (acceptor_is_reserved(n) || would_displace(n, l)) return VOTE_NONE;
     if (request->writes.bytes && n->journal_full) return VOTE_NONE; /* their receipts would not be journaled */
@@ -101,21 +94,17 @@ static enum vote_message decide(struct node *n, struct peer_link *l)
 static bool answer(struct node *n, struct peer_link *l)
 {
     struct vote_link *link = &l->votes;
-    const bool is_query = link->request.id.number == NUMBER_QUERY;
-    if (!is_query && n->now_ms - link->received_ms >= REQUEST_TIMEOUTS * n->config.barrier_timeout_ms) return false;
-    n->voter->is_timed |= !is_query;
+    if (n->now_ms - link->received_ms >= REQUEST_TIMEOUTS * n->config.barrier_timeout_ms) return false;
+    n->voter->is_timed = true;
     if (link->request.id.electorate != electorate_id(n)) return true;
-    if (vote_link_is_old(l) && acceptor_state(n)->next.number > 0) return true; /* rule (4) */
     if (link->verdict == VOTE_NONE) {
         link->verdict = decide(n, l);
         if (link->verdict == VOTE_NONE) return true;
-        link->verdict_append = is_query || link->verdict != VOTE_REFUSE ? acceptor_persist(n) : 0;
+        link->verdict_append = link->verdict != VOTE_REFUSE ? acceptor_persist(n) : 0;
     }
     if (n->commits.synced < link->verdict_append || !node_may_answer(l)) return true;
     vote_link_reply(n, l, link->verdict);
-    link->was_told_unenrolled = link->verdict == VOTE_UNENROLLED;
-    link->verdict = VOTE_NONE;
-    return link->was_told_unenrolled;
+    return false;
 }
 
 /* Returns whether the node still lacks some of the peer's floor. */

@@ -3,9 +3,7 @@
  *
  *  (1) It votes only in its current electorate, and answers a peer only once the vote is on disk.
  *  (2) A request to take over waits while another node is taking turns that its sender has not heard of. So a node
- *      that returns from a partition does not displace that one.
- *  (3) A node that has to enrol (founding.h) does not vote before that.
- *  (4) A peer on release 0.6.0 knows no stop, and gets no answer while one is accepted. */
+ *      that returns from a partition does not displace that one. */
 #ifndef QUIPU_NODE_STRICT_VOTER_H
 #define QUIPU_NODE_STRICT_VOTER_H
 

@@ -50,9 +50,15 @@ void voters_record_put_items(const struct node *n, struct buffer *members)
     buffer_release(&record);
 }
 
-bool voters_record_is_item(const struct member_item *item)
+static bool is_piece(const struct member_item *item)
 {
     return memcmp(item->replica.bytes, ITEM_TAG, TAG_BYTES) == 0 && item->replica.bytes[TAG_BYTES] <= PIECE_BYTES;
+}
+
+bool voters_record_is_item(const struct member_item *item)
+{
+    const struct bytes id = bytes_of(item->replica.bytes, sizeof item->replica.bytes);
+    return is_piece(item) || bytes_starts_with(id, "enrolled") || bytes_starts_with(id, "learning");
 }
 
 enum err voters_record_recover_items(struct node *n, struct bytes members)
@@ -60,7 +66,7 @@ enum err voters_record_recover_items(struct node *n, struct bytes members)
     struct buffer record = { 0 };
     struct member_item item;
     for (struct reader r = reader_of(members); member_next(&r, &item) == ERR_OK;) {
-        if (voters_record_is_item(&item))
+        if (is_piece(&item))
             buffer_bytes(&record, bytes_of(item.replica.bytes + TAG_BYTES + 1, item.replica.bytes[TAG_BYTES]));
     }
     enum err err = buffer_end(&record);

@@ -116,8 +116,8 @@ void quipu_cluster(struct resp_session *s, const struct request *q)
     reply_pair_text(r, "node", view->node);
     put_id(r, "replica", &view->replica);
     reply_pair_text(r, "cluster", view->cluster);
-    reply_pair_integer(r, "clock_ahead_ms", view->clock_ahead_ms);
-    reply_pair_text(r, "clock", view->clock_is_off ? "off" : "ok");
+    reply_pair_integer(r, "clock_ahead_ms", view->clock.ahead_ms);
+    reply_pair_text(r, "clock", view->clock.is_off ? "off" : "ok");
     reply_bulk_text(r, "members");
     reply_array(r, view->members_count);
     for (uint32_t i = 0; i < view->members_count; i++) put_member(r, &view->members[i]);

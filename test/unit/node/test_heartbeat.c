@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Clock skew detection from heartbeats, and the behaviour of a node whose own clock is wrong. */
 #include "node/peers/region.h"
-#include "node/peers/skew.h"
+#include "node/peers/timekeeper.h"
 #include "test/unit/node/protocol_fixture.h"
 
 #define WALL_S 1700000000u /* the node's wall clock at monotonic time 0 */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* TTLs in a cluster where one node's clock is hours off. */
-#include "node/peers/skew.h"
+#include "node/peers/timekeeper.h"
 #include "test/unit/node/sim_fixture.h"
 
 #define AN_HOUR_MS 3600000

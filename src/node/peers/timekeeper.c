@@ -1,0 +1,220 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/peers/timekeeper.h"
+
+#include "cluster/quorum.h"
+#include "keyspace/change.h"
+#include "node/context.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+struct timekeeper {
+    int64_t wall_lead_ms, steady_lead_ms, lead_ms; /* of the wall clock, the steady clock and the time */
+    int64_t previous_lead_ms;                      /* of the steady clock, before a jump that has lasted */
+    uint64_t followed_ms;                          /* when the steady clock last followed the wall clock */
+    uint64_t steady_since_ms, paused_ms;
+    bool has_started, is_outvoted, is_confirmed;
+    struct view_clock status;
+    struct buffer leads; /* room for sorting */
+};
+
+static bool agree(int64_t lead_ms, int64_t other_ms)
+{
+    return llabs(lead_ms - other_ms) <= CLOCK_TOLERANCE_MS;
+}
+
+/* After a small step back, the keyspace's time stands still, so that no expired key returns. */
+static void set_lead(struct node *n, int64_t lead_ms)
+{
+    struct timekeeper *t = n->timekeeper;
+    keyspace_correct_clock(n->keyspace, lead_ms * 1000, lead_ms != t->wall_lead_ms);
+    if (t->lead_ms - lead_ms > CLOCK_SPREAD_MS) keyspace_set_clock(n->keyspace, (n->now_ms + (uint64_t)lead_ms) * 1000);
+    keyspace_tick_clock(n->keyspace, (n->now_ms + (uint64_t)t->wall_lead_ms) * 1000, n->now_ms * 1000);
+    if (!agree(lead_ms, t->lead_ms)) {
+        t->is_confirmed = false;
+        t->steady_since_ms = n->now_ms;
+    }
+    t->lead_ms = lead_ms;
+    n->clock_ms = lesser(n->clock_ms, keyspace_clock_ms(n->keyspace));
+}
+
+void timekeeper_advance(struct node *n, uint64_t wall_ms)
+{
+    struct timekeeper *t = n->timekeeper;
+    const int64_t lead_ms = (int64_t)(wall_ms - n->now_ms);
+    if (!t->has_started) t->steady_lead_ms = t->previous_lead_ms = lead_ms;
+    if (!agree(lead_ms, t->wall_lead_ms)) n->wake.tick_ms = 0; /* evaluate the jump in this step */
+    t->has_started = true;
+    t->wall_lead_ms = lead_ms;
+    if (agree(lead_ms, t->steady_lead_ms)) {
+        t->steady_lead_ms = lead_ms;
+        t->followed_ms = n->now_ms;
+    }
+    set_lead(n, t->is_outvoted ? t->lead_ms : t->steady_lead_ms);
+    n->clock_ms = keyspace_clock_ms(n->keyspace);
+}
+
+/* --- Choosing the time --- */
+
+/* Rule (1). */
+static void review_jump(struct node *n)
+{
+    struct timekeeper *t = n->timekeeper;
+    uint32_t known = 0, agreeing = 0;
+    FOR_EACH_PEER (n, l) {
+        known += l->clock.is_known;
+        agreeing += l->clock.is_known && agree(l->clock.steady_lead_ms, t->wall_lead_ms);
+    }
+    const bool is_return = agree(t->wall_lead_ms, t->previous_lead_ms) || agree(t->wall_lead_ms, t->lead_ms);
+    const bool has_support = agreeing > 0 && 2 * agreeing >= known;
+    if (!is_return && !has_support && n->now_ms - t->followed_ms < JUMP_HOLD_MS) return;
+    t->previous_lead_ms = is_return ? t->wall_lead_ms : t->steady_lead_ms;
+    t->steady_lead_ms = t->wall_lead_ms;
+}
+
+static int compare_leads(const void *a, const void *b)
+{
+    return (*(const int64_t *)a > *(const int64_t *)b) - (*(const int64_t *)a < *(const int64_t *)b);
+}
+
+struct median {
+    int64_t lead_ms, rival_lead_ms; /* they differ only if the time is disputed */
+};
+
+/* Rules (2) to (4). */
+static struct median find_median(struct node *n)
+{
+    struct timekeeper *t = n->timekeeper;
+    int64_t latest_ms = t->lead_ms;
+    bool is_confirmed = t->is_confirmed;
+    buffer_clear(&t->leads);
+    buffer_bytes(&t->leads, bytes_of(&t->steady_lead_ms, sizeof(int64_t)));
+    FOR_EACH_PEER (n, l) {
+        if (l->clock.is_known) buffer_bytes(&t->leads, bytes_of(&l->clock.steady_lead_ms, sizeof(int64_t)));
+        if (l->clock.is_confirmed && (!is_confirmed || l->clock.lead_ms > latest_ms)) latest_ms = l->clock.lead_ms;
+        is_confirmed |= l->clock.is_confirmed;
+    }
+    node_fail(n, buffer_end(&t->leads));
+    int64_t *leads = (int64_t *)(void *)t->leads.ptr;
+    const size_t count = t->leads.len / sizeof *leads;
+    if (n->failed || (count == 1 && t->is_outvoted && membership_has_members(&n->members)))
+        return (struct median){ t->lead_ms, t->lead_ms };
+    qsort(leads, count, sizeof *leads, compare_leads);
+    const int64_t low_ms = leads[(count - 1) / 2], high_ms = leads[count / 2];
+    const int64_t nearer_ms = latest_ms - low_ms < high_ms - latest_ms ? low_ms : high_ms;
+    const bool is_disputed = !is_confirmed && !agree(low_ms, high_ms);
+    return (struct median){ nearer_ms, is_disputed ? low_ms + high_ms - nearer_ms : nearer_ms };
+}
+
+/* An empty node that is alone may be about to join a cluster. */
+static bool has_majority(const struct node *n)
+{
+    uint32_t agreeing = 0;
+    FOR_EACH_PEER (n, l) agreeing += l->clock.is_known && agree(l->clock.lead_ms, n->timekeeper->lead_ms);
+    if (agreeing == 0) return membership_is_alone(&n->members) && keyspace_count(n->keyspace) > 0;
+    return quorum_is_majority(&n->members, agreeing);
+}
+
+static void show_status(struct node *n, enum time_source source, int64_t ahead_ms)
+{
+    const struct view_clock before = n->timekeeper->status,
+                            status = { source, llabs(ahead_ms) > SKEW_MS_MAX, ahead_ms };
+    n->timekeeper->status = status;
+    if (source == before.source && status.is_off == before.is_off) return;
+    char detail[128];
+    (void)snprintf(detail, sizeof detail, "%s %s", ahead_ms < 0 ? "behind" : "ahead of", view_clock_effect(status));
+    const enum notice_kind warning = status.is_off ? NOTICE_CLOCK_OFF : NOTICE_CLOCK_SKEWED,
+                           recovery = before.is_off ? NOTICE_CLOCK_RIGHT : NOTICE_CLOCK_ALIGNED;
+    node_notice(n, source == TIME_WALL ? recovery : warning, n->name, (uint64_t)(llabs(ahead_ms) + 500) / 1000, detail);
+    n->view_version++;
+}
+
+static void choose_time(struct node *n)
+{
+    struct timekeeper *t = n->timekeeper;
+    if (t->steady_lead_ms != t->wall_lead_ms) review_jump(n);
+    const struct median median = find_median(n);
+    const int64_t tolerance_ms = t->is_outvoted ? CLOCK_TOLERANCE_MS / 2 : CLOCK_TOLERANCE_MS; /* against flapping */
+    t->is_outvoted = llabs(t->steady_lead_ms - median.lead_ms) > tolerance_ms;
+    set_lead(n, t->is_outvoted ? median.lead_ms : t->steady_lead_ms);
+    REQUIRE(agree(t->lead_ms, median.lead_ms));
+    t->is_confirmed = t->is_confirmed || has_majority(n);
+    if (median.rival_lead_ms != median.lead_ms)
+        show_status(n, TIME_DISPUTED, median.lead_ms - median.rival_lead_ms);
+    else if (t->lead_ms != t->wall_lead_ms)
+        show_status(n, t->is_outvoted ? TIME_PEERS : TIME_ELAPSED, t->wall_lead_ms - t->lead_ms);
+    else
+        show_status(n, TIME_WALL, t->wall_lead_ms - median.lead_ms);
+}
+
+/* A running peer reports at once, so one whose first dial has failed is not awaited. */
+static bool awaits_first_report(struct node *n)
+{
+    bool is_imminent = false;
+    if (n->ready || n->now_ms - n->started_ms >= n->config.heartbeat_ms) return false;
+    FOR_EACH_LINK (n, l) {
+        const struct contact *contact = l->dialled ? membership_contact_of(&n->members, l->id) : NULL;
+        if (l->clock.is_known) return false;
+        is_imminent |= l->stage == LINK_ESTABLISHED || (contact && contact->backoff.failures == 0);
+    }
+    return is_imminent;
+}
+
+void timekeeper_step(struct node *n, bool timed)
+{
+    const struct view_clock *status = &n->timekeeper->status;
+    if (timed) choose_time(n);
+    const bool refuses = (status->source == TIME_DISPUTED && status->is_off) || awaits_first_report(n); /* rule (3) */
+    if (refuses != keyspace_ttls_refused(n->keyspace)) keyspace_refuse_ttls(n->keyspace, refuses);
+}
+
+/* --- The peers --- */
+
+struct clock_report timekeeper_report(const struct node *n)
+{
+    const struct timekeeper *t = n->timekeeper;
+    return (struct clock_report){ n->now_ms + (uint64_t)t->steady_lead_ms, n->now_ms + (uint64_t)t->lead_ms,
+                                  t->is_confirmed };
+}
+
+/* Rule (5). The age of a report from before a long pause may have wrapped (beat_age_us). */
+void timekeeper_receive(struct node *n, struct peer_link *l, const struct clock_report *report, uint64_t age_ms)
+{
+    const struct timekeeper *t = n->timekeeper;
+    if (t->paused_ms > 0 && n->now_ms - t->paused_ms < age_ms) return;
+    const struct peer_clock before = l->clock;
+    const int64_t correction_ms = (int64_t)(report->time_ms - report->steady_ms);
+    const int64_t low_ms = (int64_t)(report->steady_ms - n->now_ms), high_ms = low_ms + (int64_t)age_ms;
+    int64_t lead_ms = before.is_known ? before.steady_lead_ms : t->lead_ms - correction_ms;
+    lead_ms = lead_ms < low_ms ? low_ms : lead_ms > high_ms ? high_ms : lead_ms;
+    l->clock =
+        (struct peer_clock){ true, report->is_confirmed, lead_ms, lead_ms + correction_ms, low_ms + correction_ms };
+    if (!before.is_known || !agree(lead_ms, before.steady_lead_ms)) timekeeper_step(n, true); /* before its entries */
+}
+
+int64_t timekeeper_peer_ms(const struct node *n, const struct peer_link *l)
+{
+    return l->clock.lead_ms_min + (int64_t)n->now_ms;
+}
+
+void timekeeper_paused(struct node *n)
+{
+    n->timekeeper->paused_ms = n->timekeeper->steady_since_ms = n->now_ms;
+}
+
+struct view_clock timekeeper_status(const struct node *n)
+{
+    return n->timekeeper->status;
+}
+
+uint64_t timekeeper_steady_since_ms(const struct node *n)
+{
+    return n->timekeeper->steady_since_ms;
+}
+
+static void release(struct node *n)
+{
+    buffer_release(&n->timekeeper->leads);
+}
+
+const struct node_part timekeeper_part = { .size = sizeof(struct timekeeper), .release = release };
