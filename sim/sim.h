@@ -85,6 +85,12 @@ void sim_restore_image(struct sim *s, uint32_t node);
 uint32_t sim_add_copy(struct sim *s, uint32_t of); /* adds a stopped node with a clone of that disk */
 /* Marks the disk of a node that is down as written by `quipu restore`. */
 void sim_mark_restored(struct sim *s, uint32_t node);
+/* ... or as a copy of its files, which the next start recognizes. */
+void sim_mark_copied(struct sim *s, uint32_t node);
+/* Gives a node that is down the name n<node>:<port>; the first port is 1. Its former address refuses connections. */
+void sim_rename(struct sim *s, uint32_t node, uint32_t port);
+/* Sets --peers for its later starts: a bit for each node, which is listed under the name that it has then. */
+void sim_set_peers(struct sim *s, uint32_t node, uint32_t peers);
 /* Kills the process, or cuts the power, after that many more actions, in the middle of a step. */
 void sim_crash_in_step(struct sim *s, uint32_t node, bool power, uint32_t actions);
 uint32_t sim_add_node(struct sim *s); /* returns its number; does not start it */

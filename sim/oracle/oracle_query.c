@@ -74,12 +74,15 @@ void oracle_query_release(struct query_check *check)
     }
 }
 
-/* Returns the number of nodes if none has that name. */
+/* Returns the number of nodes if none has that name. A rename changes only the port. */
 static uint32_t node_named(const struct sim *s, struct bytes name)
 {
-    uint32_t node = 0;
-    while (node < s->options.nodes && !bytes_equal(name, bytes_of_text(sim_machine(s, node)->name))) node++;
-    return node;
+    for (uint32_t node = 0; node < s->options.nodes; node++) {
+        const char *current = sim_machine(s, node)->name;
+        const size_t host_len = strcspn(current, ":") + 1;
+        if (name.len > host_len && memcmp(name.ptr, current, host_len) == 0) return node;
+    }
+    return s->options.nodes;
 }
 
 static void request(struct sim *s, uint32_t node)

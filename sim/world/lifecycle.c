@@ -6,6 +6,7 @@
 #include "node/strict_gate.h"
 #include "sim/world/world.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 static enum err start(struct sim *s, uint32_t node)
@@ -155,6 +156,28 @@ void sim_mark_restored(struct sim *s, uint32_t node)
 {
     REQUIRE(!sim_is_up(s, node));
     sim_machine(s, node)->restored = (struct restored){ .is_new = true };
+}
+
+void sim_mark_copied(struct sim *s, uint32_t node)
+{
+    REQUIRE(!sim_is_up(s, node));
+    sim_machine(s, node)->is_file_copy = true;
+    s->ids_forced++;
+}
+
+void sim_rename(struct sim *s, uint32_t node, uint32_t port)
+{
+    struct machine *m = sim_machine(s, node);
+    REQUIRE(!m->up);
+    snprintf(m->name, sizeof m->name, SIM_NAME_FORMAT, node, port);
+    s->ids_forced += m->port_max > 0;
+    m->port_max = (uint32_t)greater(m->port_max, port);
+}
+
+void sim_set_peers(struct sim *s, uint32_t node, uint32_t peers)
+{
+    sim_machine(s, node)->seeds = peers;
+    sim_machine(s, node)->has_own_seeds = true;
 }
 
 void sim_pause(struct sim *s, uint32_t node)

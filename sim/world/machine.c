@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#define SIM_SEEDS_MAX 32u
 #define HELD_AGAIN_MS 5u
 #define STALL_MS_MAX 5000u
 
@@ -24,15 +25,28 @@ static struct id128 random_id(struct sim *s)
     return id;
 }
 
+static uint32_t list_seeds(const struct sim *s, uint32_t node, uint32_t ret_nodes[SIM_SEEDS_MAX])
+{
+    const struct machine *m = sim_machine(s, node);
+    const uint32_t seeds = m->has_own_seeds ? m->seeds : (1u << greater(s->options.seeds, 1)) - 1;
+    const bool is_newest = !m->has_own_seeds && s->options.seeds_are_newest && node > 0;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < SIM_SEEDS_MAX; i++) {
+        if (seeds >> i & 1) ret_nodes[count++] = is_newest ? node - 1 : i;
+    }
+    return count;
+}
+
 static struct node *make_node(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
-    char names[3][24];
-    const char *seeds[3];
-    uint32_t count = s->options.seeds ? s->options.seeds : 1;
-    for (uint32_t i = 0; i < count && i < 3; i++) {
-        snprintf(names[i], sizeof names[i], "n%u:1", s->options.seeds_are_newest && node > 0 ? node - 1 : i);
-        seeds[i] = names[i];
+    char names[SIM_SEEDS_MAX][SIM_NAME_BYTES];
+    const char *seeds[SIM_SEEDS_MAX];
+    uint32_t listed[SIM_SEEDS_MAX];
+    const uint32_t count = list_seeds(s, node, listed);
+    for (uint32_t i = 0; i < count; i++) {
+        snprintf(names[i], sizeof names[i], SIM_NAME_FORMAT, listed[i], 1u); /* it may not have been added yet */
+        seeds[i] = listed[i] < s->options.nodes ? sim_machine(s, listed[i])->name : names[i];
     }
     struct node_options options = { .name = m->name,
                                     .cluster = "sim",

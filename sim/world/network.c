@@ -147,9 +147,8 @@ static void end_schedule(struct sim *s, enum sim_task_kind kind, uint32_t wire, 
 static uint32_t node_by_address(const struct sim *s, const char *address)
 {
     unsigned node = 0;
-    int used = 0;
-    if (sscanf(address, "n%u:1%n", &node, &used) != 1 || address[used] != '\0') return UINT32_MAX;
-    return node < s->options.nodes ? node : UINT32_MAX;
+    if (sscanf(address, "n%u:", &node) != 1 || node >= s->options.nodes) return UINT32_MAX;
+    return strcmp(address, sim_machine(s, node)->name) == 0 ? node : UINT32_MAX;
 }
 
 void network_connect(struct sim *s, uint32_t node, link_id link, const char *address)

@@ -6,6 +6,7 @@
 #include "cluster/member_status.h"
 #include "cluster/relay_message.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 /* The start of a frame whose rest has not been sent yet. */
@@ -35,6 +36,16 @@ static void drop_partial(struct partial_frame **at)
     free(partial);
 }
 
+static bool has_had_name(const struct sim *s, uint32_t node, uint64_t name_hash)
+{
+    for (uint32_t port = 1; port <= sim_machine(s, node)->port_max; port++) {
+        char name[SIM_NAME_BYTES];
+        snprintf(name, sizeof name, SIM_NAME_FORMAT, node, port);
+        if (member_name_hash(name) == name_hash) return true;
+    }
+    return false;
+}
+
 void tunnels_inspect(struct sim *s, uint32_t node, struct bytes sent)
 {
     struct frame frame;
@@ -44,7 +55,7 @@ void tunnels_inspect(struct sim *s, uint32_t node, struct bytes sent)
     REQUIRE(frame_read(sent, &frame, &len) == ERR_OK && relay_message_read(frame.body, &message) == ERR_OK);
     if (message.type != RELAY_DATA || message.is_last_hop) return;
     uint32_t to = 0;
-    while (member_name_hash(sim_machine(s, to)->name) != message.peer) to++;
+    while (!has_had_name(s, to, message.peer)) to++;
     struct partial_frame **at = find_partial(&s->network, node, message.id);
     struct buffer *bytes = &(*at)->bytes;
     buffer_bytes(bytes, message.data);

@@ -394,7 +394,7 @@ uint32_t sim_add_node(struct sim *s)
     struct machine *m = calloc(1, sizeof *m);
     REQUIRE(m);
     s->machines[node] = m;
-    snprintf(m->name, sizeof m->name, "n%u:1", node);
+    sim_rename(s, node, 1);
     m->disk = disk_new(random_u64(&s->random), 0);
     m->clock = (struct clock){ .sim_ms = s->now_ms, .node_ms = s->now_ms, .rate = 1000 };
     network_fit(s, s->options.nodes);

@@ -25,6 +25,8 @@
 #include "sim/world/restored.h"
 #include "sim/world/schedule.h"
 
+#define SIM_NAME_FORMAT "n%u:%u" /* a node and a port */
+#define SIM_NAME_BYTES 24u
 #define SIM_STRIPES 4u
 #define SIM_SLICE_CELLS 32u /* that a node merges in a millisecond (costs.h) */
 #define AUDIT_MS 2000u      /* interval between full audits, one node at a time */
@@ -46,7 +48,10 @@ struct machine {
     bool is_excluded;     /* excluded from healing and from convergence checks */
     uint32_t incarnation; /* rises with each start and each exit */
     uint32_t removed_in;  /* its incarnation when it was first removed; 0: never removed */
-    char name[24];
+    char name[SIM_NAME_BYTES];
+    uint32_t port_max;         /* of its names so far */
+    uint32_t seeds;            /* of sim_set_peers */
+    bool has_own_seeds;        /* otherwise those of the options apply */
     const char *region;        /* from its next start on; NULL: none */
     struct disk *disk, *image; /* image: a backup of the disk, for rollbacks */
     struct restored restored, image_restored;
