@@ -84,6 +84,7 @@ static bool is_held(const struct spending *s)
 static bool is_refused(struct spending *s)
 {
     const struct budget_step_sent *step = s->step;
+    const struct budget_model before = *s->model;
     FOR_EACH_BUDGET(s, b)
     {
         struct model_budget *budget = &s->model->budgets[*b];
@@ -94,6 +95,7 @@ static bool is_refused(struct spending *s)
         }
         const decimal available = available_in(s->model, *b) - (step->cap > 0 || step->amount == 0 ? 0 : budget->cap);
         if (available >= step->amount || is_held(s)) continue;
+        *s->model = before;
         (void)succeed(s, BUDGET_IS_REFUSED);
         add_available(s, *b, available);
         return true;
@@ -293,7 +295,9 @@ char *budget_model_apply(struct budget_model *m, const struct budget_step_sent *
         if (step->action == BUDGET_LIST && m->budgets[i].exists) report_budget(m, i, &reply);
     }
     if (step->request > 0) spend(m, step, now_ms, &reply);
-    if (step->action == BUDGET_SET) {
+    const struct model_plan *old = &m->budgets[first].credit.plan, *plan = &step->plan;
+    if (step->action == BUDGET_SET &&
+        (plan->amount != old->amount || plan->start_ms != old->start_ms || plan->period_ms != old->period_ms)) {
         credit_model_set_plan(&m->budgets[first].credit, step->plan);
         m->budgets[first].exists = true;
     }

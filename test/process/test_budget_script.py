@@ -43,13 +43,15 @@ class Script:
         self.client, self.sha = client, client.ask("SCRIPT", "LOAD", source).split()[1]
 
     def run(self, s):
-        """The script has no step without a cap, so this passes 0 and then restores the stored one."""
+        """The script has no step without a cap, so this passes 0 and then restores the stored one.
+
+        It does so after a refusal too, whose caps only the script stores."""
         keys = s.names[0] + b":request:" + s.id, *keys_of(s.names)
-        kept = {name: self.client.ask("HGET", name + b":sums", "cap").split()[1:] or [0]
-                for name, cap in zip(s.names, s.caps) if cap is None}
+        kept = {name: self.client.ask("HGET", name + b":sums", "cap").split()[1:] or [0] for name in s.names}
         reply = self.client.ask("EVALSHA", self.sha, len(keys), *keys, s.step, *s.operands, *(c or 0 for c in s.caps))
-        for name, cap in kept.items():
-            self.client.ask("HSET", name + b":sums", "cap", *cap)
+        for name, cap in zip(s.names, s.caps):
+            if cap is None or b"refused" in reply:
+                self.client.ask("HSET", name + b":sums", "cap", *kept[name])
         return reply
 
     def read(self, name):

@@ -142,16 +142,15 @@ static void describe_allowance(const struct allowance *a, struct buffer *out)
                   a->start[0] ? " from " : "", a->start);
 }
 
-/* An application may set the same allowance at each login, so only a change is logged. */
+/* An application may set the same allowance at each login, so only a change is stored and logged. */
 static void set_allowance(struct budget_run *r, struct ledger *l)
 {
     struct allowance a;
-    const struct allowance old = l->terms.credits.allowance;
     read_allowance(r, &a);
     spending_require_terms(r);
     if (!l->terms.exist) run_require_memory(r);
-    if (r->err == ERR_OK) ledger_set_allowance(l, &a);
-    if (r->err != ERR_OK || allowance_equal(&a, &old)) return;
+    if (r->err != ERR_OK || allowance_equal(&a, &l->terms.credits.allowance)) return;
+    ledger_set_allowance(l, &a);
     describe_allowance(&a, run_text(r));
     if (run_note(r, buffer_end(&r->text)))
         command_audit_key(r->context, AUDIT_BUDGET_ALLOWANCE, r->context->db, l->name, buffer_view(&r->text));

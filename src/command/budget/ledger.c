@@ -312,10 +312,8 @@ void ledger_set_cap(struct ledger *l, decimal cap)
 {
     if (cap == l->cap) return;
     l->cap = cap;
-    word_add_amount(run_text(l->run), cap);
-    write_sum(l, "cap");
     divide(l);
-    l->terms.have_changed = true;
+    l->has_new_cap = l->terms.have_changed = true;
 }
 
 void ledger_set_allowance(struct ledger *l, const struct allowance *a)
@@ -357,17 +355,22 @@ void ledger_open(struct ledger *l, struct budget_run *r, struct bytes name)
     load_credits(l, sums[SUM_CREDITS].text);
     load_holds(l, sums[SUM_CACHE].text, version);
     terms_load(&l->terms, sums[SUM_TERMS].text, l->cost - l->refunds, lasting_credit(l));
+    r->has_written = false; /* a repair of the keys is not an effect of the step */
     buffer_release(&text);
 }
 
 void ledger_close(struct ledger *l)
 {
     struct budget_run *r = l->run;
-    if (r->writes && r->err == ERR_OK) {
+    if (r->has_written && l->has_new_cap) {
+        word_add_amount(run_text(r), l->cap);
+        write_sum(l, "cap");
+    }
+    if (r->has_written && r->err == ERR_OK) {
         sweep_holds(l);
         store_holds(l);
     }
-    if (r->writes && l->has_new_credit_sums) {
+    if (r->has_written && l->has_new_credit_sums) {
         word_add_integer(run_text(r), l->credits_count);
         word_add_amount(&r->text, l->topups + l->refunds);
         word_add_amount(&r->text, l->refunds);

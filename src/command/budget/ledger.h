@@ -22,12 +22,12 @@ struct ledger {
     decimal holds_sum;                                /* of all holds, if has_holds_sum */
     int64_t summed_ms;
     bool has_holds_sum, is_cache_current;
-    bool has_new_entries, has_new_credit_sums;
+    bool has_new_entries, has_new_credit_sums, has_new_cap;
 };
 
 /* Changes no balance. Call ledger_close also after an error. */
 void ledger_open(struct ledger *l, struct budget_run *r, struct bytes name);
-/* In a run that writes, this stores the changes and removes holds that have ended. */
+/* If the step has had an effect, this stores the cap, the sums and the credits, and removes holds that have ended. */
 void ledger_close(struct ledger *l);
 
 decimal ledger_available(const struct ledger *l, decimal cap);

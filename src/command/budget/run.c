@@ -145,6 +145,7 @@ void run_write_field(struct budget_run *r, struct key key, struct bytes field, i
     if (!run_note(r, buffer_end(&r->text))) return;
     const struct field_write write = { .kind = CHANGE_SET, .ttl_ms = (uint64_t)ttl_ms };
     struct member_value value = { .name = field };
+    r->has_written = true;
     member_value_set(&value, buffer_view(&r->text));
     (void)run_note(r, command_fields_write(r->context, key, &write, &value, 1, &(struct read_result){ 0 }));
 }
@@ -203,6 +204,7 @@ struct scored_member run_write_member(struct budget_run *r, struct key key, stru
                                       double score)
 {
     struct scored_member member = { .name = name, .score = score };
+    r->has_written = true;
     if (run_note(r, buffer_end(&r->text)))
         (void)run_note(r, command_scores_write(r->context, key, &write, &member, 1, &(struct read_result){ 0 }));
     return member;

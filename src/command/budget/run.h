@@ -34,6 +34,7 @@ struct budget_run {
     enum err err;
     int64_t now_ms;
     bool writes;
+    bool has_written;   /* a field or a member, since the last ledger was opened */
     struct buffer text; /* the value that is being written; see run_text */
     struct key_room room;
 };

@@ -198,8 +198,8 @@ static enum budget_state topup(struct spending *s)
             (void)run_refuse(r, REFUSAL_INVALID, "the budget %.*s has %u expiring top-ups, which is the limit",
                              SHOWN(l->name, 245), GRANTS_MAX);
     }
-    record_end(&s->record, RECORDED_TOPUP, credit.amount);
     add_credit(s, &credit);
+    if (r->has_written) record_end(&s->record, RECORDED_TOPUP, credit.amount);
     return BUDGET_IS_CREDITED;
 }
 

@@ -183,7 +183,7 @@ void terms_load(struct terms *t, struct bytes state, decimal spent, decimal last
 void terms_close(struct terms *t)
 {
     struct budget_run *r = t->run;
-    if (r->writes && t->exist && t->have_changed && r->call->level == CONSISTENCY_STRICT) {
+    if (r->has_written && t->exist && t->have_changed && r->call->level == CONSISTENCY_STRICT) {
         credits_encode(&t->credits, run_text(r));
         run_write_field(r, run_key(r, t->name, PART_SUMS), bytes_of_text("terms"), 0);
         if (t->past.end_ms > 0) store_past_period(t);
