@@ -97,6 +97,12 @@ struct grant *credits_current_period(const struct credits *t)
     return find_grant(t, 0);
 }
 
+bool credits_are_in_period(const struct credits *t, int64_t now_ms)
+{
+    const struct grant *current = credits_current_period(t);
+    return !current || (now_ms >= t->period_start_ms && now_ms < current->end_ms);
+}
+
 bool credits_have_grant(const struct credits *t, int64_t id)
 {
     return find_grant(t, id) != NULL;
@@ -163,24 +169,49 @@ static void insert_period(struct credits *t, struct span_ms period, decimal used
     insert_grant(t, (struct grant){ period.end_ms, period.start_ms > 0 ? t->allowance.amount : 0, used, 0 });
 }
 
+/* Replaces the current period, and returns it if it had spending. */
+static struct past_period begin_period(struct credits *t, struct span_ms period, decimal used)
+{
+    const struct grant ended = remove_grant(t, credits_current_period(t));
+    const struct past_period past = { t->period_start_ms, ended.end_ms, ended.amount, t->spent - t->period_base };
+    t->period_start_ms = period.start_ms;
+    t->period_base = t->spent;
+    t->recent = 0;
+    insert_period(t, period, used > 0 ? used : 0);
+    return past.spent > 0 && past.start_ms > 0 ? past : (struct past_period){ 0 };
+}
+
+/* Rules (5) and (6). A jump forward to a new period is left to the renewal. */
+static struct past_period follow_jump(struct credits *t, int64_t now_ms, const struct time_zone *zone)
+{
+    const struct grant *current = credits_current_period(t);
+    if (credits_are_in_period(t, now_ms)) return (struct past_period){ 0 };
+    const struct span_ms period = period_at(&t->allowance, zone, now_ms);
+    const bool is_back = period.end_ms < period_at(&t->allowance, zone, t->period_start_ms).start_ms;
+    if (!is_back && period.start_ms <= current->end_ms) return (struct past_period){ 0 };
+    const struct jump_origin origin = t->origin;
+    t->origin = (struct jump_origin){ t->period_start_ms, current->end_ms, t->covered - current->used };
+    if (now_ms >= origin.start_ms && now_ms < origin.end_ms)
+        return begin_period(t, period, t->covered - origin.covered_base);
+    return is_back ? begin_period(t, period, 0) : (struct past_period){ 0 };
+}
+
 struct past_period credits_advance(struct credits *t, int64_t now_ms, const struct time_zone *zone, decimal lasting)
 {
-    struct past_period past = { 0 };
-    while (t->count > 0 && t->grants[0].end_ms <= now_ms) {
-        const struct grant ended = remove_grant(t, t->grants);
-        if (ended.id != 0) continue;
-        if (t->spent > t->period_base && t->period_start_ms > 0)
-            past = (struct past_period){ t->period_start_ms, ended.end_ms, ended.amount, t->spent - t->period_base };
+    /* An update of tzdata may have moved a period's end by this much, which must not become a period of its own. */
+    static const int64_t shifts_ms[PERIOD_COUNT] = { 0, HOUR_MS / 2, DAY_MS / 2, 26 * HOUR_MS, 26 * HOUR_MS };
+    for (struct past_period past = follow_jump(t, now_ms, zone);;) {
+        while (t->count > 0 && t->grants[0].id != 0 && t->grants[0].end_ms <= now_ms) (void)remove_grant(t, t->grants);
+        credits_divide(t, t->spent, lasting);
+        if (t->count == 0 || t->grants[0].end_ms > now_ms) return past;
         /* A period without a step changes nothing, unless it pays a debt. */
         const bool pays_debt = t->allowance.amount > 0 && t->spent - t->covered > lasting;
-        const struct span_ms period = period_at(&t->allowance, zone, pays_debt ? ended.end_ms : now_ms);
-        t->period_start_ms = period.start_ms;
-        t->period_base = t->spent;
-        t->recent = 0;
-        insert_period(t, period, 0);
-        credits_divide(t, t->spent, lasting);
+        const int64_t next_ms = t->grants[0].end_ms + shifts_ms[t->allowance.period];
+        struct span_ms period = period_at(&t->allowance, zone, pays_debt || now_ms < next_ms ? next_ms : now_ms);
+        if (period.start_ms > now_ms) period.start_ms = t->grants[0].end_ms;
+        const struct past_period ended = begin_period(t, period, 0);
+        if (ended.end_ms > 0) past = ended;
     }
-    return past;
 }
 
 bool credits_make_room(struct credits *t)
@@ -209,9 +240,9 @@ enum err credits_set_allowance(struct credits *t, const struct allowance *a, int
 {
     if (reserve_grant(t) != ERR_OK) return ERR_NOMEM;
     struct grant *current = credits_current_period(t);
-    /* A node whose clock is ahead may have begun the period. If this one went back, the period would begin again. */
-    const bool is_behind = t->period_start_ms > now_ms && t->period_start_ms - now_ms <= (int64_t)MINUTE_MS;
-    const struct span_ms period = period_at(a, zone, is_behind ? t->period_start_ms : now_ms);
+    struct span_ms period = period_at(a, zone, now_ms > t->period_start_ms ? now_ms : t->period_start_ms); /* (5) */
+    t->allowance.amount = a->amount;
+    if (current && allowance_equal(a, &t->allowance)) period.end_ms = current->end_ms; /* only the amount changes */
     const decimal used = current ? remove_grant(t, current).used : 0;
     if (!current) t->period_base = t->spent;
     if (!current) t->recent = 0;

@@ -10,7 +10,10 @@
  *  (3) A refund goes back in the reverse order: to lasting credit for what it has paid since a grant last began, to the
  *      grants that have not ended, and to lasting credit for its earlier payments. The rest was paid by grants that
  *      have ended, and lapses.
- *  (4) The grants are ordered by their end, and exactly one of them is the allowance if the budget has one. */
+ *  (4) The grants are ordered by their end, and exactly one of them is the allowance if the budget has one.
+ *  (5) A time in the period before the current one counts as the current one. Any other time begins its own period.
+ *  (6) A jump over a whole period, in either direction, may come from a wrong clock. So if the next jump returns to
+ *      the period that was left, that period continues, and counts all that grants have paid meanwhile. */
 #ifndef QUIPU_COMMAND_BUDGET_CREDITS_H
 #define QUIPU_COMMAND_BUDGET_CREDITS_H
 
@@ -43,16 +46,23 @@ struct grant {
     int64_t id;           /* a hash of the top-up's; 0: it is the allowance */
 };
 
+/* The period that the latest jump has left. */
+struct jump_origin {
+    int64_t start_ms, end_ms;
+    decimal covered_base; /* `covered`, less what the period had paid */
+};
+
 /* Zero-initialized, a budget has only lasting credit. */
 struct credits {
     decimal spent;   /* as of the latest division */
     decimal covered; /* all that grants have paid */
     decimal recent;  /* what lasting credit has paid since a grant last began */
     struct allowance allowance;
-    int64_t period_start_ms;  /* 0 before the allowance's start */
-    decimal period_base;      /* `spent` when the period began */
-    int64_t topups_added;     /* with a TTL; for the caller */
-    int64_t dropped_until_ms; /* the latest end of a top-up that was dropped before it */
+    int64_t period_start_ms;   /* 0 before the allowance's start */
+    decimal period_base;       /* `spent` when the period began */
+    int64_t topups_added;      /* with a TTL; for the caller */
+    int64_t dropped_until_ms;  /* the latest end of a top-up that was dropped before it */
+    struct jump_origin origin; /* not encoded, since release 0.7.0 accepts no further words */
     struct grant *grants;
     uint32_t count, cap;
 };
@@ -69,8 +79,8 @@ void credits_encode(const struct credits *t, struct buffer *out);
 
 /* Call it whenever `spent` or the lasting credit has changed, and before each of the other changes. */
 void credits_divide(struct credits *t, decimal spent, decimal lasting);
-/* Ends the grants that are due, and renews the allowance, for which it needs the zone. Returns the period that has
- * ended, if anything was spent in it. */
+/* Ends the grants that are due, and renews the allowance, for which it needs the zone and the origin. Returns the
+ * period that has ended, if anything was spent in it. */
 struct past_period credits_advance(struct credits *t, int64_t now_ms, const struct time_zone *zone, decimal lasting);
 /* Drops all but the latest of the top-ups that are used up. False if GRANTS_MAX are not used up. */
 bool credits_make_room(struct credits *t);
@@ -83,6 +93,8 @@ MUST_USE enum err credits_set_allowance(struct credits *t, const struct allowanc
 
 /* The credit that is left, of all kinds. It is negative with a debt. */
 decimal credits_balance(const struct credits *t, decimal lasting);
+/* Also true without an allowance. credits_advance then needs no zone. */
+bool credits_are_in_period(const struct credits *t, int64_t now_ms);
 /* NULL without an allowance. */
 struct grant *credits_current_period(const struct credits *t);
 

@@ -6,6 +6,7 @@
 
 #define ENDED_FIELD_BYTES 16u /* the step's initial, and 90 bits of the id's hash */
 #define ENDING_STEPS RECORDED_RESERVE
+#define DISTANT_RECORDS_MAX 4096
 #define NO_AMOUNT "-"
 #define SKEW_MS_MAX 2000u /* a node reports a larger one */
 
@@ -235,14 +236,19 @@ void record_add_reservation(struct record *q, decimal amount, int64_t ttl_ms)
     run_write_field(q->run, q->key, bytes_of_text("others"), 0);
 }
 
-/* Rule (2): the key that lasts longest, or a new one if that would end too soon. */
+/* Rule (2): the key that lasts longest, or a new one if that would end too soon. If a key lasts far too long, either
+ * this clock is behind, and only that key will keep the record, or its writer's was ahead, and it must stop growing. */
 static uint32_t choose_ended_key(const struct record *q, int64_t retention)
 {
     uint32_t longest = 0;
-    for (uint32_t i = 1; i < ENDED_KEYS; i++) {
-        if (q->ended[i].expires_ms > q->ended[longest].expires_ms) longest = i;
+    int64_t longest_ms = 0;
+    for (uint32_t i = 0; i < ENDED_KEYS; i++) {
+        const int64_t left_ms = (int64_t)q->ended[i].expires_ms - q->run->now_ms;
+        if (left_ms <= longest_ms || (left_ms > 2 * retention && q->ended[i].value >= DISTANT_RECORDS_MAX)) continue;
+        longest = i;
+        longest_ms = left_ms;
     }
-    for (uint32_t i = 0; i < ENDED_KEYS && ttl_to_last(q, &q->ended[longest], retention) > 0; i++) {
+    for (uint32_t i = 0; i < ENDED_KEYS && longest_ms < retention; i++) {
         if (!q->ended[i].exists) return i;
     }
     return longest;

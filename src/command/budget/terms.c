@@ -103,21 +103,21 @@ static void restore_grant(void *context, struct scored_member member)
 
 /* --- The allowance --- */
 
-static void load_zone(struct terms *t, const char *name, struct buffer *file, struct time_zone *ret_zone)
+static bool load_zone(struct terms *t, const char *name, struct buffer *file, struct time_zone *ret_zone)
 {
     char detail[METER_DETAIL_BYTES];
     const enum err err =
         time_zone_load(bytes_of_text(name), t->run->context->service->ops->read_zone, file, ret_zone, detail);
     if (err == ERR_INVALID) (void)run_refuse(t->run, REFUSAL_INVALID, "%s", detail);
-    (void)run_note(t->run, err);
+    return run_note(t->run, err);
 }
 
 static void apply_allowance(struct terms *t, const struct allowance *a)
 {
     struct buffer file = { 0 };
     struct time_zone zone;
-    load_zone(t, a->zone, &file, &zone);
-    if (t->run->err == ERR_OK) (void)run_note(t->run, credits_set_allowance(&t->credits, a, t->run->now_ms, &zone));
+    if (load_zone(t, a->zone, &file, &zone))
+        (void)run_note(t->run, credits_set_allowance(&t->credits, a, t->run->now_ms, &zone));
     buffer_release(&file);
     t->exist = t->have_changed = true;
 }
@@ -134,12 +134,15 @@ void terms_set_allowance(struct terms *t, const struct allowance *a)
 static void advance(struct terms *t, decimal lasting)
 {
     struct credits *credits = &t->credits;
-    if (credits->count == 0 || credits->grants[0].end_ms > t->run->now_ms) return;
+    const bool is_in_period = credits_are_in_period(credits, t->run->now_ms);
+    if (is_in_period && (credits->count == 0 || credits->grants[0].end_ms > t->run->now_ms)) return;
+    const struct jump_origin origin = credits->origin;
     struct buffer file = { 0 };
     struct time_zone zone = { 0 };
-    if (credits->allowance.period != PERIOD_NONE) load_zone(t, credits->allowance.zone, &file, &zone);
-    if (t->run->err == ERR_OK) t->past = credits_advance(credits, t->run->now_ms, &zone, lasting);
+    if (is_in_period || load_zone(t, credits->allowance.zone, &file, &zone))
+        t->past = credits_advance(credits, t->run->now_ms, &zone, lasting);
     t->have_changed = true;
+    t->has_jumped = memcmp(&origin, &credits->origin, sizeof origin) != 0;
     buffer_release(&file);
 }
 
@@ -147,11 +150,15 @@ static void advance(struct terms *t, decimal lasting)
 static void restore(struct terms *t)
 {
     struct budget_run *r = t->run;
-    struct field fields[] = { FIELD("allowance"), FIELD("expiring") };
+    struct field fields[] = { FIELD("allowance"), FIELD("expiring"), FIELD("origin") };
     struct buffer text = { 0 };
     struct allowance a;
+    struct jump_origin o;
     int64_t added;
-    (void)run_read_fields(r, run_key(r, t->name, PART_SUMS), fields, 2, &text);
+    (void)run_read_fields(r, run_key(r, t->name, PART_SUMS), fields, 3, &text);
+    if (word_take_time(&fields[2].text, &o.start_ms) && word_take_time(&fields[2].text, &o.end_ms) &&
+        word_take_amount(&fields[2].text, &o.covered_base))
+        t->credits.origin = o;
     if (allowance_decode(&fields[0].text, &a) && a.period != PERIOD_NONE &&
         !allowance_equal(&a, &t->credits.allowance)) {
         const struct grant *period = credits_current_period(&t->credits);
@@ -186,6 +193,10 @@ void terms_close(struct terms *t)
     if (r->has_written && t->exist && t->have_changed && r->call->level == CONSISTENCY_STRICT) {
         credits_encode(&t->credits, run_text(r));
         run_write_field(r, run_key(r, t->name, PART_SUMS), bytes_of_text("terms"), 0);
+        word_add_integer(run_text(r), t->credits.origin.start_ms);
+        word_add_integer(&r->text, t->credits.origin.end_ms);
+        word_add_amount(&r->text, t->credits.origin.covered_base);
+        if (t->has_jumped) run_write_field(r, run_key(r, t->name, PART_SUMS), bytes_of_text("origin"), 0);
         if (t->past.end_ms > 0) store_past_period(t);
     }
     credits_release(&t->credits);

@@ -25,6 +25,7 @@ struct terms {
     struct credits credits; /* the caller divides them after each change */
     bool exist;             /* the budget has had an allowance or an expiring top-up */
     bool have_changed;      /* otherwise than by a cost */
+    bool has_jumped;        /* credits.origin has changed */
     struct past_period past;
 };
 

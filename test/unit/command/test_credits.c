@@ -11,6 +11,7 @@
 #include <stdio.h>
 
 #define HOUR ((int64_t)HOUR_MS)
+#define YEAR (365 * 24 * 60)            /* in minutes */
 #define EPOCH_MS INT64_C(1798761600000) /* 2027-01-01 */
 
 static const struct time_zone utc = { 0 }, india = { .standard_s = 19800 };
@@ -155,6 +156,7 @@ struct budget {
     struct buffer stored;
     decimal spent, lasting;
     int64_t grants;
+    struct jump_origin origin;
     struct past_period past; /* the latest that a stored change has returned */
 };
 
@@ -173,7 +175,8 @@ static struct credits apply(struct budget *b, struct credit_change c)
     snprintf(a.start, sizeof a.start, "%lld", (long long)c.time_ms);
     if (b->stored.len > 0) assert_ok(credits_decode(buffer_view(&b->stored), &t));
     credits_divide(&t, b->spent, b->lasting);
-    const bool has_ended = t.count > 0 && t.grants[0].end_ms <= c.now_ms;
+    t.origin = b->origin;
+    const bool has_ended = !credits_are_in_period(&t, c.now_ms) || (t.count > 0 && t.grants[0].end_ms <= c.now_ms);
     const struct past_period past = credits_advance(&t, c.now_ms, &utc, b->lasting);
     b->spent += c.kind == COST ? c.amount : c.kind == REFUND ? -c.amount : 0;
     if (c.kind == PURCHASE) b->lasting += c.amount;
@@ -183,6 +186,7 @@ static struct credits apply(struct budget *b, struct credit_change c)
     credits_divide(&t, b->spent, b->lasting);
     if (c.kind == READ || (c.kind == COST && !has_ended)) return t;
     if (past.end_ms > 0) b->past = past;
+    b->origin = t.origin;
     buffer_clear(&b->stored);
     credits_encode(&t, &b->stored);
     assert_ok(buffer_end(&b->stored));
@@ -260,7 +264,47 @@ STORY(test_a_clock_that_is_behind_renews_nothing,
 
 STORY(test_setting_the_allowance_on_a_clock_that_is_behind_renews_nothing,
       { 0, PLAN, 10, 10, 10, 0 }, { 60, COST, 4, 6, 6, 0 }, { 59, PLAN, 10, 6, 6, 0 }, { 61, READ, 0, 6, 6, 0 })
+
+STORY(test_changing_the_allowance_in_the_previous_period_renews_nothing,
+      { 60, PLAN, 10, 10, 10, 0 }, { 61, COST, 10, 0, 0, 0 }, { 5, PLAN, 12, 2, 2, 0 }, { 6, PLAN, 12, 2, 2, -60 },
+      { 62, READ, 0, 2, 2, 0 }, { 120, READ, 0, 12, 12, 0 })
+
+STORY(test_a_period_continues_after_a_clock_was_ahead,
+      { 0, PLAN, 10, 10, 10, 0 }, { 1, COST, 4, 6, 6, 0 }, { YEAR + 59, COST, 1, 9, 9, 0 },
+      { YEAR + 60, COST, 2, 8, 8, 0 }, { 5, READ, 0, 3, 3, 0 }, { 6, COST, 3, 0, 0, 0 }, { 60, COST, 10, 0, 0, 0 },
+      { 120, COST, 1, 9, 9, 0 }, { YEAR, COST, 1, 9, 9, 0 }, { YEAR + 60, READ, 0, 10, 10, 0 })
+
+STORY(test_a_period_continues_after_a_clock_was_behind,
+      { YEAR, PLAN, 10, 10, 10, 0 }, { YEAR, COST, 4, 6, 6, 0 }, { 1, COST, 3, 7, 7, 0 },
+      { YEAR + 2, COST, 1, 2, 2, 0 }, { 3, COST, 1, 5, 5, 0 }, { YEAR + 4, READ, 0, 1, 1, 0 },
+      { YEAR + 60, READ, 0, 10, 10, 0 })
+
+STORY(test_an_allowance_that_was_set_and_spent_a_year_ahead_renews,
+      { YEAR, PLAN, 10, 10, 10, 0 }, { YEAR, COST, 10, 0, 0, 0 }, { 60, COST, 10, 0, 0, 0 }, { 119, READ, 0, 0, 0, 0 },
+      { 120, READ, 0, 10, 10, 0 })
 /* clang-format on */
+
+static void test_a_zone_that_moves_gives_one_allowance_for_each_period(void **state)
+{
+    (void)state;
+    static const int64_t hours[PERIOD_COUNT] = { 0, 1, 24, 168, 730 };
+    for (enum budget_period period = PERIOD_HOUR; period < PERIOD_COUNT; period++) {
+        for (int32_t shift_s = -3 * 3600; shift_s <= 3 * 3600; shift_s += 900) {
+            const struct time_zone moved = { .standard_s = shift_s };
+            const struct allowance a = { .amount = 10, .period = period };
+            struct credits t = { 0 };
+            assert_ok(credits_set_allowance(&t, &a, EPOCH_MS, &utc));
+            const int64_t end_ms = credits_current_period(&t)->end_ms + hours[period] * HOUR * 5 / 2;
+            for (int64_t now_ms = EPOCH_MS; now_ms <= end_ms; now_ms += HOUR / 12) {
+                (void)credits_advance(&t, now_ms, &moved, 0);
+                assert_ok(credits_set_allowance(&t, &a, now_ms, &moved));
+                credits_divide(&t, t.spent + credits_balance(&t, 0), 0);
+            }
+            assert_int_equal(t.spent, 40);
+            credits_release(&t);
+        }
+    }
+}
 
 /* --- Against the model --- */
 
@@ -346,6 +390,11 @@ int main(void)
         cmocka_unit_test(test_a_refund_returns_to_the_period_that_paid_the_debt),
         cmocka_unit_test(test_a_clock_that_is_behind_renews_nothing),
         cmocka_unit_test(test_setting_the_allowance_on_a_clock_that_is_behind_renews_nothing),
+        cmocka_unit_test(test_changing_the_allowance_in_the_previous_period_renews_nothing),
+        cmocka_unit_test(test_a_period_continues_after_a_clock_was_ahead),
+        cmocka_unit_test(test_a_period_continues_after_a_clock_was_behind),
+        cmocka_unit_test(test_an_allowance_that_was_set_and_spent_a_year_ahead_renews),
+        cmocka_unit_test(test_a_zone_that_moves_gives_one_allowance_for_each_period),
         cmocka_unit_test(test_late_division_equals_paying_each_cost_at_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
