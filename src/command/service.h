@@ -17,6 +17,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#define ZONE_NAME_BYTES 65u
 #define CLIENTS_MAX 10000 /* connections; fewer if the process's file descriptor limit requires it */
 
 /* For INFO, CONFIG GET and metrics. The strings live as long as the service. */
@@ -32,7 +33,8 @@ struct service_info {
     uint64_t journal_bytes, snapshot_bytes;
     bool durability_sync, data_dir_none, is_cluster_mode;
     uint64_t journal_sync_p99_us;
-    const char *certificate; /* tls_context_state */
+    const char *certificate;            /* tls_context_state */
+    char missing_zone[ZONE_NAME_BYTES]; /* the latest that was reported, until it loads; or empty */
 };
 
 /* A digest of all names and visible values, equal on converged nodes. */
@@ -75,6 +77,8 @@ struct service_ops {
     void (*tick_clock)(void *server);
     /* Appends the TZif file of a time zone. ERR_NOT_FOUND, ERR_NOMEM. May be NULL. */
     enum err (*read_zone)(struct bytes name, struct buffer *out);
+    /* A budget has this zone, which the node cannot load. May be NULL. */
+    void (*report_missing_zone)(void *server, const char *name);
     /* Sends the node an admin request; completes like verify. A cancelled request is still executed. name is the member
      * to remove, or the time for ADMIN_CONFIRM; otherwise empty. */
     void *(*admin_request)(void *worker, enum admin_request_kind kind, struct bytes name, admin_request_done *done,

@@ -3,7 +3,9 @@
 
 #include "command/activity.h"
 #include "command/cursor_answer.h"
+#include "command/meter/time_zone.h"
 #include "os/clock.h"
+#include "os/log.h"
 #include "os/loop.h"
 #include "os/zone_file.h"
 #include "server/disk/files.h"
@@ -56,6 +58,27 @@ static uint64_t timeval_us(struct timeval t)
     return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_usec;
 }
 
+static void service_report_missing_zone(void *server, const char *name)
+{
+    struct server *s = server;
+    spinlock_take(&s->missing_zone_lock);
+    snprintf(s->missing_zone, sizeof s->missing_zone, "%s", name);
+    spinlock_give(&s->missing_zone_lock);
+    log_line(LOG_WARN, "cannot load the time zone %s, which a budget uses; install or update tzdata", name);
+}
+
+static void check_missing_zone(struct server *s, char ret_name[ZONE_NAME_BYTES])
+{
+    struct buffer file = { 0 };
+    struct time_zone zone;
+    spinlock_take(&s->missing_zone_lock);
+    memcpy(ret_name, s->missing_zone, ZONE_NAME_BYTES);
+    spinlock_give(&s->missing_zone_lock);
+    if (zone_file_read(bytes_of_text(ret_name), &file) == ERR_OK && time_zone_parse(buffer_view(&file), &zone))
+        ret_name[0] = '\0';
+    buffer_release(&file);
+}
+
 static void service_info(void *server, struct service_info *ret_info)
 {
     struct server *s = server;
@@ -82,6 +105,7 @@ static void service_info(void *server, struct service_info *ret_info)
         .journal_sync_p99_us = writer_sync_p99_us(s->writer),
         .certificate = tls_context_state(s->tls),
     };
+    check_missing_zone(s, ret_info->missing_zone);
     const struct flush_state journal = flush_state(writer_queue(s->writer));
     ret_info->journal_bytes = journal.bytes;
     ret_info->snapshot_bytes = journal.snapshot_bytes;
@@ -215,6 +239,7 @@ const struct service_ops server_service_ops = {
     .wall_us = service_wall_us,
     .tick_clock = service_tick_clock,
     .read_zone = zone_file_read,
+    .report_missing_zone = service_report_missing_zone,
     .admin_request = node_call_admin_request,
     .admin_request_cancel = node_call_cancel,
     .query = node_call_query,

@@ -48,6 +48,8 @@ struct server {
     uint64_t started_ms, started_at_s;
     atomic_bool is_stop_asked; /* by a client, which then wakes the main thread through `report` */
     uv_async_t *report;
+    struct spinlock missing_zone_lock;
+    char missing_zone[ZONE_NAME_BYTES];
 };
 
 extern const struct service_ops server_service_ops;

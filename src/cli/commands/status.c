@@ -198,6 +198,8 @@ static bool warn_of_limits(const struct output *out, const char *node, const jso
     const bool has_high_memory = json_is_true(json_object_get(report, "memory_high"));
     const bool has_high_ids = json_is_true(json_object_get(report, "id_memory_high"));
     const bool has_high_connections = json_is_true(json_object_get(report, "connections_high"));
+    const char *zone = ask_text(report, "missing_zone");
+    if (zone) output_error(out, "%s lacks the time zone %s, which a budget uses; install or update tzdata", node, zone);
     if (has_full_disk) output_error(out, "the disk of %s is full, so it refuses writes", node);
     if (has_high_memory)
         output_error(out, "%s uses over 90 %% of --max-memory; at the limit it refuses new keys", node);
@@ -211,7 +213,7 @@ static bool warn_of_limits(const struct output *out, const char *node, const jso
                      "%s uses over 90 %% of its client connections; at the limit it refuses new ones. Check the "
                      "clients' pool sizes and the node's open file limit",
                      node);
-    return has_full_disk || has_high_memory || has_high_ids || has_high_connections;
+    return has_full_disk || has_high_memory || has_high_ids || has_high_connections || zone;
 }
 
 static bool warn_of_certificate(const struct output *out, const char *node, const json_t *report)

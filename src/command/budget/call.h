@@ -32,7 +32,7 @@ enum budget_state { BUDGET_STATE_LIST(X) };
 #undef X
 const char *budget_state_name(enum budget_state state);
 
-enum budget_refusal { REFUSAL_INVALID, REFUSAL_ID_REUSED, REFUSAL_CROSS_SLOT };
+enum budget_refusal { REFUSAL_INVALID, REFUSAL_ID_REUSED, REFUSAL_CROSS_SLOT, REFUSAL_NO_ZONE };
 
 struct named_budget {
     struct bytes name, cap; /* cap.ptr is NULL if there is none */

@@ -4,7 +4,8 @@
  *
  *  (1) `held` is the sum of the holds that have not expired. Opening a ledger reads only as many holds as have
  *      expired since the last write, or as are still open if those are fewer.
- *  (2) terms.credits has divided all of `cost - refunds`, and has no grant that has ended. */
+ *  (2) terms.credits has divided all of `cost - refunds`, and has no grant that has ended, unless the node lacks
+ *      the zone. */
 #ifndef QUIPU_COMMAND_BUDGET_LEDGER_H
 #define QUIPU_COMMAND_BUDGET_LEDGER_H
 

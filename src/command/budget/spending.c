@@ -48,18 +48,11 @@ static void check_same_amount(struct spending *s, enum recorded_step step)
                          recorded_step_names[step], word_of_amount(earlier).text, word_of_amount(s->call->amount).text);
 }
 
-/* Whether the step continues a reservation. It may then name only the first budget. */
-static bool follows_reservation(const struct budget_call *call)
-{
-    const enum budget_action action = budget_action_of(call->step);
-    return action == BUDGET_RENEW || action == BUDGET_RELEASE || action == BUDGET_SETTLE;
-}
-
 /* The record of a settled reservation does not name its further budgets, since no step changes them any more. */
 static void check_record(struct spending *s)
 {
-    const bool may_omit_others = follows_reservation(s->call) && s->call->count == 1 && has_step(s, RECORDED_RESERVE) &&
-                                 has_step(s, RECORDED_SETTLE);
+    const bool may_omit_others = budget_step_follows_hold(s->call->step) && s->call->count == 1 &&
+                                 has_step(s, RECORDED_RESERVE) && has_step(s, RECORDED_SETTLE);
     if (!may_omit_others && !record_has_budgets(&s->record))
         (void)run_refuse(s->run, REFUSAL_ID_REUSED, "%.*s was used with other budgets", SHOWN(s->record.key.name, 255));
     const bool is_topup = budget_action_of(s->call->step) == BUDGET_TOPUP;
@@ -230,7 +223,7 @@ static enum budget_state refund(struct spending *s)
 static bool add_others(struct spending *s, struct buffer *names)
 {
     struct budget_call *call = s->call;
-    if (s->run->err != ERR_OK || call->count > 1 || !follows_reservation(call) || s->record.others.len == 0)
+    if (s->run->err != ERR_OK || call->count > 1 || !budget_step_follows_hold(call->step) || s->record.others.len == 0)
         return false;
     *names = s->record.others;
     s->record.others = (struct buffer){ 0 };
@@ -271,7 +264,7 @@ enum err spending_run(struct budget_run *r)
     if (action != BUDGET_REFUND) check_record(&s);
     for (uint32_t i = 0; i < call->count; i++) {
         ledger_open(&s.ledgers[i], r, call->budgets[i].name);
-        if (s.ledgers[i].terms.exist && !follows_reservation(call)) spending_require_terms(r);
+        if (s.ledgers[i].terms.exist && !budget_step_follows_hold(call->step)) spending_require_terms(r);
     }
     if (r->err == ERR_OK) call->state = handlers[action](&s);
     for (uint32_t i = 0; i < call->count; i++) {

@@ -67,4 +67,11 @@ static inline bool budget_step_takes(const struct budget_step *step, enum budget
     return (step->required | step->optional) >> argument & 1;
 }
 
+/* Whether the step continues a reservation. It may then name only the first budget. */
+static inline bool budget_step_follows_hold(const struct budget_step *step)
+{
+    const enum budget_action action = budget_action_of(step);
+    return action == BUDGET_RENEW || action == BUDGET_RELEASE || action == BUDGET_SETTLE;
+}
+
 #endif

@@ -103,20 +103,25 @@ static void restore_grant(void *context, struct scored_member member)
 
 /* --- The allowance --- */
 
-static bool load_zone(struct terms *t, const char *name, struct buffer *file, struct time_zone *ret_zone)
+/* A stored zone that is missing is this node's fault. A granted request then goes on in the stored period. */
+static bool load_zone(struct budget_run *r, const char *name, bool is_stored, struct buffer *file,
+                      struct time_zone *ret_zone)
 {
     char detail[METER_DETAIL_BYTES];
-    const enum err err =
-        time_zone_load(bytes_of_text(name), t->run->context->service->ops->read_zone, file, ret_zone, detail);
-    if (err == ERR_INVALID) (void)run_refuse(t->run, REFUSAL_INVALID, "%s", detail);
-    return run_note(t->run, err);
+    const struct service *service = r->context->service;
+    const enum err err = time_zone_load(bytes_of_text(name), service->ops->read_zone, file, ret_zone, detail);
+    if (err != ERR_INVALID) return run_note(r, err);
+    if (!is_stored) return run_refuse(r, REFUSAL_INVALID, "%s", detail);
+    if (service->ops->report_missing_zone) service->ops->report_missing_zone(service->server, name);
+    if (budget_step_follows_hold(r->call->step)) return false;
+    return run_refuse(r, REFUSAL_NO_ZONE, "this node's tzdata lacks the budget's time zone %s; use another node", name);
 }
 
-static void apply_allowance(struct terms *t, const struct allowance *a)
+static void apply_allowance(struct terms *t, const struct allowance *a, bool is_zone_stored)
 {
     struct buffer file = { 0 };
     struct time_zone zone;
-    if (load_zone(t, a->zone, &file, &zone))
+    if (load_zone(t->run, a->zone, is_zone_stored, &file, &zone))
         (void)run_note(t->run, credits_set_allowance(&t->credits, a, t->run->now_ms, &zone));
     buffer_release(&file);
     t->exist = t->have_changed = true;
@@ -124,7 +129,7 @@ static void apply_allowance(struct terms *t, const struct allowance *a)
 
 void terms_set_allowance(struct terms *t, const struct allowance *a)
 {
-    apply_allowance(t, a);
+    apply_allowance(t, a, strcmp(a->zone, t->credits.allowance.zone) == 0);
     allowance_encode(a, run_text(t->run));
     run_write_field(t->run, run_key(t->run, t->name, PART_SUMS), bytes_of_text("allowance"), 0);
 }
@@ -139,7 +144,7 @@ static void advance(struct terms *t, decimal lasting)
     const struct jump_origin origin = credits->origin;
     struct buffer file = { 0 };
     struct time_zone zone = { 0 };
-    if (is_in_period || load_zone(t, credits->allowance.zone, &file, &zone))
+    if (is_in_period || load_zone(t->run, credits->allowance.zone, true, &file, &zone))
         t->past = credits_advance(credits, t->run->now_ms, &zone, lasting);
     t->have_changed = true;
     t->has_jumped = memcmp(&origin, &credits->origin, sizeof origin) != 0;
@@ -165,7 +170,7 @@ static void restore(struct terms *t)
         if (period && period->end_ms <= r->now_ms)
             t->credits.allowance = a; /* for the renewal */
         else
-            apply_allowance(t, &a);
+            apply_allowance(t, &a, true);
     }
     if (word_take_integer(&fields[1].text, &added) && added != t->credits.topups_added) {
         const struct sorted_range credits = { RANGE_BY_SCORE, .low.score = 1, .high.score = INFINITY };

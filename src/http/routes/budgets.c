@@ -80,7 +80,8 @@ static void answer_call(struct exchange *x, const struct budget_call *call, enum
 {
     static const enum fault faults[] = { [REFUSAL_INVALID] = FAULT_INVALID,
                                          [REFUSAL_ID_REUSED] = FAULT_ID_REUSED,
-                                         [REFUSAL_CROSS_SLOT] = FAULT_CROSS_SHARD };
+                                         [REFUSAL_CROSS_SLOT] = FAULT_CROSS_SHARD,
+                                         [REFUSAL_NO_ZONE] = FAULT_UNAVAILABLE };
     if (err == ERR_INVALID)
         answer_fail(x->answer, faults[call->refusal], call->detail);
     else if (err == ERR_WRONG_TYPE)

@@ -116,6 +116,10 @@ static void write_figures(struct buffer *out, const struct service *service, con
     buffer_printf(out, ",\"id_memory_high\":%s,\"connections_high\":%s",
                   ids.bytes - ids.exempt_bytes > ids.bytes_max / 10 * 9 ? "true" : "false",
                   info.clients_max > 0 && info.clients * 10 > info.clients_max * 9 ? "true" : "false");
+    if (info.missing_zone[0]) {
+        buffer_text(out, ",\"missing_zone\":");
+        json_write_text(out, bytes_of_text(info.missing_zone));
+    }
     if (info.certificate) buffer_printf(out, ",\"certificate\":\"%s\"", info.certificate);
     buffer_printf(out, ",\"initial_sync\":{\"state\":\"%s\",\"percent\":%" PRIu32 "}",
                   sync_state_text(view->sync_state), view->sync_percent);

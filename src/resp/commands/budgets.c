@@ -86,9 +86,10 @@ static void reply_state(struct reply *reply, const struct budget_call *call)
 
 static void reply_call(struct resp_session *s, const struct budget_call *call, enum err err, bool is_balance)
 {
-    static const char *const codes[] = {
-        [REFUSAL_INVALID] = "ERR", [REFUSAL_ID_REUSED] = "IDREUSED", [REFUSAL_CROSS_SLOT] = "CROSSSLOT"
-    };
+    static const char *const codes[] = { [REFUSAL_INVALID] = "ERR",
+                                         [REFUSAL_ID_REUSED] = "IDREUSED",
+                                         [REFUSAL_CROSS_SLOT] = "CROSSSLOT",
+                                         [REFUSAL_NO_ZONE] = "NOREPLICAS" };
     if (err == ERR_INVALID) reply_errorf(&s->reply, "%s %s", codes[call->refusal], call->detail);
     if (err == ERR_INVALID || !succeeded(s, err)) return;
     if (call->step->result == RESULT_STATE) reply_state(&s->reply, call);
