@@ -8,7 +8,6 @@ import pytest
 from releases import release
 from support.budgets import DAY, HOUR, Failure, RespBudgets, fails
 from support.levels import TOLERANT, wait_strict
-from support.voters import wait_voters
 from test_versions import start_earlier, upgrade
 from waiting import eventually
 
@@ -79,7 +78,7 @@ def test_requests_continue_on_any_node_during_and_after_an_upgrade(cluster, stan
     for upgraded in None, *nodes:
         if upgraded:
             upgrade(upgraded)
-        apis = [Resending(node) for node in (wait_voters if upgraded else wait_strict)(nodes)]
+        apis = [Resending(node) for node in wait_strict(nodes)]
         books.end(apis[0], books.open[0])
         for first, second in itertools.permutations([apis[0], apis[-1]]):
             books.begin(first, 4)
