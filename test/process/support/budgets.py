@@ -148,23 +148,39 @@ each_memory_limit = pytest.mark.parametrize("flags, fill", [
 
 
 class Clock:
-    """The wall clock of the nodes that have its `environment`. It runs on from the time to which it was moved."""
+    """The clocks of the nodes that have its `environment`. They start at `now`, or at the real time, and run on.
 
-    def __init__(self, folder, now):
-        self.file = folder / "clock"
+    Time passes as in a suspend, because a running node does not follow a jump of the wall clock alone."""
+
+    def __init__(self, folder, now=None, name="clock"):
+        self.file = folder / name
         self.environment = {"LD_PRELOAD": str(PRELOAD.with_name("libclock.so")), "QUIPU_CLOCK_FILE": str(self.file),
                             "ASAN_OPTIONS": "verify_asan_link_order=0"}
-        self.move_to(now)
+        self.start_s, self.passed_s, self.error_s = seconds_until(now) if now else 0, 0, 0
+        self.write()
 
     def move_to(self, utc):
-        self.ahead_s = int(datetime.fromisoformat(f"{utc}+00:00").timestamp()) - int(time.time())
-        self.advance(0)
+        """Does nothing if that time has passed."""
+        self.advance(max(0, seconds_until(utc) - self.start_s - self.passed_s) * 1000)
 
     def advance(self, ms):
-        self.ahead_s += ms // 1000
+        assert ms >= 0, "only a wrong clock goes back"
+        self.passed_s += ms // 1000
+        self.write()
+
+    def set_error(self, seconds):
+        """Puts the wall clock that far ahead of the right time."""
+        self.error_s = seconds
+        self.write()
+
+    def write(self):
         draft = self.file.with_suffix(".new")
-        draft.write_text(str(self.ahead_s))
+        draft.write_text(f"{self.start_s + self.error_s} {self.passed_s}")
         draft.replace(self.file)
+
+
+def seconds_until(utc):
+    return int(datetime.fromisoformat(f"{utc}+00:00").timestamp()) - int(time.time())
 
 
 @pytest.fixture
