@@ -26,8 +26,11 @@ MUTATIONS = ("publishes_before_vote", "half_suffices", "accepts_below_promise", 
              "founding_ignores_value", "one_intact_suffices", "stop_needs_a_seat", "meets_without_catching_up",
              "corrupt_keeps_value", "marked_member_is_gone", "sole_voter_drops_write",
              # Regions
-             "moving_node_loses_token", "empty_node_moves_at_once", "never_closes", "one_node_closes",
-             "majority_closes", "closing_lacks_name", "reverts_at_once", "switched_nodes_found")
+             "moving_node_loses_token", "empty_node_moves_at_once", "never_renames", "one_node_renames",
+             "renames_with_number_one", "leaves_no_forward", "ignores_forward", "forward_not_synced",
+             "region_ends_seat",
+             # An assumption about failures, which the implementation does not enforce
+             "cut_off_without_seat")
 
 
 def are_scripts_right(mutation: str) -> bool:

@@ -10,7 +10,7 @@ sys.path.append(str(ROOT / "test" / "model"))
 
 import strict  # noqa: E402
 
-SEEDS = (304, 548, 2096, *range(300))  # the first have rare cases
+SEEDS = (304, 548, 2096, 3166, *range(300))  # the first have rare cases
 
 
 def is_right(mutation):

@@ -18,6 +18,7 @@ class World(Protocol):
         node = self.nodes[name]
         node.held, node.round, node.chosen, node.highest = node.disk, None, 0, 0
         node.configuration, acceptor = node.journaled
+        node.foreign = node.journaled_foreign
         node.acceptor = replace(acceptor, floor=frozenset() if self.mutation == "restart_clears_floor" else node.disk)
 
     def restart_group(self, name: int, _: int) -> None:

@@ -60,7 +60,7 @@ class IdentityWorld(World):
         node = self.nodes[new] = self.nodes.pop(name)
         self.group = [new if other == name else other for other in self.group]
         self.copy(new, new)
-        node.members |= {new}
+        node.members = node.members - {name} | {new}
         if self.mutation == "rename_keeps_seat":
             node.forgotten |= {name}
         else:
@@ -89,12 +89,21 @@ class IdentityWorld(World):
             self.restart(name, name)
             node = self.nodes[name]
             node.region_setting = region
-            if (self.mutation == "moves_at_once"
-                    or self.mutation == "reverts_at_once" and not node.configuration.voters
-                    or self.mutation == "empty_node_moves_at_once" and node.configuration.number == 0):
+            if self.mutation == "moves_at_once":
                 node.configuration, node.acceptor = Configuration(region=region), Acceptor(floor=node.disk)
             if self.mutation == "moving_node_loses_token":
                 node.token = next(self.tokens)
+
+    def start_empty(self, name: int, region: str) -> None:
+        none = Configuration(region=region)
+        self.nodes[name] = Node(next(self.tokens), frozenset({name}), none, unmet=frozenset(self.nodes) - {name},
+                                region_setting=region, journaled=(none, Acceptor()))
+
+    def roll_without_disk(self, name: int, peer: int) -> None:
+        if name != peer and self.may_lose(name) and name in dict(self.nodes[name].configuration.voters):
+            self.start_empty(name, self.target_region)
+            self.gossip(name, peer)
+            self.journal(self.nodes[name])
 
     def roll(self, *_: int) -> None:
         """The next restart of a rolling change of --region."""
@@ -119,6 +128,7 @@ class IdentityWorld(World):
     def faults(self) -> tuple[Step, ...]:
         return (self.restart, self.lose_disk, self.join, self.copy, self.copy_all, self.save_copy, self.corrupt,
                 self.use_outdated_copy, self.rename, self.rename_all, self.forget, self.change_target_region,
+                self.roll_without_disk,
                 *(self.roll, self.roll_group, self.meet, self.meet_and_forget, self.heal, self.heal) * 2)
 
     def heal(self, *_: int) -> None:

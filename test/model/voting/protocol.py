@@ -17,7 +17,7 @@ class Configuration:
     number: int = 0                    # 0: there is none yet
     voters: tuple[tuple[int, int], ...] = ()  # names and tokens
     region: str = ""
-    successor: Optional[str] = None    # of a closing stop: the region's next name
+    successor: Optional[str] = None    # of a forward: the region's next name
     is_founding: bool = False          # of an electorate: the voters are the members
 
 
@@ -55,6 +55,7 @@ class Node:
     token: int
     members: Names
     configuration: Configuration = Configuration()
+    foreign: tuple[Configuration, ...] = ()  # the latest under each other name of the region
     forced_out: Names = frozenset()    # by an operator, or by a rename
     forgotten: Names = frozenset()     # former members, which gossip does not bring back
     unmet: Names = frozenset()         # those of --peers that it has yet to reach
@@ -63,9 +64,14 @@ class Node:
     disk: Writes = frozenset()
     acceptor: Acceptor = Acceptor()
     journaled: tuple[Configuration, Acceptor] = (Configuration(), Acceptor())
+    journaled_foreign: tuple[Configuration, ...] = ()
     highest: int = 0
     chosen: int = 0                    # it may use the number after this one; 0: it needs a ballot
     round: Optional[Round] = None
+
+    def known(self, region: str) -> Configuration:
+        known = self.configuration, *self.foreign
+        return next((c for c in known if c.region == region), Configuration(region=region))
 
 
 def without_tokens(names: Names) -> tuple[tuple[int, int], ...]:
@@ -106,12 +112,16 @@ class Protocol:
     def members_named(self, node: Node, region: str) -> Names:
         return frozenset(name for name in node.members & set(self.nodes) if self.nodes[name].region_setting == region)
 
+    def has_abandoned(self, name: int, token: int, region: str) -> bool:
+        """Whether the node of a seat reports another region and another token."""
+        if name not in self.group or name not in self.nodes or token == 0:
+            return False
+        node = self.nodes[name]
+        return node.configuration.region != region and (node.token != token or self.mutation == "region_ends_seat")
+
     def founders(self, node: Node) -> Names:
-        region = node.configuration.region
-        if self.mutation in ("moves_at_once", "empty_node_moves_at_once", "closing_lacks_name", "reverts_at_once"):
-            return self.members_named(node, region)
-        if self.mutation == "switched_nodes_found":
-            return frozenset(n for n in node.members & set(self.group) if self.nodes[n].configuration.region == region)
+        if self.mutation in ("moves_at_once", "empty_node_moves_at_once", "ignores_forward"):
+            return self.members_named(node, node.configuration.region)
         return node.members
 
     def electorate(self, node: Node) -> Configuration:
@@ -127,6 +137,8 @@ class Protocol:
         """A voter with another token may have lost its history."""
         intact = lost = missing = 0
         for name, token in configuration.voters:
+            if self.has_abandoned(name, token, configuration.region):
+                continue
             if name not in r.replies:
                 missing += not self.is_gone(node, name)
             elif r.replies[name][0] == token or (self.mutation == "empty_disk_votes" and token != 0):
@@ -134,38 +146,65 @@ class Protocol:
             else:
                 lost += 1
         if (self.mutation == "lost_voters_add_up" and intact > 0
-                or self.mutation == "majority_founds" and configuration.is_founding
-                or self.mutation == "majority_closes" and configuration.successor is not None):
+                or self.mutation == "majority_founds" and configuration.is_founding):
             intact += lost
         if 2 * intact + (lost > 0 or self.mutation == "half_suffices") > len(configuration.voters):
             return len(configuration.voters) > 1 or not node.unmet or self.mutation == "sole_voter_ignores_peers"
         if missing > 0 or intact + lost == 0 and self.mutation == "stop_needs_a_seat":
             return False
-        if intact > 0 and self.mutation == "one_intact_suffices":
-            return True
-        has_heard_all = self.founders(node) <= set(r.replies) or self.mutation == "ignores_members"
-        return bool(r.replies) and has_heard_all and (not node.unmet or self.mutation == "ignores_peers")
+        return configuration != r.electorate or r.value is not None or self.has_heard_enough(node, r, intact)
 
-    def install(self, node: Node, configuration: Configuration) -> None:
-        """A closing stop leads to a region without voters, whose numbers continue those of the closed one."""
-        if configuration.successor is not None:
-            configuration = Configuration(configuration.number, region=configuration.successor)
-        if (configuration.number, configuration.voters) <= (node.configuration.number, node.configuration.voters):
-            return
-        if not configuration.voters and self.mutation == "closing_lacks_name":
-            configuration = replace(configuration, region=node.region_setting)
-        is_sole_voter = [token for _, token in node.configuration.voters] == [node.token]
-        if is_sole_voter and self.mutation != "sole_voter_drops_write":
-            self.publish(node, node.acceptor.write)  # it is chosen, and the configuration may be another cluster's
-            node.disk = node.held
+    def has_heard_enough(self, node: Node, r: Round, intact: int) -> bool:
+        """In phase 1, for a quorum that is no majority."""
+        if intact == 0:
+            has_heard_all = self.founders(node) <= set(r.replies) or self.mutation == "ignores_members"
+            return bool(r.replies) and has_heard_all and (not node.unmet or self.mutation == "ignores_peers")
+        connected = node.members & set(self.group)
+        if any(self.is_gone(node, name) for name, _ in r.electorate.voters) and self.mutation != "cut_off_without_seat":
+            connected = node.members  # an assumption: see README.md
+        return connected <= set(r.replies) or self.mutation == "one_intact_suffices"
+
+    def switch(self, node: Node, configuration: Configuration) -> None:
+        node.foreign = tuple(c for c in (node.configuration, *node.foreign) if c.region != configuration.region)
         node.configuration, node.chosen, node.round = configuration, 0, None
         node.acceptor = replace(node.acceptor, stop=None)
         if self.mutation != "keeps_old_value":
             node.acceptor = replace(node.acceptor, accepted=0, write=None)
 
+    def install(self, node: Node, *configurations: Configuration) -> None:
+        """Keeps the latest configuration under each name, and then follows the forwards."""
+        for new in configurations:
+            old = node.known(new.region)
+            if (new.number, len(new.voters), new.voters) <= (old.number, len(old.voters), old.voters):
+                continue
+            if new.region == node.configuration.region:
+                self.switch(node, new)
+            else:
+                node.foreign = (new, *(c for c in node.foreign if c != old))
+        for _ in node.foreign:
+            region = node.configuration.successor
+            if region is not None and (region == node.region_setting or self.mutation != "ignores_forward"):
+                self.switch(node, node.known(region))
+
+    def learn_stop(self, node: Node, region: str, stop: Configuration) -> None:
+        self.install(node, stop)
+        if stop.region != region and self.mutation == "leaves_no_forward":
+            self.switch(node, stop)
+        elif stop.region != region:
+            self.install(node, Configuration(stop.number, region=region, successor=stop.region))
+
+    def hear(self, name: int, peer: int) -> None:
+        """An announcement. A node without voters learns from its seat that it is moving."""
+        node, source = self.nodes[name], self.nodes[peer]
+        self.install(node, source.configuration, *source.foreign)
+        other = node.known(source.configuration.region)
+        if other.region != node.configuration.region == node.region_setting and self.electorate(node).is_founding:
+            if name in set(dict(other.voters)) - node.forced_out and self.mutation != "empty_node_moves_at_once":
+                self.switch(node, other)
+
     def gossip(self, name: int, peer: int) -> None:
         node, source = self.nodes[name], self.nodes[peer]
-        self.install(node, source.configuration)
+        self.hear(name, peer)
         if not source.forced_out <= node.forced_out:  # the marks are part of the configuration's record
             node.forced_out |= source.forced_out
             self.journal(node)
@@ -185,12 +224,13 @@ class Protocol:
         if self.suggestion:
             return self.suggestion
         number, region = node.configuration.number + 1, node.configuration.region
-        if self.electorate(node).is_founding:
+        if node.region_setting != region and self.mutation != "never_renames":
+            if self.members_named(node, node.region_setting) == node.members or self.mutation == "one_node_renames":
+                region = node.region_setting
+                number = 1 if self.mutation == "renames_with_number_one" else max(number, node.known(region).number + 1)
+        if self.electorate(node).is_founding or region != node.configuration.region:
             number = 1 if self.mutation == "founds_with_number_one" else number
             return self.configuration_of(number, sorted(self.founders(node) & set(self.nodes))[:VOTERS_MAX], region)
-        if node.region_setting != region and self.mutation != "never_closes":
-            if self.members_named(node, node.region_setting) == node.members or self.mutation == "one_node_closes":
-                return Configuration(number, without_tokens(node.members), region, node.region_setting)
         if self.random.random() >= self.suggest_odds:
             return None
         names = self.random.choice((self.group, sorted(self.nodes)))
@@ -203,6 +243,7 @@ class Protocol:
     def journal(self, node: Node) -> None:
         is_lost = self.mutation == "configuration_not_synced"
         node.journaled = (node.journaled[0] if is_lost else node.configuration, node.acceptor)
+        node.journaled_foreign = () if self.mutation == "forward_not_synced" else node.foreign
 
     def promise(self, node: Node, r: Round) -> bool:
         if r.number + (self.mutation == "promises_twice") <= node.acceptor.promised:
@@ -266,6 +307,11 @@ class Protocol:
             self.writers.append(turn)
         if self.mutation == "publishes_before_vote":
             self.publish(node, write)
+        is_alone = node.members == {name} and node.configuration.voters == ((name, node.token),)
+        if is_alone and number > node.acceptor.promised and self.mutation != "sole_voter_drops_write":
+            self.publish(node, write)
+            node.disk, write = node.held, None
+            node.acceptor = replace(node.acceptor, floor=node.held)  # it answers no peer before its own vote
         self.send(name, Round(self.electorate(node), number, Acceptor(write=write, floor=node.held), turn))
 
     def begin(self, name: int, _: int) -> None:
@@ -314,9 +360,9 @@ class Protocol:
         self.publish(node, r.value.write)
         node.round, node.chosen = None, r.number
         if stop and (self.mutation != "runs_after_stop" or self.random.random() < 0.5):
-            self.install(node, stop)
+            self.learn_stop(node, r.electorate.region, stop)
         elif stop:
-            self.install(self.nodes[stop.voters[0][0]] if stop.voters[0][0] in self.nodes else node, stop)
+            self.learn_stop(self.nodes.get(stop.voters[0][0], node), r.electorate.region, stop)
         if r.turn:
             self.acknowledged.append(r.turn)
 
@@ -324,7 +370,7 @@ class Protocol:
         r = self.nodes[name].round
         for peer in self.group if r else ():
             if r and self.random.random() < self.delivery_odds:
-                self.install(self.nodes[peer], self.nodes[name].configuration)
+                self.hear(peer, name)
                 self.deliver(r, peer)
         if self.random.random() >= self.stall_odds:
             self.advance(name, name)

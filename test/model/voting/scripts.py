@@ -52,6 +52,11 @@ class Script(IdentityWorld):
         self.phase(1, 1, 2)
         self.phase(1, 1, 2)
 
+    def two_nodes_draw_one_ballot(self) -> None:
+        for _ in range(3):
+            self.phase(0, 0, 1)
+            self.phase(2, 1, 2)
+
     def write_outlives_a_disk(self) -> None:
         self.turn(0, 0, 1)
         self.lose_disk(1, 2)
@@ -103,6 +108,11 @@ class Script(IdentityWorld):
             self.install(self.nodes[1], self.nodes[0].configuration)
             self.turn(2, 2)
 
+    def timer_removes_the_majority(self) -> None:
+        self.turn(0, 0, 1)
+        self.nodes[2].members = frozenset({2})
+        self.turn(2, 2)
+
     # --- Names and directories ---
 
     def serve(self, *names: int) -> bool:
@@ -113,7 +123,7 @@ class Script(IdentityWorld):
             if len(self.acknowledged) > before:
                 return True
             for peer in names:
-                self.install(self.nodes[peer], self.nodes[names[0]].configuration)
+                self.hear(peer, names[0])
         return False
 
     def seat(self, *names: int) -> None:
@@ -181,6 +191,15 @@ class Script(IdentityWorld):
         self.rename(0, 0)
         self.rename(1, 1)
         self.heal()
+        self.group = [2]
+        self.serve(2)
+
+    def only_a_copy_keeps_its_name(self) -> None:
+        self.turn(0, 0, 1)
+        self.rename(0, 0)
+        self.rename(1, 1)
+        self.copy(2, 2)
+        self.heal()
         self.serve(2)
 
     def all_are_renamed_during_a_stop(self) -> None:
@@ -223,68 +242,76 @@ class Script(IdentityWorld):
     def region_is_partly_renamed(self) -> None:
         self.turn(0, 0, 1)
         self.set_region("east", 2)
-        self.is_available = self.serve(2, 1) and self.serve(0, 1)
+        self.is_available = self.serve(2, 1) and self.serve(0, 1) and self.nodes[2].configuration.region == ""
         self.set_region("", 2)
 
     def empty_node_has_the_new_region(self) -> None:
         self.turn(0, 0, 1)
-        self.nodes[2] = Node(next(self.tokens), frozenset(self.nodes))
-        self.set_region("east", 2)
+        self.start_empty(2, "east")
+        self.meet()
         self.serve(2)
 
-    def close(self) -> None:
-        """Only node 0 learns that the closing stop is chosen."""
+    def rename_region(self) -> None:
+        """Only node 0 learns that the stop is chosen."""
         self.turn(0, 0, 1)
         self.replicate(1, 0)
         self.set_region("east", 0, 1, 2)
         self.probe(0, 0, 1, 2)
 
     def region_is_renamed_and_back(self) -> None:
-        self.close()
+        self.rename_region()
         self.is_available = self.recovers()
         self.set_region("", 0, 1, 2)
 
     def all_revert_before_switching(self) -> None:
-        self.close()
+        self.rename_region()
         self.set_region("", 0, 1, 2)
 
     def first_node_to_switch_is_cut_off(self) -> None:
-        self.close()
-        closed = self.nodes[0].configuration
+        self.rename_region()
         self.serve(0)
         self.group = [1, 2]
-        self.install(self.nodes[1], closed)
-        self.serve(1, 2)
+        self.hear(1, 0)
+        self.is_available = self.serve(1, 2)
 
     def third_name_before_switching(self) -> None:
-        self.close()
+        self.rename_region()
         self.set_region("west", 2)
         self.meet()
         self.serve(0, 1)
         self.serve(2)
 
-    def one_reverts_before_founding(self) -> None:
-        self.close()
+    def one_reverts_after_switching(self) -> None:
+        self.rename_region()
         self.meet()
         self.journal(self.nodes[2])
         self.set_region("", 2)
         self.serve(0, 1)
         self.serve(2)
 
-    def disk_is_lost_before_founding(self) -> None:
-        self.close()
-        self.nodes[0] = Node(next(self.tokens), frozenset({0}), unmet=frozenset({1, 2}), region_setting="east")
+    def first_to_switch_loses_its_disk(self) -> None:
+        self.rename_region()
+        self.start_empty(0, "east")
         self.serve(0)
 
-    def only_one_founder_remains(self) -> None:
-        """Node 2 must have the floor if it learns of a closing stop."""
+    def only_the_proposer_has_switched(self) -> None:
+        """The seats of the others count, although these still report the former region."""
+        self.rename_region()
+        switched = self.nodes[0].configuration
+        self.nodes[0].members = frozenset({0})
+        self.serve(0)
+        for name in 1, 2:
+            self.learn_stop(self.nodes[name], "", switched)
+        self.serve(1, 2)
+
+    def node_misses_the_rename(self) -> None:
         self.turn(0, 0, 1)
         self.replicate(1, 0)
         self.set_region("east", 0, 1, 2)
         self.probe(0, 0, 1)
-        self.gossip(2, 0)
-        self.nodes[2].members = frozenset({2})
-        self.serve(2)
+        self.serve(0, 1)
+        self.restart_group(2, 2)
+        self.is_available = self.serve(1, 2)
 
 
 SCRIPTS = (
@@ -297,8 +324,9 @@ SCRIPTS = (
     Script.departed_node_returns_after_renames, Script.sole_voter_gets_peers,
     Script.sole_voter_loses_power_and_joins_a_cluster, Script.region_is_partly_renamed,
     Script.empty_node_has_the_new_region, Script.region_is_renamed_and_back, Script.all_revert_before_switching,
-    Script.first_node_to_switch_is_cut_off, Script.third_name_before_switching, Script.one_reverts_before_founding,
-    Script.disk_is_lost_before_founding, Script.only_one_founder_remains,
+    Script.first_node_to_switch_is_cut_off, Script.third_name_before_switching, Script.one_reverts_after_switching,
+    Script.first_to_switch_loses_its_disk, Script.node_misses_the_rename, Script.timer_removes_the_majority,
+    Script.only_a_copy_keeps_its_name, Script.only_the_proposer_has_switched, Script.two_nodes_draw_one_ballot,
 )
 
 
