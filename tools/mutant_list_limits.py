@@ -39,7 +39,7 @@ COUNTING = mutants_of(
      " && item->request.cost != 0)\n            err = item->request.cost > 0 ?",
      ")\n            err = item->request.cost >= 0 ?"),
     ("limit_ignores_newer_bucket", "a node whose clock is behind counts the buckets of the others",
-     "if (ahead_ms > AHEAD_MS_MAX && ahead_ms >= b->window_ms)", "if (ahead_ms > 0)"),
+     "if (ahead_ms > CLOCK_SPREAD_MS && ahead_ms >= b->window_ms)", "if (ahead_ms > 0)"),
     ("limit_resets_early", "a rejected request is admitted after reset_ms",
      "s->hash.clock_ms + middle)", "s->hash.clock_ms + middle + 1)"),
     ("limit_resets_late", "a rejected request is not admitted before reset_ms",

@@ -34,10 +34,12 @@ from mutant_list_gc import GC_MUTANTS
 from mutant_list_limits import LIMIT_MUTANTS
 from mutant_list_meters import METER_MUTANTS
 from mutant_list_strict import STRICT_MUTANTS
+from mutant_list_time import TIME_MUTANTS
 from mutant_list_types import TYPE_MUTANTS
 
 MUTANTS = (CORE_MUTANTS + GC_MUTANTS + EXPIRY_MUTANTS + EXACT_MUTANTS + METER_MUTANTS + TYPE_MUTANTS + STRICT_MUTANTS
-           + COMMIT_MUTANTS + ADMISSION_MUTANTS + BULK_MUTANTS + BUDGET_MUTANTS + LIMIT_MUTANTS + CURSOR_MUTANTS)
+           + COMMIT_MUTANTS + ADMISSION_MUTANTS + BULK_MUTANTS + BUDGET_MUTANTS + LIMIT_MUTANTS + CURSOR_MUTANTS
+           + TIME_MUTANTS)
 
 ROOT = Path(__file__).resolve().parent.parent
 STARTS = (1_000_000_000, 2_000_000_000, 3_000_000_000, 4_000_000_000, 5_000_000_000)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 sim_sources += files(
   'retry_faults.c',
+  'scenario_time.c',
   'scenarios.c',
   'scenario_application.c',
   'scenario_barrier.c',

@@ -170,7 +170,7 @@ void scenario_restarts_on_a_slow_link(uint64_t seed, struct tally *tally)
                     "it lacks a version from each incarnation");
     sim_start(s, 1);
     scenario_converge(s, RUN_CONVERGE_MS_FOR(BACKOFF_MS) + sim_transfer_ms(s));
-    uint64_t heartbeats = (sim_now_ms(s) - began) / 1000 * 200;
+    uint64_t heartbeats = (sim_now_ms(s) - began) / 1000 * (200 + 5 * 17); /* five PONGs report the clock */
     scenario_expect(s, sim_bytes_sent(s, 0) - before < missing * 11 / 10 + heartbeats,
                     "the missing entries are sent once");
     scenario_end(s);

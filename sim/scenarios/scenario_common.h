@@ -160,6 +160,7 @@ void scenario_pause_causes_no_false_failures(uint64_t seed, struct tally *tally)
 void scenario_mass_restart(uint64_t seed, struct tally *tally);
 void scenario_long_partition(uint64_t seed, struct tally *tally);
 void scenario_wild_clocks(uint64_t seed, struct tally *tally);
+void scenario_true_time(uint64_t seed, struct tally *tally);
 void scenario_long_absence(uint64_t seed, struct tally *tally);
 void scenario_many_restarts(uint64_t seed, struct tally *tally);
 void scenario_many_restarts_with_dead_member(uint64_t seed, struct tally *tally);

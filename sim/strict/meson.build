@@ -3,6 +3,7 @@ sim_sources += files(
   'admission.c',
   'availability.c',
   'failed_turns.c',
+  'identity.c',
   'increments.c',
   'membership.c',
   'proposals.c',

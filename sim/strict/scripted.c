@@ -44,6 +44,40 @@ bool scripted_serves(struct strict_clients *c, uint32_t node, uint32_t within_ms
     return c->acknowledged_ms[node] > began_ms;
 }
 
+struct strict_clients *scripted_prepare(struct sim_options options, struct tally *tally)
+{
+    struct strict_clients *c = calloc(1, sizeof *c);
+    REQUIRE(c);
+    options.unchecked = options.has_gc = true;
+    options.backoff_ms_max = 1000;
+    *c = (struct strict_clients){ .sim = sim_new(&options), .think_ms_max = 40 };
+    c->sim->tally = tally;
+    return c;
+}
+
+struct view_strict scripted_status(struct sim *s, uint32_t node)
+{
+    const struct view *view = sim_view(s, node);
+    const struct view_strict status = view->strict;
+    view_drop(view);
+    return status;
+}
+
+void scripted_expect_service(struct strict_clients *c, uint32_t node, bool is_expected, const char *what)
+{
+    strict_clients_serve(c, 1000);
+    scenario_expect(c->sim, scripted_serves(c, node, is_expected ? REPAIR_MS_MAX : 2000) == is_expected, what);
+    strict_clients_serve(c, 2 * SIM_HEARTBEAT_MS);
+    scenario_expect(c->sim, (scripted_status(c->sim, node).refusal == STRICT_ADMITTED) == is_expected,
+                    "the health check says whether a command would be admitted");
+}
+
+void scripted_forget(struct strict_clients *c, uint32_t node, uint32_t member)
+{
+    sim_forget(c->sim, node, sim_machine(c->sim, member)->name);
+    strict_clients_serve(c, 300);
+}
+
 void scenario_strict_without_faults(uint64_t seed, struct tally *tally)
 {
     struct strict_clients *c =

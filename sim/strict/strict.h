@@ -36,6 +36,7 @@ void scenario_strict_with_changed_members(uint64_t seed, struct tally *tally);
 void scenario_strict_with_new_voters(uint64_t seed, struct tally *tally);
 /* The rules by which the voters are founded, changed, overridden and merged. */
 void scenario_strict_voters(uint64_t seed, struct tally *tally);
+void scenario_strict_identity(uint64_t seed, struct tally *tally);
 /* A node dies in the middle of a delta, so the survivors' versions cover entries that they lack. */
 void scenario_strict_with_partial_delta(uint64_t seed, struct tally *tally);
 

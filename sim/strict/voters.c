@@ -8,49 +8,11 @@
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 
-#include <stdlib.h>
-
 #define DOWN_MS (2 * SIM_PEER_TIMEOUT_MS) /* until a member can be forgotten */
 
 static struct strict_clients *start(uint64_t seed, struct tally *tally, uint32_t nodes)
 {
     return scripted_start((struct sim_options){ .seed = seed, .nodes = nodes, .relays = true }, tally);
-}
-
-/* The nodes have not started, and the clients rest. */
-static struct strict_clients *prepare(struct sim_options options, struct tally *tally)
-{
-    struct strict_clients *c = calloc(1, sizeof *c);
-    REQUIRE(c);
-    options.unchecked = options.has_gc = true;
-    options.backoff_ms_max = 1000;
-    *c = (struct strict_clients){ .sim = sim_new(&options), .think_ms_max = 40 };
-    c->sim->tally = tally;
-    return c;
-}
-
-static struct view_strict status_of(struct sim *s, uint32_t node)
-{
-    const struct view *view = sim_view(s, node);
-    const struct view_strict status = view->strict;
-    view_drop(view);
-    return status;
-}
-
-/* The clients and the health check must agree. */
-static void expect_service(struct strict_clients *c, uint32_t node, bool is_expected, const char *what)
-{
-    strict_clients_serve(c, 1000);
-    scenario_expect(c->sim, scripted_serves(c, node, is_expected ? REPAIR_MS_MAX : 2000) == is_expected, what);
-    strict_clients_serve(c, 2 * SIM_HEARTBEAT_MS);
-    scenario_expect(c->sim, (status_of(c->sim, node).refusal == STRICT_ADMITTED) == is_expected,
-                    "the health check says whether a command would be admitted");
-}
-
-static void forget(struct strict_clients *c, uint32_t node, uint32_t member)
-{
-    sim_forget(c->sim, node, sim_machine(c->sim, member)->name);
-    strict_clients_serve(c, 300);
 }
 
 static enum admin_result leave(struct strict_clients *c, uint32_t node)
@@ -73,12 +35,12 @@ static void replace_disk(struct sim *s, uint32_t node)
 
 static void run_founding(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients *c = prepare((struct sim_options){ .seed = seed, .nodes = 3, .seeds = 3 }, tally);
+    struct strict_clients *c = scripted_prepare((struct sim_options){ .seed = seed, .nodes = 3, .seeds = 3 }, tally);
     struct sim *s = c->sim;
     sim_start(s, 0);
-    expect_service(c, 0, false, "a node that has never met its peers refuses");
+    scripted_expect_service(c, 0, false, "a node that has never met its peers refuses");
     sim_start(s, 1);
-    expect_service(c, 0, false, "the first configuration needs all configured peers");
+    scripted_expect_service(c, 0, false, "the first configuration needs all configured peers");
     c->is_resting = true;
     for (uint32_t i = 0; i < 2; i++) replace_disk(s, i); /* so that the region has had no client */
     sim_start(s, 2);
@@ -86,14 +48,14 @@ static void run_founding(uint64_t seed, struct tally *tally)
     for (uint32_t i = 0; i < 3; i++) sim_power_cut(s, i);
     for (uint32_t i = 0; i < 2; i++) sim_start(s, i);
     c->is_resting = false;
-    expect_service(c, 0, true, "it is chosen without clients, so the next command may come during a failure");
+    scripted_expect_service(c, 0, true, "it is chosen without clients, so the next command may come during a failure");
     scripted_finish(c);
 }
 
 /* A cluster whose clients never use the level has no use for the region lock. */
 static void run_unused(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients *c = prepare((struct sim_options){ .seed = seed, .nodes = 3, .seeds = 2 }, tally);
+    struct strict_clients *c = scripted_prepare((struct sim_options){ .seed = seed, .nodes = 3, .seeds = 2 }, tally);
     struct sim *s = c->sim;
     c->is_resting = true;
     sim_start_all(s);
@@ -103,59 +65,61 @@ static void run_unused(uint64_t seed, struct tally *tally)
     sim_run_ms(s, DOWN_MS);
     sim_kill(s, 3);
     sim_run_ms(s, DOWN_MS);
-    scenario_expect(s, status_of(s, 0).voters == 3 && status_of(s, 0).reachable == 2, "n3 has replaced n2");
+    scenario_expect(s, scripted_status(s, 0).voters == 3 && scripted_status(s, 0).reachable == 2, "n3 has replaced n2");
     scenario_expect(s, sim_notices(s, 0, NOTICE_LOCK_SKIPS_PEER) + sim_notices(s, 1, NOTICE_LOCK_SKIPS_PEER) == 0,
                     "that has not used the lock");
     scenario_expect(s, leave(c, 1) == ADMIN_RESULT_DONE, "a leave may end a majority that was never used");
     scenario_expect(s, acceptor_state(sim_node(s, 0))->next.number == 0, "no voters without a majority are suggested");
     sim_run_ms(s, 1000);
-    forget(c, 0, 3);
+    scripted_forget(c, 0, 3);
     c->is_resting = false;
-    expect_service(c, 0, true, "the voter that has left does not block the override");
+    scripted_expect_service(c, 0, true, "the voter that has left does not block the override");
     scripted_finish(c);
 }
 
 /* A round takes longer than a client would wait, and the nodes compete for it. */
 static void run_slow_region(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients *c = prepare(
+    struct strict_clients *c = scripted_prepare(
         (struct sim_options){
             .seed = seed, .nodes = 5, .latency_ms_min = 150, .latency_ms_max = 300, .sync_ms_max = 200 },
         tally);
     sim_start_all(c->sim);
     sim_run_ms(c->sim, 60000);
     for (uint32_t i = 0; i < 5; i++)
-        scenario_expect(c->sim, status_of(c->sim, i).is_chosen && status_of(c->sim, i).voters == 5, "it gets voters");
+        scenario_expect(c->sim, scripted_status(c->sim, i).is_chosen && scripted_status(c->sim, i).voters == 5,
+                        "it gets voters");
     c->idle_nodes = ~0u;
     scripted_finish(c);
 }
 
 static void run_merge(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients *c = prepare((struct sim_options){ .seed = seed, .nodes = 4, .no_seeds = true }, tally);
+    struct strict_clients *c =
+        scripted_prepare((struct sim_options){ .seed = seed, .nodes = 4, .no_seeds = true }, tally);
     struct sim *s = c->sim;
     sim_start_all(s);
     sim_seed(s, 1, "n0:1");
     sim_seed(s, 3, "n2:1");
     sim_run_ms(s, 3000);
-    scenario_expect(s, status_of(s, 0).is_chosen && status_of(s, 2).is_chosen, "two clusters have voters");
+    scenario_expect(s, scripted_status(s, 0).is_chosen && scripted_status(s, 2).is_chosen, "two clusters have voters");
     sim_seed(s, 2, "n0:1");
     sim_run_ms(s, 3000);
-    for (uint32_t i = 0; i < 4; i++) scenario_expect(s, status_of(s, i).voters == 4, "joined, they have one set");
+    for (uint32_t i = 0; i < 4; i++) scenario_expect(s, scripted_status(s, i).voters == 4, "joined, they have one set");
     strict_clients_serve(c, 500);
     scripted_finish(c);
 }
 
 static void run_large_region(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients *c = prepare((struct sim_options){ .seed = seed, .nodes = VOTERS_MAX + 1 }, tally);
+    struct strict_clients *c = scripted_prepare((struct sim_options){ .seed = seed, .nodes = VOTERS_MAX + 1 }, tally);
     struct sim *s = c->sim;
     c->think_ms_max = 1000;
     sim_start_all(s);
     sim_run_ms(s, 5000);
     for (uint32_t i = 0; i <= VOTERS_MAX; i++) {
-        scenario_expect(s, status_of(s, i).voters == VOTERS_MAX, "the number of voters is limited");
-        scenario_expect(s, status_of(s, i).refusal == STRICT_ADMITTED, "every member admits commands");
+        scenario_expect(s, scripted_status(s, i).voters == VOTERS_MAX, "the number of voters is limited");
+        scenario_expect(s, scripted_status(s, i).refusal == STRICT_ADMITTED, "every member admits commands");
     }
     strict_clients_serve(c, 1000);
     scripted_finish(c);
@@ -167,13 +131,13 @@ static void run_refused_leave(uint64_t seed, struct tally *tally)
 {
     struct strict_clients *c = start(seed, tally, 3);
     struct sim *s = c->sim;
-    scenario_expect(s, status_of(s, 0).spare == 1, "one of three voters may fail");
+    scenario_expect(s, scripted_status(s, 0).spare == 1, "one of three voters may fail");
     sim_kill(s, 2);
     strict_clients_serve(c, DOWN_MS);
-    scenario_expect(s, status_of(s, 0).spare == 0, "no second one may");
+    scenario_expect(s, scripted_status(s, 0).spare == 0, "no second one may");
     scenario_expect(s, leave(c, 1) == ADMIN_RESULT_LAST_MAJORITY, "a leave that would end the majority is refused");
     scenario_expect(s, sim_notices(s, 1, NOTICE_LEAVING) == 0, "the node has not begun to leave");
-    forget(c, 0, 2);
+    scripted_forget(c, 0, 2);
     scenario_expect(s, sim_notices(s, 0, NOTICE_VOTE_OVERRIDDEN) == 0,
                     "with a majority, a forget is only a suggestion");
     sim_slow_disk(s, 0, 100);
@@ -181,7 +145,7 @@ static void run_refused_leave(uint64_t seed, struct tally *tally)
     sim_power_cut(s, 0);
     sim_slow_disk(s, 0, 0);
     sim_start(s, 0);
-    expect_service(c, 0, true, "the last voter had the configuration on disk");
+    scripted_expect_service(c, 0, true, "the last voter had the configuration on disk");
     scripted_finish(c);
 }
 
@@ -192,7 +156,7 @@ static void run_lost_disks(uint64_t seed, struct tally *tally)
     struct strict_clients *c = start(seed, tally, 2);
     for (uint32_t node = 0; node < 2; node++) {
         replace_disk(c->sim, node);
-        expect_service(c, node, true, "a region of two survives the loss of each disk in turn");
+        scripted_expect_service(c, node, true, "a region of two survives the loss of each disk in turn");
     }
     scripted_finish(c);
 }
@@ -202,7 +166,7 @@ static void run_half_with_lost_disk(uint64_t seed, struct tally *tally)
     struct strict_clients *c = start(seed, tally, 4);
     sim_kill(c->sim, 2);
     replace_disk(c->sim, 3);
-    expect_service(c, 3, true, "two of four voters, and a third that has lost its disk, are a quorum");
+    scripted_expect_service(c, 3, true, "two of four voters, and a third that has lost its disk, are a quorum");
     scripted_finish(c);
 }
 
@@ -211,14 +175,14 @@ static void run_even_number(uint64_t seed, struct tally *tally)
     struct strict_clients *c = start(seed, tally, 4);
     for (uint32_t node = 3; node > 1; node--) {
         sim_kill(c->sim, node);
-        expect_service(c, 0, true, "four voters survive two failures in turn");
+        scripted_expect_service(c, 0, true, "four voters survive two failures in turn");
     }
     scripted_finish(c);
 }
 
 static void run_override(uint64_t seed, struct tally *tally)
 {
-    struct strict_clients *c = prepare((struct sim_options){ .seed = seed, .nodes = 3, .seeds = 2 }, tally);
+    struct strict_clients *c = scripted_prepare((struct sim_options){ .seed = seed, .nodes = 3, .seeds = 2 }, tally);
     struct sim *s = c->sim;
     sim_start_all(s);
     sim_run_ms(s, 3000);
@@ -235,17 +199,17 @@ static void run_override(uint64_t seed, struct tally *tally)
         sim_event(s, 0,
                   &(struct event){ .kind = EVENT_ADMIN_REQUEST, .as.admin = { ADMIN_FORGET_AUTOMATICALLY, i, name } });
     }
-    expect_service(c, 0, false, "an automatic forget overrides no vote");
-    forget(c, 0, 1);
+    scripted_expect_service(c, 0, false, "an automatic forget overrides no vote");
+    scripted_forget(c, 0, 1);
     scenario_expect(s, sim_notices(s, 0, NOTICE_VOTE_OVERRIDDEN) == 1, "a forget says that it overrides the vote");
     sim_kill(s, 0);
     sim_start(s, 0);
-    expect_service(c, 0, false, "a voter that is not forgotten may still have a majority");
-    forget(c, 0, 2);
-    expect_service(c, 0, true, "the region recovers once all lost voters are forgotten");
+    scripted_expect_service(c, 0, false, "a voter that is not forgotten may still have a majority");
+    scripted_forget(c, 0, 2);
+    scripted_expect_service(c, 0, true, "the region recovers once all lost voters are forgotten");
     sim_start(s, 3);
     sim_seed(s, 3, "n0:1");
-    expect_service(c, 3, true, "the configuration of a node that returns does not displace the new one");
+    scripted_expect_service(c, 3, true, "the configuration of a node that returns does not displace the new one");
     scripted_finish(c);
 }
 
@@ -253,7 +217,7 @@ static void run_override(uint64_t seed, struct tally *tally)
 
 static struct strict_clients *start_regions(uint64_t seed, struct tally *tally, uint32_t forget_after_ms)
 {
-    struct strict_clients *c = prepare(
+    struct strict_clients *c = scripted_prepare(
         (struct sim_options){ .seed = seed, .nodes = 5, .forget_after_ms = forget_after_ms, .relays = true }, tally);
     for (uint32_t i = 0; i < 3; i++) sim_machine(c->sim, i)->region = "west"; /* n0 is every node's seed */
     c->idle_nodes = 7;
@@ -276,9 +240,10 @@ static void run_new_node_beyond_partition(uint64_t seed, struct tally *tally)
     strict_clients_serve(c, DOWN_MS + 1000);
     for (uint32_t i = 0; i < 3; i++) sim_kill(s, i);
     sim_start_all(s);
-    expect_service(c, added, false, "a new node founds no second set of voters where the old ones were forgotten");
+    scripted_expect_service(c, added, false,
+                            "a new node founds no second set of voters where the old ones were forgotten");
     sim_heal_all(s);
-    expect_service(c, added, true, "it joins them after the partition");
+    scripted_expect_service(c, added, true, "it joins them after the partition");
     scripted_finish(c);
 }
 
@@ -290,9 +255,10 @@ static void run_lost_region(uint64_t seed, struct tally *tally)
     sim_kill(s, 4);
     sim_start(s, sim_add_node(s));
     sim_run_ms(s, DOWN_MS);
-    forget(c, 0, 3);
-    forget(c, 1, 4);
-    expect_service(c, 5, true, "a region is rebuilt once its voters are forgotten, on nodes of another region");
+    scripted_forget(c, 0, 3);
+    scripted_forget(c, 1, 4);
+    scripted_expect_service(c, 5, true,
+                            "a region is rebuilt once its voters are forgotten, on nodes of another region");
     scripted_finish(c);
 }
 
@@ -312,12 +278,12 @@ static void run_interrupted_change(uint64_t seed, struct tally *tally)
         sim_run_ms(s, 1);
         holders = 0;
         for (uint32_t i = 0; i < 3; i++)
-            holders += acceptor_state(sim_node(s, i))->next.number > 0 || status_of(s, i).voters == 4;
+            holders += acceptor_state(sim_node(s, i))->next.number > 0 || scripted_status(s, i).voters == 4;
     }
     for (uint32_t i = 0; i < 4; i++) sim_kill(s, i);
     for (uint32_t i = 0; i < 4; i++) sim_start(s, i);
     sim_run_ms(s, 3000);
-    for (uint32_t i = 0; i < 4; i++) scenario_expect(s, status_of(s, i).voters == 4, "the change is completed");
+    for (uint32_t i = 0; i < 4; i++) scenario_expect(s, scripted_status(s, i).voters == 4, "the change is completed");
     c->is_resting = false;
     strict_clients_serve(c, 300);
     scripted_finish(c);
@@ -332,7 +298,7 @@ static void run_unannounced_change(uint64_t seed, struct tally *tally)
     strict_clients_serve(c, 100);
     sim_leave(s, 1);
     sim_leave(s, 2);
-    while (status_of(s, 0).voters > 1) {
+    while (scripted_status(s, 0).voters > 1) {
         scenario_expect(s, s->now_ms < REPAIR_MS_MAX, "the voters are changed");
         sim_run_ms(s, 1);
     }
@@ -340,8 +306,8 @@ static void run_unannounced_change(uint64_t seed, struct tally *tally)
     for (uint32_t i = 1; i < 3; i++) sim_kill(s, i);
     sim_start_all(s);
     c->is_resting = false;
-    expect_service(c, 1, false, "nothing follows a stop that was chosen");
-    expect_service(c, 0, true, "the next voter serves");
+    scripted_expect_service(c, 1, false, "nothing follows a stop that was chosen");
+    scripted_expect_service(c, 0, true, "the next voter serves");
     sim_heal_all(s);
     scripted_finish(c);
 }
@@ -353,12 +319,12 @@ static void run_hasty_replacement(uint64_t seed, struct tally *tally)
     struct sim *s = c->sim;
     sim_kill(s, 2);
     sim_start(s, sim_add_node(s));
-    while (status_of(s, 3).refusal != STRICT_ADMITTED) {
+    while (scripted_status(s, 3).refusal != STRICT_ADMITTED) {
         scenario_expect(s, s->now_ms < REPAIR_MS_MAX, "the new node gets ready");
         strict_clients_serve(c, 2);
     }
     sim_kill(s, 0);
-    expect_service(c, 3, true, "a node that reports ready is a voter");
+    scripted_expect_service(c, 3, true, "a node that reports ready is a voter");
     scripted_finish(c);
 }
 
@@ -368,16 +334,17 @@ static void run_slow_successor(uint64_t seed, struct tally *tally)
     struct strict_clients *c = scripted_start((struct sim_options){ .seed = seed, .nodes = 1, .seeds = 1 }, tally);
     struct sim *s = c->sim;
     sim_start(s, sim_add_node(s));
-    while (acceptor_state(sim_node(s, 0))->next.number == 0 && status_of(s, 0).voters == 1) {
+    while (acceptor_state(sim_node(s, 0))->next.number == 0 && scripted_status(s, 0).voters == 1) {
         scenario_expect(s, s->now_ms < REPAIR_MS_MAX, "the voters are changed");
         strict_clients_serve(c, 2);
     }
     sim_hold_disk(s, 1, true);
     const bool has_accepted = acceptor_state(sim_node(s, 1))->next.number > 0;
     strict_clients_serve(c, 2000);
-    scenario_expect(s, has_accepted || status_of(s, 0).voters == 1, "the next voters begin once they hold the floor");
+    scenario_expect(s, has_accepted || scripted_status(s, 0).voters == 1,
+                    "the next voters begin once they hold the floor");
     sim_hold_disk(s, 1, false);
-    expect_service(c, 1, true, "the change is completed then");
+    scripted_expect_service(c, 1, true, "the change is completed then");
     scripted_finish(c);
 }
 

@@ -10,10 +10,11 @@
 
 struct coordination {
     /* node/peers/region.h */
-    bool is_foreign;     /* it has reported another region */
-    bool was_warned_of;  /* its round-trip time is too long */
-    uint64_t stopped_ms; /* when it last said goodbye, or its port was found closed; 0: never */
-    uint64_t redial_ms;  /* no immediate redial before this */
+    bool is_foreign;      /* it has reported another region */
+    bool was_warned_of;   /* its round-trip time is too long */
+    uint32_t local_epoch; /* 1 + its epoch when it last had the same --region; 0: it has not */
+    uint64_t stopped_ms;  /* when it last said goodbye, or its port was found closed; 0: never */
+    uint64_t redial_ms;   /* no immediate redial before this */
     /* node/peers/peer_wait.h */
     uint64_t awaited_ms[COORDINATION_WAITS]; /* by barrier kind: when its timeout last started; 0: it is not running */
     /* node/replication/lock.h */

@@ -41,9 +41,8 @@ struct record records_horizons(struct node *n)
 struct record records_acceptor(struct node *n)
 {
     struct buffer out = { 0 };
-    const bool has_voters = acceptor_format(n) == FORMAT_6;
-    (has_voters ? voters_record_write : acceptor_write)(n, &out);
-    return record_from(n, has_voters ? RECORD_VOTERS : RECORD_ACCEPTOR, &out);
+    voters_record_write(n, &out);
+    return record_from(n, RECORD_VOTERS, &out);
 }
 
 struct record records_discards(struct node *n, struct bytes list)

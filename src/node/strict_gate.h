@@ -19,8 +19,8 @@
                    "address in --peers")                                                                               \
     X(UNHEARD, "other nodes may have later votes: start or forget each member that is down, and start or remove each " \
                "address in --peers")                                                                                   \
-    X(MERGING, "this node's new --region already has voters: restore its former one, or run quipu leave and restart "  \
-               "it with an empty data directory")                                                                      \
+    X(CANNOT_MOVE, "this node's new --region already has voters, or a member still runs 0.7.0: restore its former "    \
+                   "one, or run quipu leave and restart it with an empty data directory")                              \
     X(NOT_VOTER, "this node has yet to catch up and become a voter")                                                   \
     X(BEHIND, "this node is still catching up, or its disk is full or stuck")                                          \
     X(UNSUPPORTED, "strict needs --reclaim on, on all members of the region")                                          \

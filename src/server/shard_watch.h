@@ -8,8 +8,8 @@
  *      or the last report names. So it finds nodes that are not in its file, and no dead address delays it.
  *  (3) A report with a better primary_state, or any usable one while the source is silent, makes its sender the source.
  *  (4) An empty node has no data directory to vouch for its ranges, so it checks them with the other shards. It is not
- *      ready until each of them has answered, or has had 700 ms to; nor while one has only contradicted the file. That
- *      lasts until a node of that shard agrees.
+ *      ready until each of them has answered, or has had 700 ms to; nor while one has only contradicted the file, or
+ *      refused the link. That lasts until a node of that shard agrees.
  *  (5) A node that steps down is not ready either.
  *
  * One thread. */

@@ -32,8 +32,9 @@ void region_review(struct node *n, const struct peer_link *l)
 {
     struct member *m = &n->members.members[l->member];
     if (m->status_link != l->id || (l->options & OPTION_STRICT && l->votes.report.token == 0)) return;
-    const bool is_foreign = strcmp(m->status.region, n->status.region) != 0 &&
-                            l->votes.report.region != electorate_configuration(n, 0)->region;
+    const bool has_same_name = strcmp(m->status.region, n->status.region) == 0;
+    if (has_same_name) m->coordination.local_epoch = m->epoch + 1;
+    const bool is_foreign = !has_same_name && l->votes.report.region != electorate_configuration(n, 0)->region;
     if (is_foreign == m->coordination.is_foreign) return;
     m->coordination.is_foreign = is_foreign;
     staging_request(n, RECORD_MEMBERS);

@@ -11,7 +11,7 @@
 struct timekeeper {
     int64_t wall_lead_ms, steady_lead_ms, lead_ms; /* of the wall clock, the steady clock and the time */
     int64_t previous_lead_ms;                      /* of the steady clock, before a jump that has lasted */
-    uint64_t followed_ms;                          /* when the steady clock last followed the wall clock */
+    uint64_t followed_ms; /* when the steady clock last followed the wall clock, or that jumped far */
     uint64_t steady_since_ms, paused_ms;
     bool has_started, is_outvoted, is_confirmed;
     struct view_clock status;
@@ -44,6 +44,7 @@ void timekeeper_advance(struct node *n, uint64_t wall_ms)
     const int64_t lead_ms = (int64_t)(wall_ms - n->now_ms);
     if (!t->has_started) t->steady_lead_ms = t->previous_lead_ms = lead_ms;
     if (!agree(lead_ms, t->wall_lead_ms)) n->wake.tick_ms = 0; /* evaluate the jump in this step */
+    if (llabs(lead_ms - t->wall_lead_ms) > SKEW_MS_MAX) t->followed_ms = n->now_ms;
     t->has_started = true;
     t->wall_lead_ms = lead_ms;
     if (agree(lead_ms, t->steady_lead_ms)) {

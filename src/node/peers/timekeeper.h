@@ -2,7 +2,7 @@
 /* timekeeper: decides the node's time, by which keys, holds, periods and rate limits end. Private to src/node.
  *
  * The time is the node's steady clock, unless that is over CLOCK_TOLERANCE_MS from the median of its own and its peers'
- * steady clocks. It is then that median. So one wrong clock has no effect, and neither has a brief jump of all clocks.
+ * steady clocks. It is then that median. So a minority of wrong clocks has no effect, nor has a brief jump of all.
  *
  *  (1) The steady clock is the wall clock without its jumps. It goes by elapsed time until a jump has lasted for
  *      JUMP_HOLD_MS, unless the jump is a correction: it returns to the previous time, or to that of the peers.

@@ -9,9 +9,8 @@
 struct acceptor {
     struct acceptor_state state;
     uint64_t reserved; /* rule (7) */
-    enum format_version layout;
-    enum format_version format; /* of the latest identity record */
-    bool is_used;
+    bool is_used, is_journaled;
+    bool has_format_6; /* the latest identity record says so */
 };
 
 const struct acceptor_state *acceptor_state(const struct node *n)
@@ -20,17 +19,16 @@ const struct acceptor_state *acceptor_state(const struct node *n)
 }
 
 /* The identity record announces the format version that has this kind of record. */
-void acceptor_journal(struct node *n, enum format_version layout)
+void acceptor_journal(struct node *n)
 {
     struct acceptor *a = n->acceptor;
-    if (!a->is_used) layout = FORMAT_6; /* FORMAT_5 implies clients, as it did in release 0.6.0 */
-    if (layout > a->layout) a->layout = layout;
-    const enum format_version format = acceptor_format(n);
-    if (format != a->format) staging_request(n, RECORD_IDENTITY);
-    if (format != a->format && format == FORMAT_6 && !n->has_new_id)
-        node_notice(n, NOTICE_FORMAT_UPGRADED, n->name, format, "");
-    a->format = format;
-    staging_request(n, format == FORMAT_BASE ? RECORD_MEMBERS : RECORD_ACCEPTOR);
+    a->is_journaled = true;
+    if (a->is_used && !a->has_format_6) {
+        staging_request(n, RECORD_IDENTITY);
+        if (!n->has_new_id && n->started) node_notice(n, NOTICE_FORMAT_UPGRADED, n->name, FORMAT_6, "");
+    }
+    a->has_format_6 = a->is_used;
+    staging_request(n, a->is_used ? RECORD_ACCEPTOR : RECORD_MEMBERS);
 }
 
 static bool is_later_ballot(uint64_t number, uint64_t other)
@@ -41,27 +39,13 @@ static bool is_later_ballot(uint64_t number, uint64_t other)
 static void raise_promise(struct node *n, uint64_t number)
 {
     struct acceptor_state *state = &n->acceptor->state;
-    if (is_later_ballot(number, state->promised)) acceptor_journal(n, FORMAT_5);
+    if (is_later_ballot(number, state->promised)) acceptor_journal(n);
     if (number > state->promised) state->promised = number;
 }
 
 void acceptor_promise(struct node *n, uint64_t number)
 {
     REQUIRE(number > n->acceptor->state.promised); /* rule (1) */
-    raise_promise(n, number);
-}
-
-static void take_value(struct node *n, uint64_t number, const struct writes *writes, const struct configuration *next)
-{
-    struct acceptor_state *state = &n->acceptor->state;
-    REQUIRE(next->number == 0 || !writes->bytes);
-    if (writes->bytes || is_later_ballot(number, state->accepted)) acceptor_journal(n, FORMAT_5);
-    if (next->number > 0) acceptor_journal(n, FORMAT_6);
-    const uint32_t forced_out = configuration_id(next) == configuration_id(&state->next) ? state->next.forced_out : 0;
-    state->accepted = number;
-    writes_set(&state->writes, writes);
-    state->next = *next;
-    state->next.forced_out |= forced_out;
     raise_promise(n, number);
 }
 
@@ -73,7 +57,15 @@ void acceptor_accept(struct node *n, uint64_t number, const struct frontier *flo
     REQUIRE(a->reserved == 0 || !writes->bytes || writes->replica == n->own); /* rule (7) */
     acceptor_step(n);
     frontier_raise(n, &a->state.floor, floor);
-    take_value(n, number, writes, next);
+    REQUIRE(next->number == 0 || !writes->bytes);
+    if (writes->bytes || is_later_ballot(number, a->state.accepted) || next->number > 0) acceptor_journal(n);
+    const uint32_t forced_out =
+        configuration_id(next) == configuration_id(&a->state.next) ? a->state.next.forced_out : 0;
+    a->state.accepted = number;
+    writes_set(&a->state.writes, writes);
+    a->state.next = *next;
+    a->state.next.forced_out |= forced_out;
+    raise_promise(n, number);
 }
 
 void acceptor_clear_value(struct node *n)
@@ -83,16 +75,16 @@ void acceptor_clear_value(struct node *n)
     a->state.accepted = 0;
     a->state.next = (struct configuration){ 0 };
     writes_set(&a->state.writes, NULL);
-    if (a->layout > FORMAT_BASE) acceptor_journal(n, a->layout);
+    if (a->is_journaled) acceptor_journal(n);
 }
 
 void acceptor_force_out(struct node *n, uint64_t name_hash)
 {
     struct configuration *next = &n->acceptor->state.next;
     const uint32_t seat = configuration_find(next, name_hash);
-    if (seat == SEAT_NONE) return;
+    if (seat == SEAT_NONE || next->forced_out >> seat & 1) return;
     next->forced_out |= 1u << seat;
-    acceptor_journal(n, FORMAT_6);
+    acceptor_journal(n);
 }
 
 uint64_t acceptor_persist(struct node *n)
@@ -148,14 +140,14 @@ void acceptor_set_used(struct node *n, bool is_used)
     n->acceptor->is_used = is_used;
 }
 
-enum format_version acceptor_layout(const struct node *n)
+bool acceptor_is_journaled(const struct node *n)
 {
-    return n->acceptor->layout;
+    return n->acceptor->is_journaled;
 }
 
 enum format_version acceptor_format(const struct node *n)
 {
-    return n->acceptor->layout == FORMAT_6 && !acceptor_is_used(n) ? FORMAT_BASE : n->acceptor->layout;
+    return acceptor_is_used(n) ? FORMAT_6 : FORMAT_BASE;
 }
 
 void acceptor_write(const struct node *n, struct buffer *out)
@@ -175,8 +167,9 @@ enum err acceptor_recover(struct node *n, struct reader *r, const struct configu
     state->next = next ? *next : (struct configuration){ 0 };
     state->promised = reader_u64(r);
     state->accepted = reader_u64(r);
-    if (next || a->layout == FORMAT_BASE) a->layout = next ? FORMAT_6 : FORMAT_5;
-    a->format = acceptor_format(n);
+    a->is_journaled = true;
+    a->has_format_6 = next && a->is_used;
+    a->is_used |= !next; /* format 5 was written only for clients */
     if (r->failed || state->accepted > state->promised || state->promised > NUMBER_MAX) return ERR_CORRUPT;
     if (writes_read(n, reader_bytes(r, reader_left(r)), &state->writes)) return ERR_OK;
     return n->failed ? ERR_NOMEM : ERR_CORRUPT;
@@ -192,13 +185,7 @@ void acceptor_discard(struct node *n)
 {
     REQUIRE(!n->started);
     acceptor_state_release(&n->acceptor->state);
-    *n->acceptor = (struct acceptor){ .layout = FORMAT_BASE, .format = FORMAT_BASE };
-}
-
-static void init(struct node *n, const struct node_options *options)
-{
-    (void)options;
-    n->acceptor->layout = n->acceptor->format = FORMAT_BASE;
+    *n->acceptor = (struct acceptor){ 0 };
 }
 
 static void release(struct node *n)
@@ -211,13 +198,9 @@ static const char *check(const struct node *n)
     const struct acceptor *a = n->acceptor;
     if (a->state.accepted > a->state.promised) return "acceptor.h (2): what it has accepted, it has promised";
     if (!frontier_is_reached(n, &a->state.floor)) return "acceptor.h (3), (5): the node holds the floor";
-    if (a->state.writes.bytes && a->layout < FORMAT_5) return "acceptor.h (4): accepted writes are journaled";
-    if (a->state.promised >= TURNS_PER_BALLOT && a->layout < FORMAT_5) return "acceptor.h (4): a ballot is journaled";
-    if (a->state.next.number > 0 && a->layout < FORMAT_6) return "acceptor.h (4): a stop is journaled";
+    if (a->state.promised >= TURNS_PER_BALLOT && !a->is_journaled) return "acceptor.h (4): a vote is journaled";
     if (n->commits.proposed > 0 && a->reserved == 0) return "acceptor.h (7): it is reserved while writes are proposed";
     return NULL;
 }
 
-const struct node_part acceptor_part = {
-    .size = sizeof(struct acceptor), .init = init, .release = release, .check = check
-};
+const struct node_part acceptor_part = { .size = sizeof(struct acceptor), .release = release, .check = check };

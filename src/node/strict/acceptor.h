@@ -65,14 +65,13 @@ void acceptor_reset_floor(struct node *n);
 /* Whether a client has ever sent the region a strict command. The format version depends on it. */
 bool acceptor_is_used(const struct node *n);
 void acceptor_set_used(struct node *n, bool is_used); /* for electorate.h */
-/* What the journal has, or is about to have: nothing (FORMAT_BASE), RECORD_ACCEPTOR (FORMAT_5), or in its place the
- * record of voters_record.h (FORMAT_6). */
-enum format_version acceptor_layout(const struct node *n);
+/* Whether the journal has, or is about to have, the record of voters_record.h. */
+bool acceptor_is_journaled(const struct node *n);
 /* The format version that this needs. */
 enum format_version acceptor_format(const struct node *n);
-/* Has the state written, in at least this layout. */
-void acceptor_journal(struct node *n, enum format_version layout);
-/* RECORD_ACCEPTOR, which is also the end of the other record. Only that one has `next`; otherwise it is NULL. */
+/* Has that record written. */
+void acceptor_journal(struct node *n);
+/* The end of that record. In format 5 it was RECORD_ACCEPTOR, for which `next` is NULL. */
 void acceptor_write(const struct node *n, struct buffer *out);
 MUST_USE enum err acceptor_recover(struct node *n, struct reader *r, const struct configuration *next);
 /* During recovery: drops all that was recovered. */

@@ -59,9 +59,10 @@ static void announce(struct node *n, struct peer_link *l)
 {
     const struct announcer *a = n->announcer;
     const struct configuration *c;
+    const struct member *m = &n->members.members[l->member];
     struct buffer body = { 0 };
     buffer_u8(&body, VOTE_ANNOUNCE);
-    buffer_u32(&body, a->own.flags);
+    buffer_u32(&body, a->own.flags | (m->coordination.local_epoch == m->epoch + 1 ? REPORT_SAME_REGION : 0));
     buffer_u64(&body, a->own.token);
     for (uint32_t i = 0; (c = electorate_configuration(n, i)) != NULL; i++) configuration_write(c, &body);
     node_send_body(n, l, FRAME_VOTE, &body);
@@ -101,7 +102,7 @@ void announcer_receive(struct node *n, struct peer_link *l, struct bytes body)
     n->announcer->peers_version++;
     n->view_version++;
     electorate_step(n, false); /* the region may have been renamed */
-    if (report.flags & REPORT_USED) electorate_note_use(n, report.region);
+    if (report.flags & REPORT_USED) electorate_note_use(n, report.region, report.flags & REPORT_SAME_REGION);
     region_review(n, l);
 }
 

@@ -16,11 +16,11 @@ struct electorate {
     uint64_t recovered_name; /* the hash of the name in the journal */
 };
 
-static void note_change(struct node *n, enum format_version layout)
+static void note_change(struct node *n)
 {
     n->electorate->version++;
     n->view_version++;
-    acceptor_journal(n, layout);
+    acceptor_journal(n);
 }
 
 static bool is_member(const struct node *n, uint64_t name_hash)
@@ -60,6 +60,10 @@ static void review_voters(struct node *n)
 {
     struct electorate *e = n->electorate;
     const bool is_founding = !has_voters(n, &e->current);
+    const uint32_t forgotten = e->current.forced_out & electorate_gone(n, &e->current);
+    for (uint32_t i = 0; forgotten >> i != 0; i++) { /* the stop may have arrived after the operator's command */
+        if (forgotten >> i & 1) acceptor_force_out(n, e->current.seats[i].name_hash);
+    }
     n->view_version += is_founding != e->is_founding;
     e->is_founding = is_founding;
     e->view_version = view_version_of(n);
@@ -90,7 +94,7 @@ static void change_region(struct node *n, uint64_t region)
     e->current = e->latest;
     e->current_id = e->latest_id = configuration_id(&e->current);
     acceptor_clear_value(n);
-    note_change(n, FORMAT_6);
+    note_change(n);
     FOR_EACH_PEER (n, l) region_review(n, l);
     review_voters(n);
 }
@@ -100,7 +104,7 @@ static void install(struct node *n)
 {
     struct electorate *e = n->electorate;
     if (acceptor_is_reserved(n) || !configuration_merge(&e->current, &e->latest)) return;
-    note_change(n, FORMAT_6);
+    note_change(n);
     review_voters(n);
     if (e->current_id == e->latest_id) return;
     e->current_id = e->latest_id;
@@ -149,7 +153,7 @@ void electorate_learn(struct node *n, const struct configuration *c)
     if (c->number == 0) return;
     if (c->region != e->current.region) {
         struct configuration *known = find_foreign(n, c->region);
-        if (known && configuration_merge(known, c)) note_change(n, FORMAT_6);
+        if (known && configuration_merge(known, c)) note_change(n);
     } else if (configuration_merge(&e->latest, c)) {
         e->latest_id = configuration_id(&e->latest);
         install(n);
@@ -207,22 +211,28 @@ const struct configuration *electorate_destination(const struct node *n)
     return find_known(n, n->electorate->named_region);
 }
 
-bool electorate_is_merging(const struct node *n)
+/* Release 0.7.0 does not vote with a moving node. */
+bool electorate_cannot_move(const struct node *n)
 {
+    if (!electorate_is_moving(n)) return false;
+    FOR_EACH_PEER (n, l) {
+        if (l->options != 0 && !(l->options & OPTION_CLOCK)) return true;
+    }
     const struct configuration *c = electorate_destination(n);
     return c && !configuration_is_forward(c) && has_voters(n, c);
 }
 
-/* A node without a disk, or one that has missed the first use, learns only from its seat that it is moving. */
-void electorate_note_use(struct node *n, uint64_t region)
+/* A node without a disk, or one that has missed the first use, learns only from a peer that it is moving. */
+void electorate_note_use(struct node *n, uint64_t region, bool was_member)
 {
     const struct electorate *e = n->electorate;
     const struct configuration *c = e->is_founding && !electorate_is_moving(n) ? find_known(n, region) : NULL;
     const uint32_t seat = c ? configuration_find(c, e->own.name_hash) : SEAT_NONE;
-    if (seat != SEAT_NONE && !(c->forced_out >> seat & 1) && !acceptor_is_reserved(n)) change_region(n, region);
+    if (c && (seat != SEAT_NONE ? !(c->forced_out >> seat & 1) : was_member) && !acceptor_is_reserved(n))
+        change_region(n, region);
     if (region != e->current.region || acceptor_is_used(n)) return;
     acceptor_set_used(n, true);
-    note_change(n, FORMAT_5);
+    note_change(n);
 }
 
 uint64_t electorate_version(const struct node *n)
@@ -277,7 +287,6 @@ void electorate_discard(struct node *n)
 void electorate_finish_recovery(struct node *n, enum directory_state directory)
 {
     struct electorate *e = n->electorate;
-    if (acceptor_layout(n) == FORMAT_5) acceptor_set_used(n, true);
     e->latest = e->current;
     e->current_id = e->latest_id = configuration_id(&e->current);
     const bool is_bound = acceptor_is_used(n) && directory != DIRECTORY_RESTORED;
@@ -286,7 +295,7 @@ void electorate_finish_recovery(struct node *n, enum directory_state directory)
     if (moves) change_region(n, e->named_region);
     if (was_renamed || moves || directory != DIRECTORY_INTACT) {
         e->own.token = n->incarnation_id;
-        if (acceptor_layout(n) == FORMAT_6) note_change(n, FORMAT_6);
+        if (acceptor_is_journaled(n)) note_change(n);
     }
     review_voters(n);
 }
@@ -312,7 +321,7 @@ static const char *check(const struct node *n)
     if (e->current_id != configuration_id(&e->current)) return "electorate.h (2): the ID is that of the voters";
     if (next->number != 0 && next->number <= e->current.number)
         return "electorate.h (3): no accepted stop is left from an earlier configuration";
-    if ((e->current.number > 0 || e->foreign_count > 0) && acceptor_layout(n) != FORMAT_6)
+    if ((e->current.number > 0 || e->foreign_count > 0) && !acceptor_is_journaled(n))
         return "electorate.h (4), (5): configurations are journaled";
     if (e->current.number == 0 && !e->is_founding) return "electorate.h (6): members vote until there are voters";
     return NULL;

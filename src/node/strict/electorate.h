@@ -53,12 +53,13 @@ void electorate_force_out(struct node *n, uint64_t name_hash);
 
 /* Whether the member votes in the same region as this node, as far as is known. */
 bool electorate_includes(const struct node *n, const struct member *m);
-/* Rule (7). A node is merging if the region to which it moves already has voters. */
+/* Rule (7). It cannot move if the new region already has voters, or a peer is too old. */
 bool electorate_is_moving(const struct node *n);
-bool electorate_is_merging(const struct node *n);
+bool electorate_cannot_move(const struct node *n);
 
-/* That region has had a strict client. For the node's own, this sets acceptor_is_used and has it announced. */
-void electorate_note_use(struct node *n, uint64_t region);
+/* That region has had a strict client. For the node's own, this sets acceptor_is_used and has it announced.
+ * was_member: a peer has known this node as one of its members. */
+void electorate_note_use(struct node *n, uint64_t region, bool was_member);
 /* Rises with each change of a configuration, and at the first use. */
 uint64_t electorate_version(const struct node *n);
 /* Whether the region's configuration is on this node's disk. */

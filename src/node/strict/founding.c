@@ -38,10 +38,22 @@ static bool has_heard_members(const struct node *n, uint64_t since_ms)
     return true;
 }
 
+/* An address that does not answer may belong to a member from before the start that --peers does not name. */
+static bool has_unlisted_member(const struct node *n)
+{
+    FOR_EACH_MEMBER (n, m) {
+        bool is_listed = m->added_ms > 0 || m->link != 0;
+        for (uint32_t i = 0; i < n->members.contacts_count; i++)
+            is_listed |= n->members.contacts[i].is_seed && strcmp(n->members.contacts[i].address, m->name) == 0;
+        if (!is_listed) return true;
+    }
+    return false;
+}
+
 static bool has_met_peers(struct node *n)
 {
-    if (electorate_configuration(n, 0)->count > 1) return true;
-    return !has_unreached_peer(n) && has_heard_members(n, 1) && !pull_is_behind(n);
+    if (electorate_configuration(n, 0)->count != 1) return true;
+    return (!has_unreached_peer(n) || has_unlisted_member(n)) && has_heard_members(n, 1) && !pull_is_behind(n);
 }
 
 /* The members that are moving here count too, so that new nodes wait for them instead of founding a second region. */
@@ -81,9 +93,12 @@ bool founding_may_take_part(const struct node *n)
     return n->founding->has_reached_peers;
 }
 
-bool founding_awaits_nodes(const struct node *n, uint32_t intact)
+bool founding_awaits_nodes(const struct node *n, struct vote_count reachable)
 {
-    return intact > 0 ? !n->founding->has_met_peers : !n->founding->has_reached_peers || !has_heard_members(n, 0);
+    if (reachable.intact == 0) return !n->founding->has_reached_peers || !has_heard_members(n, 0);
+    const bool is_override =
+        acceptor_is_used(n) && vote_quorum_is_met(reachable) && !vote_quorum_is_majority(reachable);
+    return is_override ? !has_heard_members(n, 0) : !n->founding->has_met_peers;
 }
 
 const struct node_part founding_part = { .size = sizeof(struct founding) };

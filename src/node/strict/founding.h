@@ -6,13 +6,13 @@
  *  (2) None of them has a history in it, so every round needs all of them (vote_quorum.h). An accepted value outlasts a
  *      change of members. So no later electorate that shares a member can choose another first configuration.
  *  (3) A node takes part only once all its configured peers have answered.
- *  (4) Voters that have all lost their history may have an outdated configuration. So they also wait for those peers,
- *      and for all members of the region.
+ *  (4) A quorum that is no majority also waits for all members of the region, since one may have voted under another
+ *      name. Without an intact voter its configuration may be outdated, so it waits for the configured peers too.
  *  (5) A node that starts as the only voter first catches up with the configured peers that it has never met. */
 #ifndef QUIPU_NODE_STRICT_FOUNDING_H
 #define QUIPU_NODE_STRICT_FOUNDING_H
 
-#include "node/part.h"
+#include "node/strict/vote_quorum.h"
 
 /* Notices a change of members. Call in each step, before the functions below. */
 void founding_step(struct node *n, bool timed);
@@ -21,7 +21,7 @@ uint64_t founding_id(const struct node *n);   /* even, and not 0 */
 uint32_t founding_size(const struct node *n); /* including this node */
 /* Rule (3). */
 bool founding_may_take_part(const struct node *n);
-/* Rules (4) and (5), given the number of intact voters that the node reaches. */
-bool founding_awaits_nodes(const struct node *n, uint32_t intact);
+/* Rules (4) and (5), given the voters that the node reaches. */
+bool founding_awaits_nodes(const struct node *n, struct vote_count reachable);
 
 #endif

@@ -178,7 +178,18 @@ static bool has_refused(const struct node *n, const struct peer_link *l)
     return reply_of(n, l) == VOTE_REFUSE;
 }
 
-/* Rules (1), (5) and (7). Votes count only while their link lasts, since that tells the peer's token. */
+/* Rule (7). */
+static bool lacks_promise(const struct node *n)
+{
+    FOR_EACH_MEMBER (n, m) {
+        const struct peer_link *l = region_link(n, m);
+        if (electorate_includes(n, m) && !(l && has_voted(n, l)))
+            return n->proposer->phase == PHASE_PREPARE && acceptor_is_used(n);
+    }
+    return false;
+}
+
+/* Rules (1) and (5). Votes count only while their link lasts, since that tells the peer's token. */
 static bool collect_votes(struct node *n)
 {
     struct proposer *p = n->proposer;
@@ -186,15 +197,12 @@ static bool collect_votes(struct node *n)
     if (p->vote_append > n->commits.appended) commit_hurry(n, true);
     if (n->commits.published < p->writes_append) (void)early_release_publish(n); /* or its sync does that */
     if (n->commits.published < p->writes_append) return false;
-    bool awaits_promise = false;
     FOR_EACH_PEER (n, l) {
-        if (!takes_part(n, l)) continue;
-        vote_link_ask(n, l, &p->request);
-        awaits_promise |= p->phase == PHASE_PREPARE && !has_voted(n, l) && vote_quorum_is_responsive(n, l);
+        if (takes_part(n, l)) vote_link_ask(n, l, &p->request);
     }
     const bool is_synced = n->commits.synced >= p->vote_append;
     const struct vote_count votes = vote_quorum_count(n, electorate_voters(n), is_synced, has_voted);
-    if (!vote_quorum_is_met(votes) || (awaits_promise && !vote_quorum_is_majority(votes))) return false;
+    if (!vote_quorum_is_met(votes) || (!vote_quorum_is_majority(votes) && lacks_promise(n))) return false;
     const struct configuration *next = &p->request.next;
     return next->number == 0 || vote_quorum_is_met(vote_quorum_count(n, next, is_synced, has_voted));
 }

@@ -12,8 +12,7 @@
  *      stop in its configuration. The next one begins once a quorum of its voters has accepted the stop too, so that
  *      each of its quorums holds the floor.
  *  (6) Writes are sent only once a restart would find them, or take a new replica ID for another reason.
- *  (7) If the quorum is no majority, phase 1 also needs the other members that answer. One of them may have accepted a
- *      value under its former name. */
+ *  (7) If the quorum is no majority, phase 1 also needs the other members of the region (founding.h). */
 #ifndef QUIPU_NODE_STRICT_PROPOSER_H
 #define QUIPU_NODE_STRICT_PROPOSER_H
 

@@ -105,7 +105,7 @@ bool reconfiguration_can_found(const struct node *n)
 /* Rule (8). */
 static bool all_are_moving(const struct node *n)
 {
-    if (!electorate_is_moving(n) || electorate_is_merging(n)) return false;
+    if (!electorate_is_moving(n) || electorate_cannot_move(n)) return false;
     FOR_EACH_MEMBER (n, m) {
         if (!electorate_includes(n, m)) continue;
         const struct peer_link *l = region_link(n, m);

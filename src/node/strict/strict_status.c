@@ -19,6 +19,10 @@ static const char *find_warning(const struct node *n)
         return "votes in another region than its --region until all members there have the same one; to move it "
                "alone, run quipu leave and empty its data directory";
     if (!acceptor_is_used(n) || !membership_has_members(&n->members)) return NULL;
+    FOR_EACH_MEMBER (n, m) {
+        if (n->status.region[0] == '\0' && member_is_active(m) && m->coordination.is_foreign)
+            return "has no --region, but other members do; they vote separately, so both can grant the same credit";
+    }
     for (uint32_t i = 0; i < n->members.contacts_count; i++) {
         if (contact_is_configured(&n->members.contacts[i]) && !n->members.contacts[i].is_self) return NULL;
     }

@@ -122,9 +122,9 @@ static enum strict_refusal find_obstacle(const struct node *n)
     const struct vote_count count = vote_quorum_reachable(n, c);
     const bool has_quorum = c ? vote_quorum_is_met(count) : reconfiguration_can_found(n);
     if (!has_quorum && has_peer_without_votes(n)) return STRICT_UNSUPPORTED;
-    if (c && founding_awaits_nodes(n, count.intact)) return STRICT_UNHEARD;
+    if (c && founding_awaits_nodes(n, count)) return STRICT_UNHEARD;
     if (!has_quorum) return c ? STRICT_NO_MAJORITY : STRICT_NOT_FOUNDED;
-    if (electorate_is_merging(n)) return STRICT_MERGING;
+    if (electorate_cannot_move(n)) return STRICT_CANNOT_MOVE;
     if (!c || vote_quorum_own_standing(n, c) == STANDING_INTACT) return STRICT_ADMITTED;
     return c->count == VOTERS_MAX && announcer_own_report(n)->flags & REPORT_FIT ? STRICT_ADMITTED : STRICT_NOT_VOTER;
 }
@@ -176,7 +176,7 @@ static bool needs_probe(const struct node *n)
 static bool may_probe(const struct node *n)
 {
     const enum strict_refusal obstacle = find_obstacle(n);
-    if (obstacle == STRICT_ADMITTED || obstacle == STRICT_MERGING) return true;
+    if (obstacle == STRICT_ADMITTED || obstacle == STRICT_CANNOT_MOVE) return true;
     return obstacle == STRICT_NOT_VOTER && announcer_own_report(n)->flags & REPORT_FIT;
 }
 
@@ -191,7 +191,7 @@ static bool request_lock(struct node *n)
     if (!is_wanted) t->deadline_ms = 0;
     if (!is_wanted || atomic_load(&t->gate.turns.holders) > 0) return false;
     if (has_waiters(n) && !acceptor_is_used(n)) {
-        electorate_note_use(n, electorate_configuration(n, 0)->region);
+        electorate_note_use(n, electorate_configuration(n, 0)->region, false);
         announcer_step(n, false); /* before the request for the lock, so that no peer goes on without it */
     }
     if (!must_probe && is_unstable(n)) {

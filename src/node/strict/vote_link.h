@@ -29,6 +29,7 @@ enum vote_message {
 #define REPORT_DURABLE 8u  /* its configuration is on its disk */
 #define REPORT_USED 16u    /* acceptor_is_used */
 #define REPORT_DISK_FULL 64u
+#define REPORT_SAME_REGION 128u /* the receiver has been in its region, and has not left the cluster since */
 
 /* What a node announces about itself. */
 struct voter_report {

@@ -45,14 +45,14 @@ struct vote_count vote_quorum_count(const struct node *n, const struct configura
     return count;
 }
 
-bool vote_quorum_is_responsive(const struct node *n, const struct peer_link *l)
+static bool is_responsive(const struct node *n, const struct peer_link *l)
 {
     return !n->members.members[l->member].coordination.is_silent && !(l->votes.report.flags & REPORT_DISK_FULL);
 }
 
 struct vote_count vote_quorum_reachable(const struct node *n, const struct configuration *c)
 {
-    return vote_quorum_count(n, c, true, vote_quorum_is_responsive);
+    return vote_quorum_count(n, c, true, is_responsive);
 }
 
 bool vote_quorum_is_majority(struct vote_count count)

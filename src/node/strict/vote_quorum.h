@@ -27,9 +27,7 @@ enum standing vote_quorum_standing(const struct node *n, const struct configurat
 /* Counts the peers that pass the test. */
 struct vote_count vote_quorum_count(const struct node *n, const struct configuration *c, bool counts_self,
                                     peer_test *test);
-/* Whether the region lock has not found the peer silent, and its disk has room. */
-bool vote_quorum_is_responsive(const struct node *n, const struct peer_link *l);
-/* Counts this node, and those peers. */
+/* Counts this node, and the connected peers that the region lock has not found silent and whose disks have room. */
 struct vote_count vote_quorum_reachable(const struct node *n, const struct configuration *c);
 
 bool vote_quorum_is_majority(struct vote_count count); /* rules (1) and (2) */

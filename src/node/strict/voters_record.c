@@ -11,7 +11,7 @@
 
 static bool has_items(const struct node *n)
 {
-    return acceptor_layout(n) == FORMAT_6 && !acceptor_is_used(n);
+    return acceptor_is_journaled(n) && !acceptor_is_used(n);
 }
 
 void voters_record_write(const struct node *n, struct buffer *out)

@@ -6,13 +6,29 @@
 
 #define WALL_S 1700000000u /* the node's wall clock at monotonic time 0 */
 
-/* Sends one heartbeat from a peer whose clock is ahead_s ahead of the node's. */
+/* How far the node's time is ahead of its wall clock. */
+static int64_t correction_ms(const struct peer_fixture *s)
+{
+    const uint64_t wall_ms = WALL_S * UINT64_C(1000) + s->w.now_ms;
+    return (int64_t)(keyspace_time_us(node_keyspace(s->w.node), wall_ms * 1000, s->w.now_ms * 1000) / 1000 - wall_ms);
+}
+
+/* Sends one heartbeat from a peer of release 0.7.0, whose clock is ahead_s ahead of the node's. */
 static void beat(struct peer_fixture *s, const struct mock_link *l, int64_t ahead_s)
 {
     struct buffer token = { 0 };
     uint64_t wall_s = (uint64_t)((int64_t)(WALL_S + s->w.now_ms / 1000) + ahead_s);
     beat_write(&token, &(struct beat){ 5, wall_s });
     assert_ok(mock_send_buffer(&s->w, l, FRAME_PING, &token));
+}
+
+/* The reply to a heartbeat that the node sent age_ms ago. `report` may be NULL. */
+static void reply(struct peer_fixture *s, const struct mock_link *l, uint64_t age_ms, const struct clock_report *report)
+{
+    struct buffer body = { 0 };
+    beat_write(&body, &(struct beat){ (s->w.now_ms - age_ms) * 1000, WALL_S });
+    if (report) clock_report_write(&body, report);
+    assert_ok(mock_send_buffer(&s->w, l, FRAME_PONG, &body));
 }
 
 struct clocks {
@@ -24,7 +40,10 @@ struct clocks {
 static void beat_for_ms(struct peer_fixture *s, const struct clocks *c, uint64_t ms)
 {
     for (uint64_t end = s->w.now_ms + ms; s->w.now_ms < end;) {
-        for (uint32_t i = 0; i < c->count; i++) beat(s, c->links[i], c->ahead_s[i]);
+        for (uint32_t i = 0; i < c->count; i++) {
+            reply(s, c->links[i], 0, NULL);
+            beat(s, c->links[i], c->ahead_s[i]);
+        }
         assert_ok(mock_run_ms(&s->w, 500));
     }
 }
@@ -45,28 +64,28 @@ static void connect_three_peers(struct peer_fixture *s, struct clocks *c)
     for (uint8_t i = 0; i < 2; i++) assert_ok(mock_connect_peer(&s->w, names[i], (uint8_t)(4 + i), &c->links[1 + i]));
 }
 
-static void test_node_outvoted_on_the_time_refuses_ttls(void **state)
+static void test_node_outvoted_on_the_time_uses_that_of_its_peers(void **state)
 {
     (void)state;
     struct peer_fixture *s = peer_fixture_new();
     struct clocks c;
     connect_three_peers(s, &c);
-    c.ahead_s[0] = 59;
+    beat_for_ms(s, &c, 1000);
+    c.ahead_s[0] = 100;
     c.ahead_s[1] = 100;
     beat_for_ms(s, &c, 3000);
-    assert_ok(set_with_ttl(s));
+    assert_int_equal(correction_ms(s), 0); /* two of four are no majority */
     c.ahead_s[2] = 62;
     beat_for_ms(s, &c, 3000);
     assert_int_equal(s->w.notices[NOTICE_CLOCK_OFF], 1);
-    assert_string_equal(s->w.last[NOTICE_CLOCK_OFF].detail, "behind");
+    assert_string_equal(s->w.last[NOTICE_CLOCK_OFF].detail, "behind its peers, so the node uses their time");
     assert_in_range(s->w.last[NOTICE_CLOCK_OFF].number, 61, 62);
-    assert_in_range(-skew_ahead_ms(s->w.node), 61000, 62000);
-    assert_err(set_with_ttl(s), ERR_SKEWED);
-    assert_ok(count_one(&s->w, "ours")); /* other writes still work */
-    c.ahead_s[2] = -5;
-    beat_for_ms(s, &c, 500);
-    assert_int_equal(s->w.notices[NOTICE_CLOCK_RIGHT], 1);
+    assert_in_range(correction_ms(s), 61000, 62000);
     assert_ok(set_with_ttl(s));
+    c.ahead_s[1] = c.ahead_s[2] = 0;
+    beat_for_ms(s, &c, 1500);
+    assert_int_equal(s->w.notices[NOTICE_CLOCK_RIGHT], 1);
+    assert_int_equal(correction_ms(s), 0);
     peer_fixture_free(s);
 }
 
@@ -76,13 +95,14 @@ static void test_peers_that_disagree_prove_nothing(void **state)
     struct peer_fixture *s = peer_fixture_new();
     struct clocks c;
     connect_three_peers(s, &c);
+    beat_for_ms(s, &c, 1000);
     c.ahead_s[0] = -400000000;
     c.ahead_s[1] = 400000000;
     beat_for_ms(s, &c, 5000);
     c.count = 2; /* the third peer goes silent but still counts */
     beat_for_ms(s, &c, 5000);
     assert_int_equal(s->w.notices[NOTICE_CLOCK_OFF], 0);
-    assert_int_equal(skew_ahead_ms(s->w.node), 0);
+    assert_int_equal(correction_ms(s), 0);
     peer_fixture_free(s);
 }
 
@@ -115,28 +135,28 @@ static void test_an_echoed_token_gives_the_round_trip_time(void **state)
     peer_fixture_free(s);
 }
 
-/* A peer whose heartbeats and replies arrive delay_ms late. */
+/* A peer whose replies arrive delay_ms late. */
 struct remote {
     int64_t ahead_ms;
     uint64_t delay_ms;
 };
 
-static void send_beat(struct peer_fixture *s, enum frame_kind kind, struct beat beat)
-{
-    struct buffer token = { 0 };
-    beat_write(&token, &beat);
-    assert_ok(mock_send_buffer(&s->w, s->good, kind, &token));
-}
-
-/* The reply comes 450 ms before the peer's own heartbeat, which is the worst case for the bound on the delay. */
 static void exchange_for_ms(struct peer_fixture *s, struct remote peer, uint64_t ms)
 {
     for (uint64_t end = s->w.now_ms + ms; s->w.now_ms < end;) {
-        send_beat(s, FRAME_PONG, (struct beat){ (s->w.now_ms - peer.delay_ms) * 1000, WALL_S });
-        assert_ok(mock_run_ms(&s->w, 450));
-        const int64_t wall_ms = (int64_t)(WALL_S * 1000ull + s->w.now_ms - peer.delay_ms) + peer.ahead_ms;
-        send_beat(s, FRAME_PING, (struct beat){ 5, (uint64_t)wall_ms / 1000 });
-        assert_ok(mock_run_ms(&s->w, 50));
+        const uint64_t time_ms = WALL_S * UINT64_C(1000) + s->w.now_ms - peer.delay_ms + (uint64_t)peer.ahead_ms;
+        reply(s, s->good, peer.delay_ms, &(struct clock_report){ time_ms, time_ms, true });
+        assert_ok(mock_run_ms(&s->w, 500));
+    }
+}
+
+/* Two peers of this release report the same clock. */
+static void report_for_ms(struct peer_fixture *s, const struct mock_link *other, int64_t ahead_ms, uint64_t ms)
+{
+    for (uint64_t end = s->w.now_ms + ms; s->w.now_ms < end;) {
+        const uint64_t time_ms = WALL_S * UINT64_C(1000) + s->w.now_ms + (uint64_t)ahead_ms;
+        reply(s, other, 0, &(struct clock_report){ time_ms, time_ms, true });
+        exchange_for_ms(s, (struct remote){ .ahead_ms = ahead_ms }, 500);
     }
 }
 
@@ -145,19 +165,18 @@ static void test_two_seconds_cause_a_warning_and_one_does_not(void **state)
     (void)state;
     static const int64_t offsets_ms[] = { 0, 1000, -1000, 2000, -2000, 30000, -30000 };
     for (size_t i = 0; i < sizeof offsets_ms / sizeof *offsets_ms; i++) {
-        for (uint64_t phase_ms = 1; phase_ms < 500; phase_ms += 83) {
-            struct peer_fixture *s = peer_fixture_new();
-            const bool is_skewed = llabs(offsets_ms[i]) >= 2000;
-            assert_ok(mock_run_ms(&s->w, phase_ms));
-            exchange_for_ms(s, (struct remote){ .ahead_ms = offsets_ms[i] }, 5000);
-            assert_int_equal(s->w.notices[NOTICE_CLOCK_SKEWED], is_skewed);
-            assert_true(llabs(drift_ahead_ms(s->w.node) + (is_skewed ? offsets_ms[i] : 0)) <= 300);
-            assert_ok(set_with_ttl(s));
-            exchange_for_ms(s, (struct remote){ 0 }, 5000);
-            assert_int_equal(s->w.notices[NOTICE_CLOCK_ALIGNED], is_skewed);
-            assert_int_equal(drift_ahead_ms(s->w.node), 0);
-            peer_fixture_free(s);
-        }
+        struct peer_fixture *s = peer_fixture_new();
+        struct mock_link *other;
+        const bool is_skewed = llabs(offsets_ms[i]) >= 2000;
+        assert_ok(mock_connect_peer(&s->w, "x:1", 4, &other));
+        report_for_ms(s, other, offsets_ms[i], 5000);
+        assert_int_equal(s->w.notices[NOTICE_CLOCK_SKEWED], is_skewed);
+        assert_int_equal(correction_ms(s), is_skewed ? offsets_ms[i] : 0);
+        assert_ok(set_with_ttl(s));
+        report_for_ms(s, other, 0, 5000);
+        assert_int_equal(s->w.notices[NOTICE_CLOCK_ALIGNED], is_skewed);
+        assert_int_equal(correction_ms(s), 0);
+        peer_fixture_free(s);
     }
 }
 
@@ -173,7 +192,7 @@ static void test_a_slow_link_is_not_taken_for_skew(void **state)
     assert_ok(mock_run_ms(&s->w, 100));
     exchange_for_ms(s, (struct remote){ 0 }, 5000);
     assert_int_equal(s->w.notices[NOTICE_CLOCK_SKEWED], 0);
-    exchange_for_ms(s, (struct remote){ .ahead_ms = -30000, .delay_ms = 8000 }, 5000);
+    exchange_for_ms(s, (struct remote){ .ahead_ms = 30000, .delay_ms = 8000 }, 5000);
     assert_int_equal(s->w.notices[NOTICE_CLOCK_SKEWED], 1);
     peer_fixture_free(s);
 }
@@ -204,7 +223,7 @@ static void test_round_trips_under_load_do_not_make_a_peer_distant(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_node_outvoted_on_the_time_refuses_ttls),
+        cmocka_unit_test(test_node_outvoted_on_the_time_uses_that_of_its_peers),
         cmocka_unit_test(test_peers_that_disagree_prove_nothing),
         cmocka_unit_test(test_delayed_heartbeats_do_not_indicate_skew),
         cmocka_unit_test(test_two_seconds_cause_a_warning_and_one_does_not),

@@ -16,7 +16,12 @@ static enum err expire(struct sim *s, uint32_t node, const char *counter, uint64
 
 static bool is_skewed(struct sim *s, uint32_t node)
 {
-    return skew_status(sim_node(s, node)).is_off;
+    return timekeeper_status(sim_node(s, node)).is_off;
+}
+
+static bool has_time_of(struct sim *s, uint32_t node, uint32_t right_node)
+{
+    return llabs((int64_t)(sim_expiry_clock_ms(s, node) - sim_wall_ms(s, right_node))) < 100;
 }
 
 /* Node 1 adds 200 to `quota` and node 0 adds 1. Node 0 then sets the TTL, unless it is 0. */
@@ -124,7 +129,7 @@ static void test_absolute_expiry_with_a_fast_clock_deletes_nothing(void **state)
     assert_ok(sim_add(s, 0, "another", 1));
     sim_run_ms(s, 2000);
     assert_int_equal(sim_value(s, 1, "quota"), 201);
-    assert_err(err, ERR_SKEWED);
+    assert_ok(err);
     sim_free(s);
 }
 
@@ -143,7 +148,7 @@ static void test_skewed_node_stays_skewed_when_isolated(void **state)
     sim_heal_all(s);
     sim_run_ms(s, 60000);
     assert_int_equal(sim_value(s, 1, "quota"), 201);
-    assert_err(err, ERR_SKEWED);
+    assert_ok(err);
     sim_free(s);
 }
 
@@ -208,7 +213,7 @@ static void test_node_uses_the_wall_clock_after_a_suspend(void **state)
     hypervisor_stops(s, 0);
     sim_run_ms(s, 300000);
     hypervisor_resumes(s, 0, 0);
-    sim_run_ms(s, 60000);
+    sim_run_ms(s, JUMP_HOLD_MS + 1000);
     assert_ok(sim_add(s, 0, "quota", 1));
     assert_ok(sim_add(s, 0, "another", 1));
     const enum err err = expire(s, 0, "another", 24 * AN_HOUR_MS);
@@ -352,7 +357,7 @@ static void test_stale_heartbeats_are_ignored_after_a_suspend(void **state)
     sim_resume(s, 0);
     sim_run_ms(s, 1);
     isolate(s, 0);
-    sim_run_ms(s, 60000);
+    sim_run_ms(s, JUMP_HOLD_MS + 1000);
     assert_ok(sim_add(s, 0, "quota", 1));
     assert_ok(sim_add(s, 0, "another", 1));
     const enum err err = expire(s, 0, "another", 24 * AN_HOUR_MS);
@@ -606,7 +611,7 @@ static void test_a_peer_that_is_down_is_waited_for_once(void **state)
 
 /* A hypervisor freezes one of two machines and its clocks for five minutes, and they are never corrected. The other
  * node must be unaffected. */
-static void test_of_two_nodes_only_the_frozen_one_refuses_ttls(void **state)
+static void test_of_two_nodes_the_frozen_one_takes_the_time_of_the_other(void **state)
 {
     (void)state;
     struct sim *s = cluster(2);
@@ -616,8 +621,9 @@ static void test_of_two_nodes_only_the_frozen_one_refuses_ttls(void **state)
     hypervisor_resumes(s, 1, 300000);
     sim_run_ms(s, 60000);
     for (uint32_t i = 2; i-- > 0;) {
-        const enum err err = expire(s, i, "quota", 60000);
-        assert_err(err, i == 0 ? ERR_OK : ERR_SKEWED);
+        assert_int_equal(is_skewed(s, i), i == 1);
+        assert_true(has_time_of(s, i, 0));
+        assert_ok(expire(s, i, "quota", 60000));
     }
     sim_free(s);
 }
@@ -690,26 +696,26 @@ static void test_a_paused_node_does_not_revive_an_expired_key(void **state)
 {
     (void)state;
     stopped_by_hypervisor(3);
-    stopped_by_hypervisor(2); /* one peer cannot correct the clock */
+    stopped_by_hypervisor(2);
 }
 
-/* With no peer to contradict it, the new time applies at once, not at the next heartbeat. */
-static void test_single_node_follows_a_clock_change_at_once(void **state)
+static void test_single_node_follows_a_clock_change_that_lasts(void **state)
 {
     (void)state;
     struct sim *s = cluster(1);
     assert_ok(sim_add(s, 0, "quota", 3));
-    change(s, 0, "quota", &(struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 60000 });
+    change(s, 0, "quota", &(struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = AN_HOUR_MS });
     sim_run_ms(s, 2010);
     sim_wall_offset(s, 0, AN_HOUR_MS);
     assert_ok(sim_add(s, 0, "another", 1));
-    sim_run_ms(s, 20);
+    sim_run_ms(s, JUMP_HOLD_MS - 1000);
+    assert_int_equal(sim_value(s, 0, "quota"), 3);
+    sim_run_ms(s, 2000);
     assert_int_equal(sim_value(s, 0, "quota"), 0);
     sim_free(s);
 }
 
-/* Only a node whose clock agreed earlier can conclude that the other one is wrong. */
-static void test_of_two_nodes_the_one_that_starts_with_a_fast_clock_refuses_ttls(void **state)
+static void test_of_two_nodes_the_one_that_starts_with_a_fast_clock_is_corrected(void **state)
 {
     (void)state;
     struct sim *s = cluster(2);
@@ -719,21 +725,22 @@ static void test_of_two_nodes_the_one_that_starts_with_a_fast_clock_refuses_ttls
     sim_wall_offset(s, 1, 2 * AN_HOUR_MS);
     sim_start(s, 1);
     sim_run_ms(s, 10000);
-    assert_err(expire(s, 1, "quota", 60000), ERR_SKEWED);
+    assert_true(has_time_of(s, 1, 0));
+    assert_ok(expire(s, 1, "quota", 60000));
     sim_free(s);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_single_node_follows_a_clock_change_at_once),
-        cmocka_unit_test(test_of_two_nodes_the_one_that_starts_with_a_fast_clock_refuses_ttls),
+        cmocka_unit_test(test_single_node_follows_a_clock_change_that_lasts),
+        cmocka_unit_test(test_of_two_nodes_the_one_that_starts_with_a_fast_clock_is_corrected),
         cmocka_unit_test(test_a_paused_node_does_not_revive_an_expired_key),
         cmocka_unit_test(test_node_on_its_peers_time_follows_their_ttls),
         cmocka_unit_test(test_clock_jump_during_a_partition_is_detected),
         cmocka_unit_test(test_hanging_peer_does_not_block_ttls),
         cmocka_unit_test(test_a_peer_that_is_down_is_waited_for_once),
-        cmocka_unit_test(test_of_two_nodes_only_the_frozen_one_refuses_ttls),
+        cmocka_unit_test(test_of_two_nodes_the_frozen_one_takes_the_time_of_the_other),
         cmocka_unit_test(test_stale_heartbeats_are_ignored_after_a_pause),
         cmocka_unit_test(test_briefly_connected_member_revives_no_deleted_key),
         cmocka_unit_test(test_node_that_starts_first_with_a_slow_clock_keeps_increments),

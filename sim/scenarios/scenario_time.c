@@ -1,0 +1,125 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* SIM-14b: the time that clients see is compared with the true time, while clocks are wrong. */
+#include "keyspace/change.h"
+#include "node/peers/timekeeper.h"
+#include "sim/scenarios/scenario_common.h"
+#include "sim/world/lifecycle.h"
+#include "sim/world/world.h"
+
+#include <stdlib.h>
+
+#define ERROR_MS_MAX 50
+#define CONNECT_MS 5000u
+
+static struct sim *start(uint64_t seed, struct tally *tally, uint32_t nodes)
+{
+    struct sim *s = scenario_begin(
+        &(struct sim_options){ .seed = seed, .nodes = nodes, .backoff_ms_max = 1000, .unchecked = true }, tally);
+    sim_run_ms(s, CONNECT_MS);
+    return s;
+}
+
+/* From 3 s to about three years, in either direction. */
+static int64_t draw_offset_ms(struct sim *s)
+{
+    const int64_t ms = INT64_C(3000) << sim_random(s, 26);
+    return sim_random(s, 2) == 0 ? ms : -ms;
+}
+
+/* For that long, every node serves, and its time is ahead_ms ahead of the true time. */
+static void expect_time(struct sim *s, int64_t ahead_ms, uint32_t ms, const char *what)
+{
+    for (const uint64_t end_ms = s->now_ms + ms; s->now_ms < end_ms; sim_run_ms(s, 1 + sim_random(s, 200))) {
+        for (uint32_t i = 0; i < s->options.nodes; i++) {
+            const int64_t true_ms = (int64_t)sim_wall_ms(s, i) - sim_machine(s, i)->clock.wall_offset_ms;
+            scenario_expect(s, llabs((int64_t)sim_expiry_clock_ms(s, i) - true_ms - ahead_ms) <= ERROR_MS_MAX, what);
+            scenario_expect(s, !keyspace_ttls_refused(node_keyspace(sim_node(s, i))), "the node sets TTLs");
+        }
+    }
+}
+
+static void expect_warnings(struct sim *s, uint32_t nodes)
+{
+    for (uint32_t i = 0; i < s->options.nodes; i++)
+        scenario_expect(s, (timekeeper_status(sim_node(s, i)).source != TIME_WALL) == (nodes >> i & 1),
+                        "a node warns exactly while its clock is wrong");
+}
+
+static void set_clocks(struct sim *s, int64_t ahead_ms)
+{
+    for (uint32_t i = 0; i < s->options.nodes; i++) sim_wall_offset(s, i, ahead_ms);
+}
+
+static void restart(struct sim *s, uint32_t node)
+{
+    sim_kill(s, node);
+    sim_start(s, node);
+    sim_run_ms(s, CONNECT_MS);
+}
+
+static void run_all_clocks(struct sim *s)
+{
+    const int64_t offset_ms = draw_offset_ms(s);
+    set_clocks(s, offset_ms);
+    expect_time(s, 0, JUMP_HOLD_MS - 1000, "a jump is held back");
+    expect_warnings(s, ~0u);
+    sim_run_ms(s, 2 * CONNECT_MS);
+    expect_time(s, offset_ms, 1000, "a jump that has lasted applies");
+    expect_warnings(s, 0);
+    set_clocks(s, 0);
+    sim_run_ms(s, CONNECT_MS);
+    expect_time(s, 0, 1000, "its correction is not held back");
+    sim_free(s);
+}
+
+static void run_one_clock(struct sim *s)
+{
+    sim_wall_offset(s, 0, draw_offset_ms(s));
+    expect_time(s, 0, JUMP_HOLD_MS + CONNECT_MS, "one clock's jump never applies");
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        restart(s, i);
+        expect_time(s, 0, 1000, "a node that starts takes the confirmed time");
+    }
+    sim_isolate(s, 0);
+    expect_time(s, 0, 2 * CONNECT_MS, "a node that is cut off keeps its correction");
+    expect_warnings(s, 1);
+    sim_wall_offset(s, 0, 0);
+    expect_time(s, 0, 1000, "the correction ends with the error");
+    expect_warnings(s, 0);
+    sim_free(s);
+}
+
+static void run_paused_machine(struct sim *s)
+{
+    sim_pause(s, 0);
+    sim_clock_rate(s, 0, 1);
+    sim_run_ms(s, 20000);
+    sim_clock_rate(s, 0, 1000);
+    sim_wall_offset(s, 0, -20000);
+    sim_resume(s, 0);
+    sim_run_ms(s, CONNECT_MS);
+    expect_time(s, 0, 1000, "a machine whose clocks were stopped takes the time of its peers");
+    sim_free(s);
+}
+
+static void run_dispute(struct sim *s)
+{
+    for (uint32_t i = 0; i < 2; i++) sim_kill(s, i);
+    sim_wall_offset(s, 0, 10 * SKEW_MS_MAX);
+    sim_start_all(s);
+    sim_run_ms(s, CONNECT_MS);
+    for (uint32_t i = 0; i < 2; i++)
+        scenario_expect(s, keyspace_ttls_refused(node_keyspace(sim_node(s, i))), "two nodes that start cannot decide");
+    sim_wall_offset(s, 0, 0);
+    sim_run_ms(s, CONNECT_MS);
+    expect_time(s, 0, 1000, "a jump to the peer's time is not held back");
+    sim_free(s);
+}
+
+void scenario_true_time(uint64_t seed, struct tally *tally)
+{
+    run_all_clocks(start(seed, tally, 1 + (uint32_t)(seed % 3)));
+    run_one_clock(start(seed, tally, 2 + (uint32_t)(seed % 3)));
+    run_paused_machine(start(seed, tally, 2 + (uint32_t)(seed % 2)));
+    run_dispute(start(seed, tally, 2));
+}
