@@ -160,8 +160,10 @@ class Clock:
         self.write()
 
     def move_to(self, utc):
-        """Does nothing if that time has passed."""
-        self.advance(max(0, seconds_until(utc) - self.start_s - self.passed_s) * 1000)
+        """Going back is a jump of the wall clock, which a node follows after a restart."""
+        step_s = seconds_until(utc) - self.start_s - self.passed_s
+        self.start_s += min(step_s, 0)
+        self.advance(max(step_s, 0) * 1000)
 
     def advance(self, ms):
         assert ms >= 0, "only a wrong clock goes back"
