@@ -9,17 +9,18 @@ from cluster import QUIPU, Cluster, clean_environment, wait_counts
 from releases import listed_versions, release
 from support.levels import STRICT, TOLERANT, wait_strict
 from support.recordings import format_of, open_recording
-from test_versions import assert_earlier_refuses
+from support.voters import check_budget, check_refusing, fund, wait_voters
+from test_versions import assert_earlier_refuses, run_on, start_earlier
 from waiting import always, eventually
 
 
-@pytest.mark.parametrize("version", [version for version, _ in listed_versions() if format_of(version) < 5])
+@pytest.mark.parametrize("version", [version for version, _ in listed_versions() if format_of(version) < 6])
 def test_older_releases_are_refused_but_their_directories_open(cluster, version):
     new = cluster.new(*Cluster.QUICK).start()
     old = cluster.new(*Cluster.QUICK, peers=[new])
     old.program = release(version)
     old.start().increment(7)
-    eventually(lambda: new.log_lines(f"link with {old.id} refused: releases before 0.6.0 cannot join"), 10)
+    eventually(lambda: new.log_lines(f"link with {old.id} refused: releases before 0.7.0 cannot join"), 10)
     assert new.redis().dbsize() == 0
     old.kill()
     old.program = QUIPU
@@ -32,7 +33,7 @@ def test_older_releases_are_refused_but_their_directories_open(cluster, version)
 def test_a_refused_member_stays_down_and_learns_the_reason(cluster):
     new = cluster.new(*Cluster.QUICK).start()
     old = cluster.new(*Cluster.QUICK, peers=[new])
-    old.program = release("0.5.0")
+    old.program = release("0.6.0")
     old.start()
 
     def is_down():
@@ -41,8 +42,36 @@ def test_a_refused_member_stays_down_and_learns_the_reason(cluster):
     eventually(is_down, 10)
     always(is_down, 3)
     assert len(new.log_lines(f"{old.id} is up")) == 1
-    eventually(lambda: old.log_lines("refused: releases before 0.6.0 cannot join"), 10)
+    eventually(lambda: old.log_lines("refused: releases before 0.7.0 cannot join"), 10)
     assert subprocess.run([QUIPU, "status", "--check", "--node", new.id], capture_output=True).returncode == 1
+
+
+@pytest.mark.parametrize("count", [1, 3])
+@pytest.mark.parametrize("end", ["stop", "kill"])
+def test_a_strict_region_without_voters_continues_on_its_directories(cluster, end, count):
+    nodes = wait_strict(start_earlier(cluster, release("0.6.0"), count, *STRICT, *TOLERANT))
+    fund(nodes[0])
+    for node in nodes:
+        getattr(node, end)()
+    run_on([QUIPU] * count, nodes)
+    check_budget(nodes)
+    wait_voters(nodes)
+
+
+def test_a_node_that_is_upgraded_too_far_refuses_strict_until_the_others_follow(cluster):
+    first, *others = nodes = wait_strict(start_earlier(cluster, release("0.6.0"), 3, *STRICT, *TOLERANT))
+    first.stop()
+    first.program = QUIPU
+    first.start()
+    eventually(lambda: first.log_lines("refused: releases before 0.7.0 cannot join"), 10)
+    check_refusing([first])
+    fund(wait_strict(others)[0])
+    for node in others:
+        node.stop()
+    for node in others:
+        node.program = QUIPU
+        node.start()
+    check_budget(wait_voters(nodes))
 
 
 def test_format_3_refuses_a_backup_of_an_upgraded_node(cluster, tmp_path):

@@ -9,7 +9,7 @@ import pytest
 
 from certificates import Authority
 from cluster import QUIPU, Cluster, free_port, wait_counts, wait_mesh
-from releases import previous_release, release
+from releases import previous_release
 from test_cli import fails
 from waiting import always, eventually
 
@@ -225,7 +225,7 @@ def test_odd_secret_files_upgrade_node_by_node(cluster, secret, tmp_path, lines,
     nodes = []
     for _ in range(3):
         nodes.append(cluster.new(*flags, peers=nodes[:1]))
-        nodes[-1].program = release("0.6.0")  # it signs with the verbatim line
+        nodes[-1].program = previous_release()
         nodes[-1].start()
     wait_mesh(nodes)
     for upgraded, node in enumerate(nodes, 1):
@@ -240,8 +240,8 @@ def test_odd_secret_files_upgrade_node_by_node(cluster, secret, tmp_path, lines,
 def test_files_that_differ_in_blanks_and_comments_hold_the_same_secret(cluster, secret):
     """Each node can only dial the one before it at first, so each release dials and accepts."""
     nodes = []
-    for program, lines in ((QUIPU, [OLD + " "]), (release("0.6.0"), [BOM + OLD]), (QUIPU, [COMMENT, "\t" + OLD]),
-                           (previous_release(), [BOM + OLD]), (QUIPU, [OLD])):
+    for program, lines in ((QUIPU, [OLD + " "]), (previous_release(), [BOM + OLD]), (QUIPU, [COMMENT, "\t" + OLD]),
+                           (QUIPU, [OLD])):
         nodes.append(cluster.new(*Cluster.QUICK, *secret(f"secret{len(nodes)}", *lines), peers=nodes[-1:]))
         nodes[-1].program = program
         nodes[-1].start()

@@ -20,6 +20,7 @@ from waiting import eventually
 # A busy machine must not look like a failure, after which `fresh` and `exact` promise less.
 TIMEOUTS = "--barrier-timeout-ms", 10_000, "--peer-timeout-ms", 20_000, "--backoff-min-ms", 50, "--backoff-max-ms", 400
 REGION_SIZE = 3
+PREVIOUS = listed_versions()[-1][0]
 
 
 class Plan(NamedTuple):
@@ -29,7 +30,6 @@ class Plan(NamedTuple):
     probe: str = "/readyz/strict"
     alternates: bool = False  # between the regions and shards, instead of finishing one before the next
     pauses: bool = True  # after each node, to use the mixed cluster; otherwise the next restart follows the probe
-    version: str = listed_versions()[-1][0]
 
 
 PLANS = {
@@ -40,8 +40,6 @@ PLANS = {
     "no_pause": Plan(pauses=False),
     "default_chart": Plan(probe="/readyz", pauses=False),
     "no_strict": Plan(regions=2, uses_strict=False, probe="/readyz", pauses=False),
-    "shards_from_0.6.0": Plan(shards=2, alternates=True, version="0.6.0"),
-    "regions_from_0.6.0": Plan(regions=2, pauses=False, version="0.6.0"),
 }
 
 
@@ -53,7 +51,7 @@ def start_release(cluster, plan):
         shards = [Shard(0, SLOTS - 1, [cluster.new(*TIMEOUTS) for _ in range(size)])]
     for shard in shards:
         for position, node in enumerate(shard.nodes):
-            node.program = release(plan.version)
+            node.program = release(PREVIOUS)
             node.flags += ["--region", f"region-{position // REGION_SIZE}"] if plan.regions > 1 else []
     if plan.shards > 1:
         run_shards(shards)
@@ -119,15 +117,15 @@ def test_a_cluster_upgrades_under_load(cluster, plan):
     levels = [level for level in LEVELS if plan.uses_strict or level != "strict"]
     counters = [Counter(region, level) for region in regions for level in levels]
     counters += [Counter(balancer, "local") for balancer in across_regions]
-    spenders = {region: Spender(region, plan.version) for region in regions if plan.uses_strict}
-    limiters = [Limiter(region, level, plan.version) for region in regions for level in levels]
+    spenders = {region: Spender(region, PREVIOUS) for region in regions if plan.uses_strict}
+    limiters = [Limiter(region, level) for region in regions for level in levels]
     workloads = [*counters, *limiters, *spenders.values()]
     order = [(region, node) for region in regions for node in region.nodes]
     if plan.alternates:
         order.sort(key=lambda step: step[0].nodes.index(step[1]))
 
     with load(workloads) as progress:
-        wait_versions(shards, plan.version)
+        wait_versions(shards, PREVIOUS)
         output_at(shards[0].nodes[0], "backup", cluster.folder / "before.tar")
         for region, node in order:
             restart(node, regions + across_regions, plan)

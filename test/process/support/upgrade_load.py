@@ -10,7 +10,6 @@ from typing import NamedTuple
 
 import redis
 
-from cluster import QUIPU
 from holds import SOURCE, connect, keys_of, released_source
 from releases import listed_commits
 from support.budgets import DAY
@@ -170,9 +169,8 @@ WAYS = {
 class Limiter:
     """Sends each key more requests than its limit admits. An interrupted request is not resent."""
 
-    def __init__(self, balancer, level, version):
+    def __init__(self, balancer, level):
         self.balancer, self.level = balancer, level
-        self.new_ways = [admit_by_limit] if version == "0.6.0" else []  # which only upgraded nodes serve
         self.numbers, self.done, self.replies = itertools.count(), [], []
         self.ways = [way for way in WAYS if way is not admit_by_budget or level == "strict"]
 
@@ -186,9 +184,7 @@ class Limiter:
         number = next(self.numbers)
         for way in self.ways:
             key = f"{self.balancer.tag}:{self.level}:{way.__name__}:{number // REQUESTS_PER_KEY}"
-            nodes = [node for node in self.balancer.serving if way not in self.new_ways or node.program == QUIPU]
-            if nodes:
-                self.replies.append((way, key, self.admit(way, key, number, random.choice(nodes))))
+            self.replies.append((way, key, self.admit(way, key, number, random.choice(self.balancer.serving))))
         self.done.append(number)
 
     def check(self, node):
