@@ -12,7 +12,9 @@ import pytest
 
 from certificates import Authority
 from cluster import QUIPU, Cluster, Node, clean_environment, wait_counts, wait_mesh
+from support.cli import run_quipu
 from support.levels import REFUSED, STRICT, TOLERANT, ask, wait_strict
+from support.voters import available, check_budget, fund, wait_probes, wait_voters
 from test_names import with_own
 from waiting import eventually
 
@@ -186,6 +188,29 @@ def test_scaling_to_one_replica_ends_the_wait_for_peers(cluster, api):
     api.replicas = 1
     pod.wait_ready()
     assert reserve(pod) == b"*2\r\n:100\r\n:100\r\n"
+
+
+@pytest.mark.parametrize("ordinal", [0, 2])
+def test_a_backup_of_a_strict_cluster_is_restored_with_one_replica(cluster, api, ordinal):
+    """The procedure in RECOVERY.md. The backup may come from any pod."""
+    first, *others = pods = new_pods(cluster, api, 3, *STRICT, *TOLERANT)
+    backup = cluster.folder / "backup.tar"
+    publish(cluster, pods)
+    source = wait_voters([pod.start() for pod in pods])[ordinal]
+    fund(source)
+    assert run_quipu("backup", backup, "--node", f"{source.host}:{source.port}").returncode == 0
+    api.replicas = 0
+    for pod in pods:
+        pod.stop()
+        shutil.rmtree(pod.data)
+    assert run_quipu("restore", backup, first.data).returncode == 0
+    api.replicas = 1
+    publish(cluster, [first])
+    wait_probes([first.start()])
+    assert available(first) == 70
+    api.replicas = 3
+    publish(cluster, pods)
+    check_budget(wait_voters([first, *(pod.start() for pod in others)]))
 
 
 @pytest.mark.parametrize("node_id, message", [("localhost", "must start with the pod's name"),

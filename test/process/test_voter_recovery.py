@@ -99,7 +99,7 @@ def test_a_cluster_is_restored_from_a_backup(cluster, addresses, restored_count)
     nodes[0].start()
     start_together(nodes[1:])
     if addresses == "new":
-        check_refusing(nodes, "the region has no voters yet: start or forget each member that is down")
+        check_refusing(nodes, "other nodes may have later votes: start or forget each member that is down")
         for node in old[1:]:  # the restored directory has taken the place of the first
             forget(nodes[0], node)
     check_budget(wait_voters(nodes))

@@ -6,16 +6,21 @@ import re
 import pytest
 
 from cluster import Cluster, free_port
-from releases import release
+from power import PoweredNode
 from sharding import start_shards
 from support.cli import output_at, run_at
+from support.full_disk import fill_until_refused
 from support.levels import TOLERANT, wait_strict
+from support.voters import fund, list_each_other, probe, reserve, start_together, wait_probes
 from test_cli import on_terminal
-from test_versions import start_earlier, upgrade
 from waiting import eventually
 
 FLAGS = (*Cluster.QUICK, *TOLERANT)
 GAUGES = ("ready", "used", "voters_chosen", "voters", "voters_reachable", "failures_tolerated")
+
+
+def start(cluster, count):
+    return start_together(list_each_other([cluster.new(*FLAGS) for _ in range(count)]))
 
 
 def strict(node):
@@ -47,7 +52,7 @@ def gauges(node):
 
 
 def test_status_and_metrics_follow_the_voters_until_they_are_forgotten(cluster):
-    a, b, c = wait_voters(cluster.start(3, *FLAGS), is_used=True)
+    a, b, c = wait_voters(start(cluster, 3), is_used=True)
     assert "strict: 3 voters, 3 reachable, 1 more may fail" in shown(a)
     assert len(re.findall(r"^localhost:\d+ +\w+ +yes ", shown(a), re.M)) == 3
     assert gauges(a) == [1, 1, 1, 3, 3, 1]
@@ -99,6 +104,19 @@ def test_a_single_node_is_ready_and_has_no_warning(cluster):
     assert (run.returncode, run.stderr, strict(node)["used"]) == (0, "", False)
 
 
+def test_the_probe_and_the_check_fail_while_a_full_disk_refuses_budget_steps(cluster):
+    machine = PoweredNode(cluster, *FLAGS)
+    node, = wait_probes([machine.node.start()])
+    fund(node)
+    machine.fault("full", on=True)
+    fill_until_refused(node, 120)
+    assert (reserve(node, "job", 1), probe(node).status) == (503, 503)
+    assert "strict commands and budgets are refused" in output_at(node, "status", "--check", status=1)
+    machine.fault("full", on=False)
+    wait_probes([node])
+    assert reserve(node, "job", 1) == 200
+
+
 def test_a_new_cluster_waits_for_its_configured_peers(cluster):
     node = cluster.new(*FLAGS, "--peers", f"localhost:{free_port()}").start()
     eventually(lambda: "strict: voters not chosen yet" in shown(node) and "--peers" in shown(node))
@@ -113,7 +131,7 @@ def test_check_passes_where_strict_is_unavailable_but_not_used(cluster):
 
 @pytest.mark.parametrize("is_used, lost_count", [(True, 1), (False, 2)])
 def test_forget_is_silent_with_a_majority_or_without_use(cluster, is_used, lost_count):
-    first, *others = wait_voters(cluster.start(3, *FLAGS), is_used)
+    first, *others = wait_voters(start(cluster, 3), is_used)
     kill(others[:lost_count], first)
     assert run_at(first, "status").stderr == ""
     run = run_at(first, "forget", others[0].id)
@@ -133,7 +151,7 @@ def test_forget_warns_of_a_voter_of_another_region_that_is_named_by_its_host(clu
 
 
 def test_leave_is_refused_if_it_would_end_a_majority_that_is_used(cluster):
-    a, _, c = wait_voters(cluster.start(3, *FLAGS), is_used=True)
+    a, _, c = wait_voters(start(cluster, 3), is_used=True)
     kill([c], a)
     message, = output_at(a, "leave", status=1).splitlines()
     assert "the remaining voters would have no majority" in message
@@ -158,18 +176,3 @@ def test_each_shard_has_its_own_voters(cluster):
     assert f"voter {broken[1].id} does not answer" in output_at(healthy[0], "status", "--check", status=1)
     run = run_at(healthy[0], "forget", broken[1].id)
     assert run.returncode == 0 and run.stderr.count("overrides the vote") == 1
-
-
-@pytest.mark.parametrize("is_used", [False, True])
-def test_a_rolling_upgrade_can_wait_for_the_strict_probe(cluster, is_used):
-    nodes = start_earlier(cluster, release("0.6.0"), 3, *TOLERANT, "--consistency", "strict")
-    if is_used:
-        wait_strict(nodes)
-    assert "strict:" not in shown(nodes[0]) and "VOTER" not in shown(nodes[0])
-    assert run_at(nodes[0], "status", "--check").returncode == 0
-    for node in nodes:
-        upgrade(node)
-        eventually(lambda: node.http.get("/readyz/strict").status == 200, 15, f"{node.id} is ready for strict")
-        if node is not nodes[-1]:
-            assert "strict: voters not chosen yet; all members must be upgraded" in shown(node)
-    wait_voters(nodes)

@@ -2,26 +2,21 @@
 """The voters of `strict` change only by a vote: no timer or partition creates a second majority, and nodes join, leave
 and move without errors for the other nodes' clients. /readyz/strict tells where a command would be admitted.
 
-test_voter_recovery.py covers lost voters, and test_voter_upgrade.py the upgrade."""
+test_voter_recovery.py covers lost voters, and test_voter_identity.py changes of name and region."""
 import pytest
 
 from cluster import Cluster, wait_mesh
 from support.cli import output_at
 from support.counting import Counting
 from support.hosts import new_host, partitioned, start_hosts  # noqa: F401 (fixture)
-from support.voters import (EAST, FLAGS, WEST, available, check_budget, check_refusing, check_serving, forget, fund,
-                            new_nodes, probe, reserve, set_flag, start_region, start_regions, start_regions_on_hosts,
+from support.voters import (EAST, FLAGS, available, check_budget, check_refusing, check_serving, forget, fund,
+                            leave, new_nodes, probe, reserve, start_region, start_regions, start_regions_on_hosts,
                             start_together, strict_status, top_up, wait_probes, wait_state, wait_voters)
 from test_partition import network  # noqa: F401 (fixture)
 from waiting import always, eventually
 
 REMOVE_SOON = ("--forget-after-ms", "1s")
 REMOVE_LATE = ("--forget-after-ms", "10m")  # as the manual suggests
-
-
-def leave(node):
-    output_at(node, "leave")
-    assert node.wait_end() == 0
 
 
 # --- Partitions and other regions
@@ -127,21 +122,26 @@ def test_a_single_node_grows_to_three_one_node_at_a_time(cluster):
     first, second, third = nodes = new_nodes(cluster, 3)
     wait_probes([first.start("--peers", "")])
     fund(first)
-    first.stop()
-    with Counting([first.start()]):
+    with Counting([first]):
         check_serving([second.start()])
     with Counting([first, second]):
         check_serving([third.start()])
+    with Counting(wait_voters(nodes)[1:]):
+        first.stop()
+        check_serving([first.start()])  # with the full --peers
     check_budget(wait_voters(nodes))
 
 
-def test_the_probe_admits_a_single_voter_whose_new_peers_have_yet_to_start(cluster):
-    node, *_ = new_nodes(cluster, 3)
-    fund(wait_probes([node.start("--peers", "")])[0])
-    node.stop()
-    node.start()
-    assert reserve(node, "job", 1) == 200
-    eventually(lambda: probe(node).status == 200, 3, "the probe agrees with the command")
+def test_a_single_voter_refuses_until_its_new_peers_have_started(cluster):
+    """They may have run alone too."""
+    first, *added = nodes = new_nodes(cluster, 3)
+    fund(wait_probes([first.start("--peers", "")])[0])
+    first.stop()
+    first.start()
+    for node in added:
+        check_refusing([first], "other nodes may have later votes")
+        node.start().wait_ready()
+    check_budget(wait_voters(nodes))
 
 
 def test_nodes_that_have_used_strict_alone_are_joined(cluster):
@@ -214,18 +214,6 @@ def test_a_node_changes_its_address(cluster, count):
     for node in others[:1]:
         forget(node, old)
     check_budget(wait_voters([moved, *others]))
-
-
-@pytest.mark.parametrize("east_count", [2, 3])
-def test_a_node_changes_its_region(cluster, east_count):
-    (moving, *east), west = start_regions(cluster, east_count, 2)
-    fund(moving)
-    with Counting(west):
-        moving.stop()
-        set_flag(moving, "--region", WEST[1])
-        moving.start()
-        check_serving(wait_voters([moving, *west]))
-    check_budget(wait_voters(east))
 
 
 def test_a_cluster_gives_its_only_region_a_name(cluster):

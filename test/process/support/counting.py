@@ -10,7 +10,8 @@ from waiting import eventually
 class Counting:
     """A client on each of the nodes increments one key. None may get an error, or a value that another has had."""
 
-    def __init__(self, nodes, unconfirmed_max=0):
+    def __init__(self, nodes, unconfirmed_max=0, key="busy"):
+        self.key = key
         self.unconfirmed, self.unconfirmed_max = [], unconfirmed_max
         self.stop, self.values = threading.Event(), [[] for _ in nodes]
         self.pool = ThreadPoolExecutor(len(nodes))
@@ -18,7 +19,7 @@ class Counting:
 
     def run(self, client, values):
         while not self.stop.wait(0.002):
-            reply = client.ask("INCR", "busy")
+            reply = client.ask("INCR", self.key)
             if reply.startswith(UNCONFIRMED) and len(self.unconfirmed) < self.unconfirmed_max:
                 self.unconfirmed.append(reply)
                 continue

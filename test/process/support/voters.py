@@ -61,7 +61,10 @@ def check_refusing(nodes, reason=""):
 
 def new_nodes(cluster, count, *flags, peers=()):
     """Nodes that are not started yet. Each lists `peers` and all of these nodes."""
-    nodes = [cluster.new(*FLAGS, *flags) for _ in range(count)]
+    return list_each_other([cluster.new(*FLAGS, *flags) for _ in range(count)], peers)
+
+
+def list_each_other(nodes, peers=()):
     for node in nodes:
         set_flag(node, "--peers", ",".join(peer.id for peer in (*peers, *nodes)))
     return nodes
@@ -112,6 +115,11 @@ def wait_state(observers, members, state):
 def forget(node, member):
     """The command is refused for as long as any member still hears the other."""
     eventually(lambda: output_at(node, "forget", member.id) is not None, 20, f"{node.id} forgets {member.id}")
+
+
+def leave(node):
+    output_at(node, "leave")
+    assert node.wait_end() == 0
 
 
 def top_up(node, amount):
