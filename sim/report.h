@@ -43,6 +43,8 @@
     X(LIMIT_BOUNDED, "... and which has a TTL and few fields")                                                         \
     X(LIMIT_SEVERAL, "a call with several limits reports the tightest")                                                \
     X(LIMIT_UNSYNCED, "replies that skip the sync stop when the disk is a second behind")                              \
+    X(TRUE_TIME, "budgets and rate limits go by true time on a node whose clock is wrong")                             \
+    X(ROLLOUT, "... and hold through a restart with another name, region, directory or --peers")                       \
     X(CAUGHT_UP, "after a stall or restart, a read sees what the peers had acknowledged")                              \
     X(LEFT, "4: ... and a node leaves only when other disks hold all its data")                                        \
     X(QUERY, "a peer query ends in time, with the answers of the queried peers")                                       \

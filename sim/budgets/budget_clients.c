@@ -49,6 +49,7 @@ struct budget_client {
 struct budget_clients {
     struct sim *sim;
     struct strict_clients *beside;
+    const struct wrong_clocks *clocks;
     void (*has_written)(struct strict_clients *beside, uint32_t node);
     uint32_t think_ms_max, hold_ms_max, retention_ms;
     bool has_minority, has_caps, deletes, hoards; /* hoards: there are enough open holds for their sum to be cached */
@@ -69,7 +70,8 @@ struct budget_clients {
     uint32_t checked, link; /* steps that the model has seen, and the last of them that may have written */
 };
 
-struct budget_clients *budget_clients_new(struct strict_clients *beside, bool has_minority,
+struct budget_clients *budget_clients_new(struct strict_clients *beside, const struct wrong_clocks *clocks,
+                                          bool has_minority,
                                           void (*has_written)(struct strict_clients *beside, uint32_t node))
 {
     struct sim *s = beside->sim;
@@ -77,6 +79,7 @@ struct budget_clients *budget_clients_new(struct strict_clients *beside, bool ha
     REQUIRE(c);
     c->sim = s;
     c->beside = beside;
+    c->clocks = clocks;
     c->has_written = has_written;
     c->has_minority = has_minority;
     c->has_caps = sim_random(s, 2) == 0;
@@ -84,7 +87,7 @@ struct budget_clients *budget_clients_new(struct strict_clients *beside, bool ha
     c->hoards = sim_random(s, 3) == 0;
     c->think_ms_max = 20u << sim_random(s, c->hoards ? 0 : 2);
     c->hold_ms_max = c->hoards ? 20000 : 500u << sim_random(s, 4);
-    c->retention_ms = 1000u << sim_random(s, 4);
+    c->retention_ms = (1000u << sim_random(s, 4)) + 2 * wrong_clocks_tolerance_ms(clocks);
     return c;
 }
 
@@ -127,12 +130,12 @@ static struct budget_step_sent draw_request(struct budget_clients *c, enum budge
 }
 
 /* The current period mostly ends within seconds. Now and then it is the first one that begins then. */
-static struct budget_step_sent draw_allowance(struct sim *s, uint32_t node)
+static struct budget_step_sent draw_allowance(struct sim *s)
 {
     static const int64_t periods_ms[] = { HOUR_MS, DAY_MS, 7 * DAY_MS };
     struct budget_step_sent step = draw_budgets(s, BUDGET_SET);
     step.plan = (struct model_plan){ DECIMAL_ONE * 5 * sim_random(s, 6), .period_ms = periods_ms[sim_random(s, 2)] };
-    step.plan.start_ms = (int64_t)(sim_wall_ms(s, node) + sim_random(s, 3000));
+    step.plan.start_ms = (int64_t)(sim_true_ms(s) + sim_random(s, 3000));
     step.plan.start_ms -= step.plan.period_ms * sim_random(s, 7);
     return step;
 }
@@ -161,7 +164,7 @@ static struct budget_step_sent draw_sequel(struct budget_clients *c)
     return step;
 }
 
-static struct budget_step_sent draw_step(struct budget_clients *c, uint32_t node)
+static struct budget_step_sent draw_step(struct budget_clients *c)
 {
     struct sim *s = c->sim;
     for (uint32_t i = c->steps_count; i > 0 && i + 64 > c->steps_count; i--) {
@@ -175,7 +178,7 @@ static struct budget_step_sent draw_step(struct budget_clients *c, uint32_t node
     if (percent < 68) return draw_request(c, BUDGET_CHARGE);
     if (percent < 76) return draw_request(c, BUDGET_TOPUP);
     if (percent < 78) return draw_request(c, BUDGET_REFUND);
-    if (percent < 82) return draw_allowance(s, node);
+    if (percent < 82) return draw_allowance(s);
     if (percent < 90 || c->steps_count == 0) return draw_budgets(s, BUDGET_GET);
     if (percent < 91) return draw_budgets(s, sim_random(s, 1) == 0 ? BUDGET_LIST : BUDGET_HISTORY);
     if (percent < 92 && c->deletes && sim_random(s, 1) == 0) return draw_budgets(s, BUDGET_DELETE);
@@ -189,7 +192,8 @@ static struct budget_step_sent draw_step(struct budget_clients *c, uint32_t node
 /* Whether the reference says what the step does now. Its client gives up otherwise. */
 static bool is_defined(const struct budget_clients *c, const struct budget_step_sent *step, int64_t now_ms)
 {
-    if (minority_has_step(step)) return minority_age_ms(&c->minority, c->sim, step) < c->retention_ms;
+    if (minority_has_step(step))
+        return minority_age_ms(&c->minority, c->sim, step) + 2 * wrong_clocks_tolerance_ms(c->clocks) < c->retention_ms;
     if (step->request == 0) return true;
     const struct client_request *q = &c->requests[step->request];
     for (uint32_t i = 0; i < q->first.count && q->first.count > 1; i++) {
@@ -262,8 +266,9 @@ static void execute(struct budget_clients *c, uint32_t node, struct budget_clien
     struct sim_session *session = &client->session;
     const struct budget_step_sent *step = &client->step;
     const int64_t now_ms = (int64_t)sim_expiry_clock_ms(c->sim, node);
-    if (now_ms < c->latest_ms || gate_is_closed(keyspace_merge_gate(session->service.keyspace))) return;
-    char *reply = is_defined(c, step, now_ms) ? budget_step_run(&session->context, step) : NULL;
+    const bool has_time = wrong_clocks_check(c->clocks, node, step->level == CONSISTENCY_STRICT);
+    if ((has_time && now_ms < c->latest_ms) || gate_is_closed(keyspace_merge_gate(session->service.keyspace))) return;
+    char *reply = has_time && is_defined(c, step, now_ms) ? budget_step_run(&session->context, step) : NULL;
     client->stage = CLIENT_HELD;
     if (!reply) {
         end_step(c, node, client, false);
@@ -291,7 +296,7 @@ static void send_next(struct budget_clients *c, uint32_t node, struct budget_cli
         client->step.budgets[0] = read % MODEL_BUDGETS;
     } else if (!c->has_minority || sim_random(s, client->is_cut_off ? 1 : 3) > 0 ||
                !minority_draw(&c->minority, s, client->is_cut_off, &client->step)) {
-        client->step = draw_step(c, node);
+        client->step = draw_step(c);
     }
     if (!sim_session_is_open(&client->session)) sim_session_open(&client->session, s, node);
     client->session.service.budget_id_retention_ms = c->retention_ms;

@@ -5,17 +5,19 @@
  * In the turn of each step, its client reads a key that holds the number of the latest step that may have written, and
  * replaces it if this one may write. A turn takes effect whole or not at all, so these links tell which steps without
  * an acknowledgement took effect. Those and the acknowledged ones must form one chain, in which each reply is that of
- * budget_model.h. */
+ * budget_model.h. The time of each step must be true time, within the tolerance of wrong_clocks.h. */
 #ifndef QUIPU_SIM_BUDGETS_BUDGET_CLIENTS_H
 #define QUIPU_SIM_BUDGETS_BUDGET_CLIENTS_H
 
 #include "sim/strict/strict_clients.h"
+#include "sim/world/wrong_clocks.h"
 
 struct budget_clients;
 
 /* `has_minority`: they also send the steps of minority.h. `has_written` is called when a step has run, before its node
  * commits that. */
-struct budget_clients *budget_clients_new(struct strict_clients *beside, bool has_minority,
+struct budget_clients *budget_clients_new(struct strict_clients *beside, const struct wrong_clocks *clocks,
+                                          bool has_minority,
                                           void (*has_written)(struct strict_clients *beside, uint32_t node));
 void budget_clients_free(struct budget_clients *c);
 

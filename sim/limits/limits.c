@@ -9,7 +9,9 @@
 #include "sim/world/bad_link.h"
 #include "sim/world/faults.h"
 #include "sim/world/lifecycle.h"
+#include "sim/world/rollouts.h"
 #include "sim/world/world.h"
+#include "sim/world/wrong_clocks.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,6 +19,7 @@
 #define SHARED_KEYS 6u              /* then one for each node's lone client */
 #define CLIENTS_PER_NODE 3u         /* the first is the lone one */
 #define ANY_LEVEL CONSISTENCY_COUNT /* a shared key with another level is used only in the first region */
+#define RECOVERY_MS 20000u
 #define UNSYNCED_MS_MAX 1000u
 #define REFUND_PERIOD_MS 300u /* clients that wait for a multiple of this send their refunds concurrently */
 
@@ -48,6 +51,10 @@ struct unsynced_call {
 
 struct limits {
     struct run run;
+    struct wrong_clocks clocks;
+    struct rollouts rollouts;
+    bool has_faults;
+    uint32_t west_nodes; /* a bit for each node of the second region */
     struct limit_key keys[SHARED_KEYS + CLIENT_NODES_MAX];
     struct limit_client clients[CLIENTS_PER_NODE * CLIENT_NODES_MAX];
     uint32_t think_ms_max, hot_key;
@@ -128,7 +135,7 @@ static struct limit_key *draw_shared_key(struct limits *l, uint32_t node)
     const struct sim *s = l->run.sim;
     if (draw(l, 64) == 0) l->hot_key = draw(l, SHARED_KEYS);
     struct limit_key *key = &l->keys[draw(l, 4) > 0 ? l->hot_key : draw(l, SHARED_KEYS)];
-    if (s->now_ms < key->idle_until_ms || (key->level != ANY_LEVEL && sim_machine(s, node)->region)) return NULL;
+    if (s->now_ms < key->idle_until_ms || (key->level != ANY_LEVEL && l->west_nodes >> node & 1)) return NULL;
     if (draw(l, 64) == 0) key->idle_until_ms = s->now_ms + draw(l, 3 * (uint32_t)key->logs[0].window_ms);
     return key;
 }
@@ -195,7 +202,7 @@ static struct limit_call begin_call(struct limits *l, uint32_t node)
     const struct machine *m = sim_machine(s, node);
     const bool is_legacy = s->now_ms < l->legacy_until_ms[node];
     atomic_store(&l->has_legacy_limits[node], is_legacy);
-    return (struct limit_call){ .true_ms = (int64_t)sim_wall_ms(s, node) - m->clock.wall_offset_ms,
+    return (struct limit_call){ .true_ms = (int64_t)(sim_true_ms(s) - wrong_clocks_tolerance_ms(&l->clocks)),
                                 .clock_ms = (int64_t)sim_expiry_clock_ms(s, node),
                                 .node = node,
                                 .incarnation = m->incarnation,
@@ -210,7 +217,8 @@ static void execute(struct limits *l, uint32_t node, struct limit_client *c)
     const uint64_t skipped = context->skipped_commit;
     struct limit_call call = begin_call(l, node);
     call.is_ordered = !key->is_concurrent || (key->level == CONSISTENCY_EXACT && !context->waits.fell_back);
-    c->is_logged = limit_parts_run(&c->parts, context, call);
+    c->is_logged = wrong_clocks_check(&l->clocks, node, c->level == CONSISTENCY_STRICT) &&
+                   limit_parts_run(&c->parts, context, call);
     check_wait(l->run.sim, c, skipped);
     c->ran_ms = l->run.sim->now_ms;
     c->stage = CLIENT_HELD;
@@ -284,6 +292,11 @@ static void disconnect(struct limits *l, struct limit_client *c)
     if (c->stage != CLIENT_THINKING) end_call(l, c, false);
 }
 
+static void disconnect_all(struct limits *l)
+{
+    for (uint32_t i = 0; i < CLIENTS_PER_NODE * l->run.sim->options.nodes; i++) disconnect(l, &l->clients[i]);
+}
+
 /* Runs the clients for a random time. `link` may be NULL. */
 static void serve(struct limits *l, uint32_t ms_min, uint32_t ms_max, struct bad_link *link)
 {
@@ -299,6 +312,8 @@ static void serve(struct limits *l, uint32_t ms_min, uint32_t ms_max, struct bad
             else
                 advance(l, node, &l->clients[i], i % CLIENTS_PER_NODE == 0);
         }
+        wrong_clocks_step(&l->clocks, l->has_faults);
+        if (l->has_faults) rollouts_step(&l->rollouts);
         if (link) bad_link_step(s, link);
         sim_run_ms(s, 1 + draw(l, 3));
         settle_unsynced(l);
@@ -319,7 +334,8 @@ static bool has_replicated_all(struct sim *s)
 static void read_after_healing(struct limits *l)
 {
     struct sim *s = l->run.sim;
-    for (uint32_t i = 0; i < CLIENTS_PER_NODE * s->options.nodes; i++) disconnect(l, &l->clients[i]);
+    disconnect_all(l);
+    wrong_clocks_expect_recovery(&l->clocks);
     if (!sim_run_until(s, has_replicated_all, RUN_CONVERGE_MS)) oracle_fail(s, 0, "CONVERGED", "writes do not arrive");
     settle_unsynced(l);
     for (uint32_t node = 0; node < s->options.nodes; node++) {
@@ -338,6 +354,28 @@ static void read_after_healing(struct limits *l)
     }
 }
 
+/* Each healed node of the first region has to answer a call on the first key, which is under `strict`. */
+static void expect_strict_service(struct limits *l)
+{
+    struct sim *s = l->run.sim;
+    struct limit_log *log = &l->keys[0].logs[0];
+    const uint64_t deadline_ms = s->now_ms + RECOVERY_MS;
+    for (uint32_t node = 0; node < s->options.nodes && !(l->west_nodes >> node & 1); node++) {
+        struct limit_client *c = &l->clients[node * CLIENTS_PER_NODE + 1];
+        for (const uint32_t before = log->count; log->count == before || !log->calls[log->count - 1].is_acknowledged;) {
+            if (s->now_ms > deadline_ms) oracle_fail(s, node, "STRICT_AVAILABLE", "a healed node refuses rate limits");
+            if (c->stage == CLIENT_THINKING) {
+                c->parts = (struct limit_parts){ .count = 1, .items = { { &l->keys[0], log, .cost = 1 } } };
+                c->has_next = true;
+                c->due_ms = 0;
+            }
+            advance(l, node, c, false);
+            sim_run_ms(s, 5);
+        }
+        disconnect(l, c);
+    }
+}
+
 static void run_round(struct limits *l)
 {
     struct sim *s = l->run.sim;
@@ -353,14 +391,19 @@ static void run_round(struct limits *l)
     if (kind == 2) sim_isolate(s, node);
     l->run.faults_stopped = kind < 3;
     if (!l->run.faults_stopped) faults_begin(&l->run);
+    l->has_faults = true;
     serve(l, 1000, 12000, kind == 0 ? &link : NULL);
+    l->has_faults = false;
     l->run.faults_stopped = true;
     if (kind == 0) bad_link_end(s, &link);
     if (kind == 1) stalled_disk_end(s, node);
     run_heal(&l->run);
     if (draw(l, 2) == 0) serve(l, 0, 3000, NULL);
     forces_end();
+    disconnect_all(l);
+    rollouts_finish(&l->rollouts);
     read_after_healing(l);
+    if (l->rollouts.changes != 0 || l->clocks.kind != JUMPS_NONE) expect_strict_service(l);
 }
 
 /* Every window is longer than the skew, since a TTL has to be (docs/LIMITATIONS.md). */
@@ -377,6 +420,7 @@ static void draw_key(struct limits *l, uint32_t index, uint32_t skew_ms)
     key->logs_count = 1 + draw(l, LIMIT_KEY_WINDOWS_MAX);
     for (int64_t i = key->logs_count, window_ms = 0; i-- > 0;) {
         window_ms += draw(l, 2) == 0 ? 1000u << draw(l, 4) : skew_ms + 30 + draw(l, 500);
+        if (window_ms <= skew_ms) window_ms += skew_ms;
         const int64_t limit = 1 + draw(l, limits_max[draw(l, 4)]);
         key->logs[i] = (struct limit_log){ l->run.sim, key->name, limit, window_ms, skew_ms, .is_lone = is_lone };
     }
@@ -406,8 +450,14 @@ void scenario_limits(uint64_t seed, struct tally *tally)
     struct sim *s = l.run.sim;
     const uint32_t skew_ms = draw(&l, 3) == 0 ? 0 : s->options.skew_ms;
     for (uint32_t node = 0; node < nodes && skew_ms == 0; node++) sim_wall_offset(s, node, 0);
-    for (uint32_t node = draw(&l, 4) > 0 ? east : nodes; node < nodes; node++) sim_machine(s, node)->region = "west";
-    for (uint32_t i = 0; i < SHARED_KEYS + nodes; i++) draw_key(&l, i, skew_ms);
+    for (uint32_t node = draw(&l, 4) > 0 ? east : nodes; node < nodes; node++) {
+        sim_machine(s, node)->region = "west";
+        l.west_nodes |= 1u << node;
+    }
+    wrong_clocks_init(&l.clocks, &l.run);
+    rollouts_init(&l.rollouts, &l.run, l.west_nodes, true);
+    for (uint32_t i = 0; i < SHARED_KEYS + nodes; i++)
+        draw_key(&l, i, skew_ms + 2 * wrong_clocks_tolerance_ms(&l.clocks));
     s->options.segment_bytes = STALLED_DISK_SEGMENT_BYTES << draw(&l, 4);
     l.think_ms_max = 20u << draw(&l, 5);
     for (uint32_t i = 0; i < CLIENTS_PER_NODE * nodes; i++) l.clients[i].habit = draw(&l, HABIT_COUNT);

@@ -37,7 +37,8 @@ static void check_writes_of(struct sim *s, uint32_t node, uint32_t writer)
     const uint32_t member = membership_find(&m->node->members, bytes_of_text(other->name));
     const uint64_t last = m->barrier.acknowledged[writer].seq;
     if (member == MEMBER_NONE || !member_is_active(&m->node->members.members[member])) return;
-    if ((m->region == NULL) != (other->region == NULL)) return; /* a barrier covers its own region */
+    /* a barrier covers its own region */
+    if (strcmp(m->region ? m->region : "", other->region ? other->region : "") != 0) return;
     /* a power cut may have lost writes */
     if (other->incarnation != m->barrier.acknowledged[writer].incarnation) return;
     for (uint64_t seq = last; seq > 0 && last - seq < CHECKED_ENTRIES_MAX; seq--) {

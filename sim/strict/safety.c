@@ -7,6 +7,7 @@
 #include "sim/run.h"
 #include "sim/strict/strict_clients.h"
 #include "sim/world/lifecycle.h"
+#include "sim/world/rollouts.h"
 #include "sim/world/world.h"
 
 #define DELAY_MS_MAX 15u /* of the network and the disks, as in one region */
@@ -34,6 +35,8 @@ struct aim {
 struct safety {
     struct strict_clients clients;  /* first, for `has_written` */
     struct budget_clients *budgets; /* NULL: the run has none */
+    struct wrong_clocks clocks;     /* these two only with budgets */
+    struct rollouts rollouts;
     struct aim aim;
     uint32_t west_nodes;               /* a bit for each node of the other region, which has no strict clients */
     uint64_t seated[STRICT_NODES_MAX]; /* the configuration in which each node's disk is an intact voter; 0: none */
@@ -58,16 +61,17 @@ static bool is_intact_voter(const struct node *n, const struct configuration *c)
     return seat != SEAT_NONE && c->seats[seat].token == electorate_own_seat(n).token;
 }
 
-static uint32_t disk_faults_of(const struct sim *s)
+static uint32_t disk_faults_of(const struct safety *safety)
 {
-    return s->disks_lost + s->disks_old + s->disks_copied;
+    const struct sim *s = safety->clients.sim;
+    return s->disks_lost + s->disks_old + s->disks_copied + safety->rollouts.tokens_lost;
 }
 
 static void note_seats(struct safety *safety)
 {
     const struct sim *s = safety->clients.sim;
-    if (safety->disk_faults != disk_faults_of(s)) memset(safety->seated, 0, sizeof safety->seated);
-    safety->disk_faults = disk_faults_of(s);
+    if (safety->disk_faults != disk_faults_of(safety)) memset(safety->seated, 0, sizeof safety->seated);
+    safety->disk_faults = disk_faults_of(safety);
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         const struct node *n = sim_is_up(s, i) ? sim_machine(s, i)->node : NULL;
         if (!n) continue;
@@ -192,6 +196,10 @@ static uint32_t tick(struct run *r)
     note_seats(safety);
     safety->is_founded = safety->is_founded || is_settled(safety);
     safety->clients.is_resting = !safety->is_founded || (r->quiet && !safety->is_checking_recovery);
+    if (safety->budgets && safety->is_founded) {
+        wrong_clocks_step(&safety->clocks, !r->faults_stopped);
+        if (!r->faults_stopped) rollouts_step(&safety->rollouts);
+    }
     strict_clients_step(&safety->clients);
     if (safety->budgets) budget_clients_step(safety->budgets);
     set_id_window(r->sim, safety);
@@ -244,8 +252,13 @@ static void check_recovery(struct run *r)
 {
     struct safety *safety = r->options.extension;
     struct sim *s = r->sim;
+    if (safety->budgets && are_all_healed(s)) {
+        rollouts_finish(&safety->rollouts);
+        wrong_clocks_expect_recovery(&safety->clocks);
+    }
     const uint64_t began_ms = s->now_ms;
-    const uint32_t serving = find_serving(safety);
+    const bool is_whole = safety->is_intact && are_all_healed(s);
+    const uint32_t serving = is_whole ? ((1u << s->options.nodes) - 1) & ~safety->west_nodes : find_serving(safety);
     safety->clients.idle_nodes = ~serving;
     safety->is_checking_recovery = true;
     safety->is_founded |= serving != 0;
@@ -262,7 +275,7 @@ static void check_recovery(struct run *r)
     safety->clients.idle_nodes = safety->west_nodes;
     safety->is_checking_recovery = false;
     (void)tick(r);
-    if (safety->is_intact && are_all_healed(s)) budget_clients_check_idle(safety->budgets);
+    if (is_whole) budget_clients_check_idle(safety->budgets);
     run_converge(r, "after the strict commands");
     if (safety->budgets) budget_clients_resume(safety->budgets);
 }
@@ -336,7 +349,9 @@ static void add_budgets(struct run *r)
     shape_all_faults(r);
     if (run_draw(r, 3) == 0) make_faults_rare(r);
     safety->clients.think_ms_max = 1000;
-    safety->budgets = budget_clients_new(&safety->clients, safety->is_intact, aim_at);
+    wrong_clocks_init(&safety->clocks, r);
+    rollouts_init(&safety->rollouts, r, safety->west_nodes, safety->is_intact);
+    safety->budgets = budget_clients_new(&safety->clients, &safety->clocks, safety->is_intact, aim_at);
 }
 
 static void shape_minority(struct run *r)

@@ -31,7 +31,7 @@ uint32_t strict_workload_begin(struct strict_workload *w, struct sim *s, enum da
 {
     w->histories = sim_grow(w->histories, &w->cap, w->count, sizeof *w->histories);
     struct recorded_history *h = history_at(w, ++w->count);
-    h->keys = (struct history_keys){ .number = w->count, .type = type, .began_ms = sim_wall_ms(s, 0) };
+    h->keys = (struct history_keys){ .number = w->count, .type = type, .began_ms = sim_true_ms(s) };
     h->history.deletion_forgets_ids = h->keys.has_timed_events = type == DATA_METER && sim_random(s, 1) == 0;
     h->began_ms = s->now_ms;
     h->has_ttls = sim_random(s, 3) > 0;

@@ -216,6 +216,7 @@ void commands_end(struct run *r)
     s->options.drains_only = false;
     const bool has_ended = sim_run_until(s, sim_stores_nothing, EMPTY_MS_MAX);
     if (s->is_unresolvable) return; /* nodes with an unresolvable divergence never agree on what to collect */
+    if (has_ownerless && s->has_started_ahead) return; /* the retention counts from the timestamp of the reset */
     const struct replicas *replicas = node_replicas(sim_node(s, 0));
     for (uint32_t i = 1; i < replicas_count(replicas); i++) {
         if (is_provisional_everywhere(s, replicas_id(replicas, i))) return;

@@ -121,6 +121,8 @@ enum err machine_start(struct sim *s, uint32_t node)
     struct machine *m = sim_machine(s, node);
     REQUIRE(!m->up);
     m->incarnation++;
+    if (!m->clock.error.outlives_process) m->clock.error.until_ms = 0;
+    s->has_started_ahead |= s->now_ms < m->clock.error.until_ms && m->clock.error.ms > 0;
     m->outage.entries_before = stats_get(&m->stats, STAT_commit_entries);
     m->outage.has_excused = m->outage.has_rotated = false;
     m->node = make_node(s, node);

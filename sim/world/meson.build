@@ -14,8 +14,10 @@ sim_sources += files(
   'inspect.c',
   'machine.c',
   'network.c',
+  'rollouts.c',
   'schedule.c',
   'session.c',
   'tunnels.c',
   'world.c',
+  'wrong_clocks.c',
 )

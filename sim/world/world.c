@@ -49,10 +49,15 @@ uint64_t sim_node_ms(const struct sim *s, uint32_t node)
     return clock_node_ms(&sim_machine(s, node)->clock, s->now_ms);
 }
 
+uint64_t sim_true_ms(const struct sim *s)
+{
+    return WALL_START_MS + s->now_ms;
+}
+
 uint64_t sim_wall_ms(const struct sim *s, uint32_t node)
 {
-    const struct machine *m = sim_machine(s, node);
-    return (uint64_t)(WALL_START_MS + (int64_t)s->now_ms + m->clock.wall_offset_ms);
+    const struct clock *c = &sim_machine(s, node)->clock;
+    return sim_true_ms(s) + (uint64_t)(c->wall_offset_ms + (s->now_ms < c->error.until_ms ? c->error.ms : 0));
 }
 
 void sim_tick_clock(struct sim *s, uint32_t node)

@@ -36,6 +36,11 @@ struct clock {
     uint64_t sim_ms, node_ms; /* the same instant on both clocks */
     uint32_t rate;
     int64_t wall_offset_ms;
+    struct wall_error {
+        int64_t ms;        /* in addition to the offset */
+        uint64_t until_ms; /* simulated time */
+        bool outlives_process;
+    } error;
 };
 
 /* A crash that is planned for the middle of a step. */
@@ -131,10 +136,11 @@ struct sim {
     uint64_t *incomplete; /* oracle_lower_bound.c: incarnations for which a version covers lost entries */
     uint32_t incomplete_count, incomplete_cap;
     bool has_removed_member;
-    bool has_boot_markers; /* some node has written one */
-    bool has_stale_frames; /* a frame has arrived late or again, possibly on another link */
-    bool is_unresolvable;  /* NOTICE_HISTORIES: a divergence cannot be resolved */
-    bool lossy;            /* acknowledged writes may be lost: disk loss, or power loss under `async` */
+    bool has_started_ahead; /* some node has, by a wall_error, so timestamps may be in the future */
+    bool has_boot_markers;  /* some node has written one */
+    bool has_stale_frames;  /* a frame has arrived late or again, possibly on another link */
+    bool is_unresolvable;   /* NOTICE_HISTORIES: a divergence cannot be resolved */
+    bool lossy;             /* acknowledged writes may be lost: disk loss, or power loss under `async` */
     uint32_t audit_next;
     const struct shared *frame_checked; /* in this step; one frame goes to several peers */
     struct buffer expanded;             /* by oracle_frame_expanded */
@@ -169,6 +175,7 @@ struct sim_task *sim_schedule(struct sim *s, uint64_t at_ms); /* the caller fill
 void sim_event(struct sim *s, uint32_t node, struct event *event);
 void sim_execute_actions(struct sim *s, uint32_t node);
 void sim_arm(struct sim *s, uint32_t node); /* schedules its next wake-up */
+uint64_t sim_true_ms(const struct sim *s);  /* Unix time */
 uint64_t sim_wall_ms(const struct sim *s, uint32_t node);
 uint64_t sim_expiry_clock_ms(struct sim *s, uint32_t node); /* the time that its node uses for expiry (timekeeper.h) */
 void sim_tick_clock(struct sim *s, uint32_t node);          /* of its keyspace, as each event loop does */
