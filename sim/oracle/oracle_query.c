@@ -7,6 +7,7 @@
 #include "sim/world/world.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #define LATE_MS_MAX 100u /* a node checks its timeouts this often */
@@ -15,6 +16,7 @@
 struct connected_peer {
     link_id link;
     uint32_t node;
+    uint64_t name_hash; /* a link to its former name may still be open */
     bool is_asked, has_answered;
 };
 
@@ -100,8 +102,8 @@ static void request(struct sim *s, uint32_t node)
         const struct peer_link *l = n->links[i];
         if (l->stage != LINK_ESTABLISHED) continue;
         const bool is_asked = open < QUERIES_MAX && l->is_greeted && node_may_answer(l);
-        q->peers[q->peers_count++] =
-            (struct connected_peer){ l->id, node_named(s, bytes_of_text(link_name(n, l))), .is_asked = is_asked };
+        q->peers[q->peers_count++] = (struct connected_peer){ l->id, node_named(s, bytes_of_text(link_name(n, l))),
+                                                              member_name_hash(link_name(n, l)), .is_asked = is_asked };
     }
     m->queries.first = q;
     uint8_t question[sizeof q->ticket];
@@ -156,8 +158,10 @@ static void check_one(struct sim *s, uint32_t node, const struct open_query *q, 
 static void check_answer(struct sim *s, uint32_t node, struct open_query *q, struct bytes name, struct bytes answer)
 {
     const uint32_t from = node_named(s, name);
+    char text[SIM_NAME_BYTES];
+    snprintf(text, sizeof text, "%.*s", (int)name.len, (const char *)name.ptr);
     struct connected_peer *peer = q->peers;
-    while (peer < q->peers + q->peers_count && peer->node != from) peer++;
+    while (peer < q->peers + q->peers_count && peer->name_hash != member_name_hash(text)) peer++;
     if (peer == q->peers + q->peers_count || peer->has_answered)
         oracle_fail(s, node, "QUERY", "query %" PRIu64 " has a surplus answer of n%u", q->ticket, from);
     struct buffer expected = { 0 };
