@@ -8,11 +8,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#define DISPUTE_LINGER_MS 10000u /* after the last link has broken */
+
 struct timekeeper {
     int64_t wall_lead_ms, steady_lead_ms, lead_ms; /* of the wall clock, the steady clock and the time */
     int64_t previous_lead_ms;                      /* of the steady clock, before a jump that has lasted */
     uint64_t followed_ms; /* when the steady clock last followed the wall clock, or that jumped far */
     uint64_t steady_since_ms, paused_ms;
+    uint64_t dispute_ends_ms; /* unless a peer reports its clock before */
     bool has_started, is_outvoted, is_confirmed;
     struct view_clock status;
     struct buffer leads; /* room for sorting */
@@ -161,11 +164,26 @@ static bool awaits_first_report(struct node *n)
     return is_imminent;
 }
 
+/* A broken link settles no dispute: a strict turn that has begun may get its votes over the next one. */
+static void review_dispute(struct node *n)
+{
+    struct timekeeper *t = n->timekeeper;
+    FOR_EACH_PEER (n, l) {
+        if (l->clock.is_known) t->dispute_ends_ms = 0;
+    }
+    if (t->status.source == TIME_DISPUTED && t->status.is_off)
+        t->dispute_ends_ms = UINT64_MAX;
+    else
+        t->dispute_ends_ms = lesser(t->dispute_ends_ms, n->now_ms + DISPUTE_LINGER_MS);
+}
+
 void timekeeper_step(struct node *n, bool timed)
 {
-    const struct view_clock *status = &n->timekeeper->status;
-    if (timed) choose_time(n);
-    const bool refuses = (status->source == TIME_DISPUTED && status->is_off) || awaits_first_report(n); /* rule (3) */
+    if (timed) {
+        choose_time(n);
+        review_dispute(n);
+    }
+    const bool refuses = n->now_ms < n->timekeeper->dispute_ends_ms || awaits_first_report(n); /* rule (3) */
     if (refuses != keyspace_ttls_refused(n->keyspace)) keyspace_refuse_ttls(n->keyspace, refuses);
 }
 
