@@ -222,7 +222,7 @@ static void process_start(struct world *w)
         struct bytes record = bytes_of(l->bytes->ptr + l->skip, l->bytes->len - l->skip);
         REQUIRE(node_recover(w->node, l->kind, record) == ERR_OK);
     }
-    REQUIRE(node_start(w->node, w->now_ms, UINT64_C(1700000000000), &actions) == ERR_OK);
+    REQUIRE(node_start(w->node, w->now_ms, UINT64_C(1700000000000) + w->now_ms, &actions) == ERR_OK);
     finish(w, &actions);
 }
 

@@ -347,6 +347,7 @@ void scenario_clock_jump_before_an_outage(uint64_t seed, struct tally *tally)
 {
     struct sim *s = outage_scenario_begin(3, seed, tally);
     for (uint32_t i = 0; i < 3; i++) sim_wall_offset(s, i, HOUR_MS);
+    sim_run_ms(s, JUMP_HOLD_MS);
     sim_run_ms(s, PHASE_MS);
     for (uint32_t i = 0; i < 3; i++) sim_wall_offset(s, i, 0);
     sim_run_ms(s, PHASE_MS);

@@ -28,6 +28,7 @@ typedef uint64_t link_id;
 enum link_failure {
     LINK_FAILURE_OTHER,
     LINK_FAILURE_NO_LISTENER, /* the host refused the connection, so no node runs there */
+    LINK_FAILURE_CLOSED,      /* by the other end */
     LINK_FAILURE_REJECTED,    /* a node answered, but TLS or the peer secret failed */
 };
 

@@ -234,8 +234,7 @@ const char *command_strict_obstacle(const struct service *service, const struct 
     if (status_is_loading(service)) return LOADING_TEXT;
     if (view->strict.refusal != STRICT_ADMITTED) return strict_refusal_text(view->strict.refusal);
     const enum err refused = keyspace_writes_refused(service->keyspace);
-    if (refused != ERR_OK) return err_text(refused);
-    return keyspace_ttls_refused(service->keyspace) ? err_text(ERR_SKEWED) : NULL;
+    return refused != ERR_OK ? err_text(refused) : NULL;
 }
 
 /* --- Replies --- */

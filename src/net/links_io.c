@@ -205,7 +205,7 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
     struct tcp_link *k = stream->data;
     if (got == 0 || k->state == LINK_ENDED) return;
     if (got < 0) {
-        if (k->state == LINK_AUTHENTICATING && k->auth.step > 0) k->failure = LINK_FAILURE_REJECTED;
+        k->failure = k->state == LINK_AUTHENTICATING && k->auth.step > 0 ? LINK_FAILURE_REJECTED : LINK_FAILURE_CLOSED;
         bool was_closing = k->state == LINK_CLOSING;
         tcp_link_end(k, was_closing     ? NULL
                         : got == UV_EOF ? "closed by the peer; see its log for the reason"

@@ -19,8 +19,9 @@
                    "address in --peers")                                                                               \
     X(UNHEARD, "other nodes may have later votes: start or forget each member that is down, and start or remove each " \
                "address in --peers")                                                                                   \
-    X(CANNOT_MOVE, "this node's new --region already has voters, or a member still runs 0.7.0: restore its former "    \
+    X(CANNOT_MOVE, "this node's new --region already has voters, or an upgrade is unfinished: restore its former "     \
                    "one, or run quipu leave and restart it with an empty data directory")                              \
+    X(NO_TIME, "this node's clock is skewed, and no majority knows the time: check NTP")                               \
     X(NOT_VOTER, "this node has yet to catch up and become a voter")                                                   \
     X(BEHIND, "this node is still catching up, or its disk is full or stuck")                                          \
     X(UNSUPPORTED, "strict needs --reclaim on, on all members of the region")                                          \

@@ -30,7 +30,7 @@ function complaint(cluster: Cluster, metrics: Metrics): string {
   if (cluster.clock === 'off') {
     const off = duration(Math.abs(cluster.clock_ahead_ms));
     const side = cluster.clock_ahead_ms > 0 ? 'ahead of' : 'behind';
-    return `The clock of ${node} is ${off} ${side} its peers, so it refuses to set TTLs. Check NTP.`;
+    return `The clock of ${node} is ${off} ${side} ${cluster.clock_effect ?? 'its peers'}. Check NTP.`;
   }
   return '';
 }

@@ -93,7 +93,7 @@ function warningsOf(cluster: Cluster): string[] {
   if (cluster.clock_skew_ms !== 0 && cluster.clock !== 'off') {
     const skew = `${Math.round(Math.abs(cluster.clock_skew_ms) / 1000)} s`;
     const side = cluster.clock_skew_ms > 0 ? 'ahead of' : 'behind';
-    warnings.push(`this node's clock is about ${skew} ${side} its peers, so TTLs end early or late; check NTP`);
+    warnings.push(`this node's clock is about ${skew} ${side} ${cluster.clock_effect ?? 'its peers'}; check NTP`);
   }
   return warnings.map((text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`);
 }

@@ -51,6 +51,7 @@ export interface Cluster {
   cluster: string;
   clock: 'ok' | 'off';
   clock_ahead_ms: number;
+  clock_effect?: string;
   clock_skew_ms: number; // 0 unless the node warns of it
   waits: { warning?: string }[];
   members: Member[];

@@ -5,17 +5,13 @@
 #include "keyspace/change.h"
 #include "node/context.h"
 
-#include <stdio.h>
 #include <stdlib.h>
-
-#define DISPUTE_LINGER_MS 10000u /* after the last link has broken */
 
 struct timekeeper {
     int64_t wall_lead_ms, steady_lead_ms, lead_ms; /* of the wall clock, the steady clock and the time */
     int64_t previous_lead_ms;                      /* of the steady clock, before a jump that has lasted */
     uint64_t followed_ms; /* when the steady clock last followed the wall clock, or that jumped far */
     uint64_t steady_since_ms, paused_ms;
-    uint64_t dispute_ends_ms; /* unless a peer reports its clock before */
     bool has_started, is_outvoted, is_confirmed;
     struct view_clock status;
     struct buffer leads; /* room for sorting */
@@ -126,7 +122,8 @@ static void show_status(struct node *n, enum time_source source, int64_t ahead_m
     n->timekeeper->status = status;
     if (source == before.source && status.is_off == before.is_off) return;
     char detail[128];
-    (void)snprintf(detail, sizeof detail, "%s %s", ahead_ms < 0 ? "behind" : "ahead of", view_clock_effect(status));
+    text_copy(detail, sizeof detail, ahead_ms < 0 ? "behind " : "ahead of ");
+    text_copy(detail + strlen(detail), sizeof detail - strlen(detail), view_clock_effect(status));
     const enum notice_kind warning = status.is_off ? NOTICE_CLOCK_OFF : NOTICE_CLOCK_SKEWED,
                            recovery = before.is_off ? NOTICE_CLOCK_RIGHT : NOTICE_CLOCK_ALIGNED;
     node_notice(n, source == TIME_WALL ? recovery : warning, n->name, (uint64_t)(llabs(ahead_ms) + 500) / 1000, detail);
@@ -164,27 +161,14 @@ static bool awaits_first_report(struct node *n)
     return is_imminent;
 }
 
-/* A broken link settles no dispute: a strict turn that has begun may get its votes over the next one. */
-static void review_dispute(struct node *n)
-{
-    struct timekeeper *t = n->timekeeper;
-    FOR_EACH_PEER (n, l) {
-        if (l->clock.is_known) t->dispute_ends_ms = 0;
-    }
-    if (t->status.source == TIME_DISPUTED && t->status.is_off)
-        t->dispute_ends_ms = UINT64_MAX;
-    else
-        t->dispute_ends_ms = lesser(t->dispute_ends_ms, n->now_ms + DISPUTE_LINGER_MS);
-}
-
 void timekeeper_step(struct node *n, bool timed)
 {
-    if (timed) {
-        choose_time(n);
-        review_dispute(n);
-    }
-    const bool refuses = n->now_ms < n->timekeeper->dispute_ends_ms || awaits_first_report(n); /* rule (3) */
-    if (refuses != keyspace_ttls_refused(n->keyspace)) keyspace_refuse_ttls(n->keyspace, refuses);
+    const struct view_clock *status = &n->timekeeper->status;
+    if (timed) choose_time(n);
+    const bool refuses = (status->source == TIME_DISPUTED && status->is_off) || awaits_first_report(n); /* rule (3) */
+    if (refuses == keyspace_ttls_refused(n->keyspace)) return;
+    keyspace_refuse_ttls(n->keyspace, refuses);
+    n->view_version++;
 }
 
 /* --- The peers --- */

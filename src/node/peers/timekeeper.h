@@ -9,7 +9,7 @@
  *  (2) An even number of clocks has two medians. The one applies that is nearer to the latest time that a majority has
  *      confirmed, since a paused machine's time can fall behind, but cannot get ahead.
  *  (3) If the medians differ and no time was ever confirmed, the time is disputed. Beyond SKEW_MS_MAX, the node then
- *      refuses to set TTLs. So does a node that has just started, until a peer has reported its clock.
+ *      refuses TTLs and strict commands. So does a node that has just started, until a peer has reported its clock.
  *  (4) A node that loses its peers keeps its correction.
  *  (5) A report only bounds the peer's clock, by when it may have been sent. The estimate moves no further than it
  *      must, so a slow link or a stall does not change it. */

@@ -300,7 +300,7 @@ static void test_a_stale_clock_update_revives_nothing(void **state)
     change(f, "a", set_until(5, 2000));
     keyspace_set_clock(f->keyspace, 2000000);
     assert_false(get(f, "a").exists);
-    keyspace_set_clock(f->keyspace, 1999999);
+    keyspace_tick_clock(f->keyspace, 1999999, 1999999);
     assert_int_equal(add(f, "a", 1).value, 1);
 }
 

@@ -43,7 +43,7 @@ static inline enum err mock_begin(struct mock_env *w)
 {
     w->now_ms = 5000;
     struct actions actions = { 0 };
-    enum err err = node_start(w->node, w->now_ms, 1700000000000u, &actions);
+    enum err err = node_start(w->node, w->now_ms, 1700000000000u + w->now_ms, &actions);
     err = mock_execute_all(w, &actions, err);
     return err == ERR_OK ? mock_event(w, (struct event){ .kind = EVENT_TICK }) : err;
 }
