@@ -1,8 +1,10 @@
 # Three nodes for development, on localhost:8000 to 8002, without authentication:
 #   docker compose -f packaging/containers/compose.yaml up
-# To remove a node, stop it first; after `quipu leave` it would be restarted and rejoin. Then delete it from this file.
-#   docker compose -f packaging/containers/compose.yaml stop quipu3
+# To remove a node, stop it first; after `quipu leave` it would be restarted and rejoin.
+# Delete its volume too, since removed nodes that start again can grant the same credit twice. Then edit this file.
+#   docker compose -f packaging/containers/compose.yaml rm --stop --force quipu3
 #   docker compose -f packaging/containers/compose.yaml exec quipu1 quipu forget quipu3:8000
+#   docker volume rm quipu_data3
 name: quipu
 
 x-node: &node

@@ -48,7 +48,7 @@ tests:
         exp_alerts:
           - exp_labels: { instance: bad, severity: critical }
             exp_annotations:
-              summary: The node refuses to set TTLs because its clock differs from its peers'. Check NTP.
+              summary: The node's clock is wrong by over a minute. `quipu status` shows which time it uses. Check NTP.
   - interval: 1m
     input_series:
       - { series: 'quipu_clock_skewed{instance="bad"}', values: '1x60' }
@@ -62,7 +62,7 @@ tests:
         exp_alerts:
           - exp_labels: { instance: bad, severity: warning }
             exp_annotations:
-              summary: The node's clock differs from its peers' by 2 s or more, so TTLs end early or late. Check NTP.
+              summary: The node's clock differs from its peers', or has jumped, by 2 s or more. Check NTP.
   - interval: 1m
     input_series:
       - { series: 'quipu_wait_slow{instance="bad",cause="lock",member="a:8000"}', values: '1x57 0 1 1' }

@@ -41,13 +41,13 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: The node refuses to set TTLs because its clock differs from its peers'. Check NTP.
+          summary: The node's clock is wrong by over a minute. `quipu status` shows which time it uses. Check NTP.
       - alert: QuipuClockDrifting
         expr: quipu_clock_skewed == 1 unless quipu_clock_off == 1
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: The node's clock differs from its peers' by 2 s or more, so TTLs end early or late. Check NTP.
+          summary: The node's clock differs from its peers', or has jumped, by 2 s or more. Check NTP.
       - alert: QuipuLongWaits
         expr: avg_over_time(quipu_wait_slow[5m]) > 0.5
         for: 2m
