@@ -24,13 +24,11 @@ MUTATIONS = ("publishes_before_vote", "half_suffices", "accepts_below_promise", 
              # Names, directories and peers
              "drops_promise", "copy_keeps_token", "rename_keeps_seat", "founds_with_number_one", "ignores_peers",
              "founding_ignores_value", "one_intact_suffices", "stop_needs_a_seat", "meets_without_catching_up",
-             "corrupt_keeps_value", "marked_member_is_gone", "sole_voter_drops_write",
+             "corrupt_keeps_value", "marked_member_is_gone", "sole_voter_drops_write", "awaits_only_connected",
              # Regions
              "moving_node_loses_token", "empty_node_moves_at_once", "never_renames", "one_node_renames",
              "renames_with_number_one", "leaves_no_forward", "ignores_forward", "forward_not_synced",
-             "region_ends_seat",
-             # An assumption about failures, which the implementation does not enforce
-             "cut_off_without_seat")
+             "region_ends_seat")
 
 
 def are_scripts_right(mutation: str) -> bool:

@@ -155,14 +155,12 @@ class Protocol:
         return configuration != r.electorate or r.value is not None or self.has_heard_enough(node, r, intact)
 
     def has_heard_enough(self, node: Node, r: Round, intact: int) -> bool:
-        """In phase 1, for a quorum that is no majority."""
+        """In phase 1, a quorum that is no majority needs all members, since one may have voted under another name."""
         if intact == 0:
             has_heard_all = self.founders(node) <= set(r.replies) or self.mutation == "ignores_members"
             return bool(r.replies) and has_heard_all and (not node.unmet or self.mutation == "ignores_peers")
-        connected = node.members & set(self.group)
-        if any(self.is_gone(node, name) for name, _ in r.electorate.voters) and self.mutation != "cut_off_without_seat":
-            connected = node.members  # an assumption: see README.md
-        return connected <= set(r.replies) or self.mutation == "one_intact_suffices"
+        awaited = node.members & set(self.group) if self.mutation == "awaits_only_connected" else node.members
+        return awaited <= set(r.replies) or self.mutation == "one_intact_suffices"
 
     def switch(self, node: Node, configuration: Configuration) -> None:
         node.foreign = tuple(c for c in (node.configuration, *node.foreign) if c.region != configuration.region)

@@ -186,7 +186,7 @@ class Script(IdentityWorld):
         self.rename_all()
 
     def majority_is_renamed(self) -> None:
-        """Only the renamed nodes, which have no seats, have the write."""
+        """Only the renamed nodes, which have no seats, have the write. The third is cut off, and must wait for them."""
         self.turn(0, 0, 1)
         self.rename(0, 0)
         self.rename(1, 1)
