@@ -61,9 +61,11 @@ static void run_all_clocks(struct sim *s)
 {
     const int64_t offset_ms = draw_offset_ms(s);
     set_clocks(s, offset_ms);
-    expect_time(s, 0, JUMP_HOLD_MS - 1000, "a jump is held back");
+    expect_time(s, 0, 1000, "a jump is held back at once");
+    if (s->options.nodes > 1) restart(s, 0);
+    expect_time(s, 0, JUMP_HOLD_MS - CONNECT_MS - 2000, "a jump is held back");
     expect_warnings(s, ~0u);
-    sim_run_ms(s, 2 * CONNECT_MS);
+    sim_run_ms(s, 3 * CONNECT_MS);
     expect_time(s, offset_ms, 1000, "a jump that has lasted applies");
     expect_warnings(s, 0);
     set_clocks(s, 0);

@@ -78,11 +78,19 @@ static void restart(struct rollouts *o, uint32_t node)
     (void)sim_try_start(s, node); /* otherwise the run starts it */
 }
 
+/* `quipu status` asks the operator to forget such a member again. */
+static bool still_votes(const struct node *n, const struct member *m)
+{
+    const struct configuration *c = electorate_configuration(n, 0);
+    const uint32_t seat = configuration_find(c, m->name_hash);
+    return seat != SEAT_NONE && !(c->forced_out >> seat & 1);
+}
+
 /* Finds a member of the node whose machine now has another name. */
 static bool find_former_name(struct sim *s, uint32_t node, char ret_name[SIM_NAME_BYTES])
 {
     FOR_EACH_MEMBER (sim_node(s, node), m) {
-        bool is_former = member_is_active(m);
+        bool is_former = member_is_active(m) || still_votes(sim_node(s, node), m);
         for (uint32_t i = 0; i < s->options.nodes; i++) is_former &= strcmp(m->name, sim_machine(s, i)->name) != 0;
         if (!is_former) continue;
         snprintf(ret_name, SIM_NAME_BYTES, "%.20s", m->name);

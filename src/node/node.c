@@ -168,7 +168,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     n->view_version++; /* its replica ID may have changed */
     n->now_ms = n->started_ms = now_ms;
     timekeeper_advance(n, wall_ms);
-    while (keyspace_expire(n->keyspace, UINT32_MAX)) continue;
+    while (!membership_has_members(&n->members) && keyspace_expire(n->keyspace, UINT32_MAX)) continue;
     /* The peers may lack its last entries, and their lock would wait for them. */
     if (boot_marker_was_found(n) && last_writer != REPLICA_NONE && !salvage_is_corrupt(n))
         sync_restore_backlog(n, last_writer);

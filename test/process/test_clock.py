@@ -93,6 +93,28 @@ def test_a_node_that_starts_with_a_wrong_clock_serves_by_its_peers_time(cluster,
     assert HttpBudgets(wrong).balance("during") == (1, 100, 0)
 
 
+def test_a_restart_with_a_fast_clock_expires_no_key(cluster):
+    """The peers are frozen, so the increment arrives before they report the time."""
+    nodes, setting = start_region(cluster, 3)
+    wrong, *good = nodes
+    for name in "used", "idle":
+        assert good[0].redis().set(name, 100, ex=1000)
+        wait_counts(nodes, 100, counter=name)
+    wrong.stop()
+    setting.set_error(3600)
+    for node in good:
+        node.freeze()
+    wrong.start("--barrier-timeout-ms", "10s", "--peer-timeout-ms", "30s", "--consistency", "local")
+    connection = wrong.redis().connection_pool.get_connection("INCR")
+    connection.send_command("INCR", "used")
+    pass_time(1)
+    for node in good:
+        node.thaw()
+    assert connection.read_response() == 101
+    wait_counts(nodes, 101, counter="used")
+    assert all(node.redis().dbsize() == 2 and node.redis().ttl("used") > 0 for node in nodes)
+
+
 def test_a_clock_that_is_seconds_off_causes_a_warning_and_still_sets_ttls(cluster):
     good = cluster.start(2, *Cluster.QUICK)
     wrong, setting = start_with_clock(cluster, 5, good)

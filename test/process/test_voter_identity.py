@@ -173,7 +173,8 @@ def test_a_restart_into_a_region_with_voters_is_refused_with_the_procedure(clust
     fund(moving)
     with Counting(east[1:]), Counting(west, key="west"):
         moving.stop()
-        check_refusing([moving.start(*WEST)], "this node's new --region already has voters: restore its former one, "
+        check_refusing([moving.start(*WEST)], "this node's new --region already has voters, or an upgrade is "
+                                              "unfinished: restore its former one, "
                                               "or run quipu leave and restart it with an empty data directory")
         check = run_at(moving, "status", "--check")
         assert check.returncode == 1 and "run quipu leave" in check.stderr

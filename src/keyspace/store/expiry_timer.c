@@ -88,6 +88,7 @@ static void expire_due(struct stripe *s, const struct timer *t, struct reader_vi
 
 uint32_t stripe_expire(const struct keyspace *k, struct stripe *s, uint32_t cells_max)
 {
+    if (atomic_load(&k->ttls_refused)) return 0; /* the time may yet step back */
     const struct reader_view by = keyspace_view(k, s);
     struct key_index *x = stripe_index(k, s);
     uint32_t budget = cells_max;

@@ -9,7 +9,7 @@
 
 struct timekeeper {
     int64_t wall_lead_ms, steady_lead_ms, lead_ms; /* of the wall clock, the steady clock and the time */
-    int64_t previous_lead_ms;                      /* of the steady clock, before a jump that has lasted */
+    int64_t previous_lead_ms;                      /* of the time, when it last differed from the wall clock */
     uint64_t followed_ms; /* when the steady clock last followed the wall clock, or that jumped far */
     uint64_t steady_since_ms, paused_ms;
     bool has_started, is_outvoted, is_confirmed;
@@ -56,16 +56,17 @@ void timekeeper_advance(struct node *n, uint64_t wall_ms)
 
 /* --- Choosing the time --- */
 
-/* Rule (1). */
+/* Rule (1). A peer that has started during the jump has the same wrong clock, but not a confirmed time. */
 static void review_jump(struct node *n)
 {
     struct timekeeper *t = n->timekeeper;
     uint32_t known = 0, agreeing = 0;
     FOR_EACH_PEER (n, l) {
         known += l->clock.is_known;
-        agreeing += l->clock.is_known && agree(l->clock.steady_lead_ms, t->wall_lead_ms);
+        const bool counts = t->is_confirmed ? l->clock.is_confirmed : l->clock.is_known;
+        agreeing += counts && agree(l->clock.lead_ms, t->wall_lead_ms);
     }
-    const bool is_return = agree(t->wall_lead_ms, t->previous_lead_ms) || agree(t->wall_lead_ms, t->lead_ms);
+    const bool is_return = agree(t->wall_lead_ms, t->previous_lead_ms);
     const bool has_support = agreeing > 0 && 2 * agreeing >= known;
     if (!is_return && !has_support && n->now_ms - t->followed_ms < JUMP_HOLD_MS) return;
     t->previous_lead_ms = is_return ? t->wall_lead_ms : t->steady_lead_ms;
@@ -137,6 +138,7 @@ static void choose_time(struct node *n)
     const struct median median = find_median(n);
     const int64_t tolerance_ms = t->is_outvoted ? CLOCK_TOLERANCE_MS / 2 : CLOCK_TOLERANCE_MS; /* against flapping */
     t->is_outvoted = llabs(t->steady_lead_ms - median.lead_ms) > tolerance_ms;
+    if (t->is_outvoted) t->previous_lead_ms = median.lead_ms;
     set_lead(n, t->is_outvoted ? median.lead_ms : t->steady_lead_ms);
     REQUIRE(agree(t->lead_ms, median.lead_ms));
     t->is_confirmed = t->is_confirmed || has_majority(n);
@@ -152,7 +154,8 @@ static void choose_time(struct node *n)
 static bool awaits_first_report(struct node *n)
 {
     bool is_imminent = false;
-    if (n->ready || n->now_ms - n->started_ms >= n->config.heartbeat_ms) return false;
+    const bool has_waited = n->now_ms - n->started_ms >= n->config.heartbeat_ms;
+    if (n->ready || (has_waited && catch_up_state(n) != CATCH_UP_BLOCKING)) return false;
     FOR_EACH_LINK (n, l) {
         const struct contact *contact = l->dialled ? membership_contact_of(&n->members, l->id) : NULL;
         if (l->clock.is_known) return false;

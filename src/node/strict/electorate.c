@@ -216,7 +216,7 @@ bool electorate_cannot_move(const struct node *n)
 {
     if (!electorate_is_moving(n)) return false;
     FOR_EACH_PEER (n, l) {
-        if (l->options != 0 && !(l->options & OPTION_CLOCK)) return true;
+        if (l->votes.report.region == n->electorate->current.region && !(l->options & OPTION_CLOCK)) return true;
     }
     const struct configuration *c = electorate_destination(n);
     return c && !configuration_is_forward(c) && has_voters(n, c);

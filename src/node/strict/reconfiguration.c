@@ -78,7 +78,10 @@ static struct configuration choose_voters(const struct node *n, const struct vot
     }
     uint32_t size = (uint32_t)lesser(c->count, next.count + absent.count);
     if (size % 2 == 0 && size > 2) size--;
-    for (uint32_t i = 0; i < absent.count && next.count < size; i++) configuration_add(&next, absent.seats[i]);
+    for (uint32_t i = 0; i < absent.count && next.count < size; i++) {
+        next.forced_out |= (c->forced_out >> configuration_find(c, absent.seats[i].name_hash) & 1) << next.count;
+        configuration_add(&next, absent.seats[i]);
+    }
     return next;
 }
 
@@ -87,6 +90,7 @@ static bool has_same_voters(const struct configuration *c, const struct configur
     for (uint32_t i = 0; i < c->count; i++) {
         const uint32_t seat = configuration_find(other, c->seats[i].name_hash);
         if (seat == SEAT_NONE || other->seats[seat].token != c->seats[i].token) return false;
+        if ((c->forced_out >> i & 1) != (other->forced_out >> seat & 1)) return false;
     }
     return c->count == other->count;
 }
@@ -127,7 +131,7 @@ bool reconfiguration_suggest(const struct node *n, struct configuration *ret_nex
         if (former) next.number = greater(next.number, former->number + OVERRIDE_INCREMENT);
     }
     if (!configuration_may_follow(&next, electorate_configuration(n, 0))) return false;
-    if (c && c->forced_out == 0 && c->region == next.region && has_same_voters(c, &next)) return false;
+    if (c && c->region == next.region && has_same_voters(c, &next)) return false;
     if (!has_quorum(n, c) || !has_quorum(n, &next)) return false; /* rule (4) */
     *ret_next = next;
     return true;

@@ -8,6 +8,7 @@
  *      retire, or are no longer members of the region, are dropped.
  *  (3) Voters that do not answer are dropped as far as new ones replace them. One more is dropped to make an even
  *      number odd, down to three, since that needs one vote fewer. They are added again when they are back.
+ *      A voter stays forced out until it answers.
  *  (4) A suggestion needs a reachable quorum of both the current and the next voters.
  *  (5) Without clients, the voters start a round for it one after another, so that they rarely compete.
  *  (6) A node that leaves stays until a quorum of the next voters has the configuration on disk, unless all members

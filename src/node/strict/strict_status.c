@@ -16,7 +16,7 @@ struct strict_status {
 static const char *find_warning(const struct node *n)
 {
     if (electorate_is_moving(n))
-        return "votes in another region than its --region until all members there have the same one; to move it "
+        return "votes in another region than its --region until all members there run with the same one; to move it "
                "alone, run quipu leave and empty its data directory";
     if (!acceptor_is_used(n) || !membership_has_members(&n->members)) return NULL;
     FOR_EACH_MEMBER (n, m) {
