@@ -104,7 +104,7 @@ TAKEOVERS = tuple(Mutant(*fields, scenario="SIM-43o") for fields in (
      "    if (is_held) frontier_extend_to(n, &state->floor, w->replica, w->header.to);\n", ""),
     ("strict_votes_without_entries", "an acceptor holds the floor that it accepts", VOTER,
      "    if (request->kind != VOTE_PREPARE && !frontier_is_held(n, &request->floor)) {",
-     "    if (request->kind == VOTE_QUERY && !frontier_is_held(n, &request->floor)) {"),
+     "    if (request->kind == VOTE_NONE && !frontier_is_held(n, &request->floor)) {"),
     ("strict_never_probes", "a probe precedes a turn that could lose the vote", TURNS,
      "!lock_lacks_member(n) && proposer_is_current(n))", "proposer_is_current(n))"),
     ("strict_bypasses_lock", "a node without the lock runs no turn", TURNS,

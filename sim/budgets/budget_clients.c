@@ -433,12 +433,23 @@ static bool stores_no_record(struct sim *s)
     return !is_found;
 }
 
+/* Entries above `complete` are never removed once their owner has lost them (docs/internals/GC.md). */
+static bool has_incomplete_replica(const struct node *n)
+{
+    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
+        const struct replica_version *version = replicas_version(n->replicas, i);
+        if (version->complete < version->known && i != n->own && !link_of_owner(n, i)) return true;
+    }
+    return false;
+}
+
 void budget_clients_check_idle(struct budget_clients *c)
 {
     struct sim *s = c->sim;
     minority_check(&c->minority, s);
     c->minority_checked = c->minority.count;
     for (uint32_t waited_ms = 0; !stores_no_record(s); waited_ms += 2000) {
+        if (waited_ms > COLLECTION_MS_MAX && has_incomplete_replica(sim_node(s, 0))) return;
         if (waited_ms > COLLECTION_MS_MAX) oracle_fail(s, 0, "BUDGET_FORGETS", "requests still take memory");
         sim_run_ms(s, 2000);
     }

@@ -155,6 +155,8 @@ static void run_single_node(uint64_t seed, struct tally *tally)
     sim_mark_restored(s, 0);
     sim_start(s, 0);
     scripted_expect_service(c, 0, false, "a backup does not trust its list of voters");
+    scenario_expect(s, scripted_status(s, 0).refusal == STRICT_UNHEARD && scripted_status(s, 0).reachable == 0,
+                    "it takes no new seat");
     sim_start(s, 1);
     scripted_expect_service(c, 0, true, "it learns the current one");
     scripted_finish(c);

@@ -41,6 +41,13 @@ static void run_founding(uint64_t seed, struct tally *tally)
     scripted_expect_service(c, 0, false, "a node that has never met its peers refuses");
     sim_start(s, 1);
     scripted_expect_service(c, 0, false, "the first configuration needs all configured peers");
+    sim_start(s, 2);
+    sim_hold_disk(s, 2, true);
+    scripted_expect_service(c, 0, false, "it needs all members to be fit");
+    scenario_expect(s, scripted_status(s, 0).refusal == STRICT_NOT_FOUNDED, "the refusal says so");
+    sim_hold_disk(s, 2, false);
+    sim_kill(s, 2);
+    sim_lose_disk(s, 2);
     c->is_resting = true;
     for (uint32_t i = 0; i < 2; i++) replace_disk(s, i); /* so that the region has had no client */
     sim_start(s, 2);

@@ -112,7 +112,8 @@ def test_a_restart_with_a_fast_clock_expires_no_key(cluster):
         node.thaw()
     assert connection.read_response() == 101
     wait_counts(nodes, 101, counter="used")
-    assert all(node.redis().dbsize() == 2 and node.redis().ttl("used") > 0 for node in nodes)
+    assert all(node.redis().ttl("used") > 0 for node in nodes)
+    assert [node.redis().dbsize() for node in nodes] == [2, 2, 2]
 
 
 def test_a_clock_that_is_seconds_off_causes_a_warning_and_still_sets_ttls(cluster):

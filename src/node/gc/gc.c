@@ -112,7 +112,7 @@ static void collect(struct node *n)
 void gc_tick(struct node *n)
 {
     outage_step(n);
-    if (!n->config.gc_enabled) return;
+    if (!n->config.gc_enabled || keyspace_ttls_refused(n->keyspace)) return; /* it depends on the time */
     watermarks_step(n);
     if (n->now_ms >= n->gc->pass_at_ms && !n->failed) collect(n);
     if (n->gc->has_more)

@@ -71,8 +71,7 @@ static void test_node_outvoted_on_the_time_uses_that_of_its_peers(void **state)
     struct clocks c;
     connect_three_peers(s, &c);
     beat_for_ms(s, &c, 1000);
-    c.ahead_s[0] = 100;
-    c.ahead_s[1] = 100;
+    c.ahead_s[0] = c.ahead_s[1] = 62;
     beat_for_ms(s, &c, 3000);
     assert_int_equal(correction_ms(s), 0); /* two of four are no majority */
     c.ahead_s[2] = 62;
