@@ -97,8 +97,8 @@ enum ttl_path { PATH_DIRECT, PATH_FAST_CLOCK, PATH_FAST_MEMBER, PATH_RELAYED, PA
 static void extend_in_partition(uint64_t seed, enum ttl_path path, struct tally *tally)
 {
     struct sim *s = outage_scenario_begin(3, seed, tally);
-    if (path == PATH_FAST_CLOCK) sim_wall_offset(s, 0, 20000);
-    if (path == PATH_FAST_MEMBER) sim_wall_offset(s, 2, 20000);
+    if (path == PATH_FAST_CLOCK) scenario_run_ahead(s, 0, 20000);
+    if (path == PATH_FAST_MEMBER) scenario_run_ahead(s, 2, 20000);
     if (path == PATH_RELAYED) sim_partition(s, 0, 2);
     if (path == PATH_BRIEF_RETURN) sim_isolate(s, 2);
     sim_run_ms(s, PHASE_MS);
@@ -115,7 +115,10 @@ static void extend_in_partition(uint64_t seed, enum ttl_path path, struct tally 
         persist(s, 2, "k");
     else
         expire(s, 2, "k", HOUR_MS);
-    if (path == PATH_FAST_CLOCK) sim_wall_offset(s, 0, 0);
+    if (path == PATH_FAST_CLOCK) {
+        sim_wall_offset(s, 0, 0);
+        sim_break_links(s, 0, 1); /* so that it learns that the step is a correction */
+    }
     for (uint32_t i = 0; i < 2 && path == PATH_BRIEF_RETURN; i++) restart(s, i);
     sim_run_ms(s, 2 * PHASE_MS);
     if (path != PATH_BRIEF_RETURN) expect_collection(s, 0, "other"); /* the restart leaves node 2 unverified */

@@ -91,7 +91,7 @@ void scenario_retirement(uint64_t seed, struct tally *tally)
 void scenario_retirement_awaits_extensions(uint64_t seed, struct tally *tally)
 {
     struct sim *s = begin(seed, 1, tally);
-    sim_wall_offset(s, 0, 29000);
+    scenario_run_ahead(s, 0, 29000);
     scenario_add(s, 2, "k", 5);
     expire(s, 2, "k", FREED_WITHIN_MS);
     replace_disk(s, 2);

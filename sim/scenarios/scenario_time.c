@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* SIM-14b: the time that clients see is compared with the true time, while clocks are wrong. */
 #include "keyspace/change.h"
-#include "node/peers/timekeeper.h"
+#include "node/context.h"
 #include "sim/scenarios/scenario_common.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
@@ -10,6 +10,20 @@
 
 #define ERROR_MS_MAX 50
 #define CONNECT_MS 5000u
+
+void scenario_run_ahead(struct sim *s, uint32_t node, uint32_t ms)
+{
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        struct node *n = sim_node(s, i);
+        FOR_EACH_PEER (n, l) {
+            if (strcmp(link_name(n, l), sim_machine(s, node)->name) == 0) l->options &= ~(uint64_t)OPTION_CLOCK;
+        }
+    }
+    sim_run_ms(s, SIM_HEARTBEAT_MS);
+    FOR_EACH_PEER (sim_node(s, node), l) l->clock = (struct peer_clock){ 0 };
+    sim_wall_offset(s, node, ms);
+    sim_clock_jump(s, node, ms);
+}
 
 static struct sim *start(uint64_t seed, struct tally *tally, uint32_t nodes)
 {
