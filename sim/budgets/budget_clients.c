@@ -118,7 +118,8 @@ static struct budget_step_sent draw_request(struct budget_clients *c, enum budge
     struct sim *s = c->sim;
     struct budget_step_sent step = draw_budgets(s, action);
     step.request = ++c->requests_count;
-    step.amount = QUARTER * sim_random(s, action == BUDGET_RESERVE && c->hoards ? 1 : 16);
+    step.amount =
+        action == BUDGET_RESERVE && c->hoards ? QUARTER * (sim_random(s, 7) == 0) : QUARTER * sim_random(s, 16);
     if (c->has_caps && sim_random(s, 3) > 0) step.cap = DECIMAL_ONE * (sim_random(s, 15) == 0 ? 10 : 30);
     if (action == BUDGET_RESERVE) step.ttl_ms = 1 + sim_random(s, c->hold_ms_max);
     if (action == BUDGET_TOPUP && sim_random(s, 1) == 0) step.ttl_ms = 1 + sim_random(s, GRANT_TTL_MS_MAX);
@@ -173,7 +174,8 @@ static struct budget_step_sent draw_step(struct budget_clients *c)
         return c->steps[i].sent;
     }
     const uint32_t percent = sim_random(s, 99);
-    if (percent < 20 || c->requests_count == 0 || (c->hoards && percent < 40)) return draw_request(c, BUDGET_RESERVE);
+    if (percent < 20 || c->requests_count == 0 || (c->hoards && sim_random(s, 3) > 0))
+        return draw_request(c, BUDGET_RESERVE);
     if (percent < 58) return draw_sequel(c);
     if (percent < 68) return draw_request(c, BUDGET_CHARGE);
     if (percent < 76) return draw_request(c, BUDGET_TOPUP);
