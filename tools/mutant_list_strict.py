@@ -203,7 +203,7 @@ IDENTITY = tuple(Mutant(*fields, scenario="SIM-43v") for fields in (
     ("strict_moves_at_once", "a node with a new --region keeps voting in its former one", ELECTORATE,
      "acceptor_is_used(n) && directory != DIRECTORY_RESTORED;", "n->failed;"),
     ("strict_mover_is_foreign", "... whose members still include it", "src/node/peers/region.c",
-     " && l->votes.report.region != electorate_configuration(n, 0)->region", ""),
+     " && l->votes.report.region != voting_region", " && voting_region != 0"),
     ("strict_empty_mover_founds", "... also if it has lost its disk and its seat", ANNOUNCER,
      "report.flags & REPORT_SAME_REGION", "false"),
     ("strict_renames_early", "a region is renamed once all members have the new name", CHANGE,

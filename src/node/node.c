@@ -183,7 +183,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     catch_up_start(n);
     keyspace_set_catching_up(n->keyspace, !membership_is_alone(&n->members));
     roster_tick(n);
-    timekeeper_step(n, true);
+    timekeeper_step(n, true, false);
     n->actions = NULL;
     return n->failed ? ERR_NOMEM : ERR_OK;
 }
@@ -331,7 +331,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     if (timed) roster_tick(n);
     if (timed) removal_step(n);
     if (timed) rotation_step(n);
-    timekeeper_step(n, timed);
+    timekeeper_step(n, timed, catch_up_state(n) == CATCH_UP_BLOCKING);
     if (timed) snapshots_tick(n);
     n->wake.gc |= timed;
     turns_conclude(n);
@@ -341,7 +341,8 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     enum commit_demand demand = keyspace_is_proposing(n->keyspace) ? COMMIT_IF_NEEDED : maintain(n);
     reconcile_step(n);
     initial_sync_step(n, timed);
-    founding_step(n, timed);
+    const struct configuration *voters = electorate_configuration(n, 0);
+    founding_step(n, voters, voters->count == 1 && pull_is_behind(n), timed);
     electorate_step(n, timed);
     announcer_step(n, timed);
     reconfiguration_step(n, timed);

@@ -190,12 +190,3 @@ enum err node_view(const struct node *n, uint64_t now_ms, const struct view **re
     *ret_view = v;
     return ERR_OK;
 }
-
-const char *view_clock_effect(struct view_clock clock)
-{
-    if (clock.source == TIME_ELAPSED)
-        return "where it was, so the node goes by elapsed time unless most clocks keep the jump for 5 minutes";
-    if (clock.source != TIME_DISPUTED) return "its peers, so the node uses their time";
-    return clock.is_off ? "its peers, and no majority knows the time, so the node refuses to set TTLs"
-                        : "its peers, and no majority knows the time, so TTLs and holds can end early or late";
-}

@@ -5,6 +5,7 @@
 #include "node/context.h"
 #include "node/peers/region.h"
 #include "node/routing.h"
+#include "node/strict/electorate.h"
 
 struct readiness {
     uint64_t timeout_at_ms; /* when the node is ready without having caught up */
@@ -61,7 +62,7 @@ void readiness_receive(struct node *n, struct peer_link *l, struct bytes body)
     }
     m->status_link = l->id;
     m->status_incarnation_id = l->incarnation_id;
-    region_review(n, l);
+    region_review(n, l, electorate_configuration(n, 0)->region);
     if (has_adopted) n->readiness->has_changed = n->wake.readiness = true;
     if (!had_report || before.is_ready != m->status.is_ready || before.rank != m->status.rank ||
         before.is_outranked != m->status.is_outranked || before.primary != m->status.primary)

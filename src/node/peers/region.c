@@ -3,7 +3,6 @@
 
 #include "node/context.h"
 #include "node/staging.h"
-#include "node/strict/electorate.h"
 
 #define EVIDENCE_NEEDED 120u /* round trips under load */
 #define EVIDENCE_QUIET 40u   /* the weight of one without load */
@@ -28,13 +27,19 @@ void region_discard(struct node *n)
     FOR_EACH_MEMBER (n, m) m->coordination.is_foreign = false;
 }
 
-void region_review(struct node *n, const struct peer_link *l)
+bool region_votes_in(const struct node *n, const struct member *m, uint64_t region)
+{
+    const struct peer_link *l = region_link(n, m);
+    return region_includes(m) && (!l || l->votes.report.token == 0 || l->votes.report.region == region);
+}
+
+void region_review(struct node *n, const struct peer_link *l, uint64_t voting_region)
 {
     struct member *m = &n->members.members[l->member];
     if (m->status_link != l->id || (l->options & OPTION_STRICT && l->votes.report.token == 0)) return;
     const bool has_same_name = strcmp(m->status.region, n->status.region) == 0;
     if (has_same_name) m->coordination.local_epoch = m->epoch + 1;
-    const bool is_foreign = !has_same_name && l->votes.report.region != electorate_configuration(n, 0)->region;
+    const bool is_foreign = !has_same_name && l->votes.report.region != voting_region;
     if (is_foreign == m->coordination.is_foreign) return;
     m->coordination.is_foreign = is_foreign;
     staging_request(n, RECORD_MEMBERS);

@@ -24,7 +24,9 @@ static inline bool region_includes(const struct member *m)
 }
 
 /* Call when the peer has reported its region, or the region in which it or this node votes has changed. */
-void region_review(struct node *n, const struct peer_link *l);
+void region_review(struct node *n, const struct peer_link *l, uint64_t voting_region);
+/* Whether the member is included, and has not announced that it votes in another region than that. */
+bool region_votes_in(const struct node *n, const struct member *m, uint64_t region);
 /* Whether a member of another region writes under that replica ID. */
 bool region_is_foreign_replica(const struct node *n, uint32_t replica);
 

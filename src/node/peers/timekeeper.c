@@ -116,6 +116,15 @@ static bool has_majority(const struct node *n)
     return quorum_is_majority(&n->members, agreeing);
 }
 
+const char *view_clock_effect(struct view_clock clock)
+{
+    if (clock.source == TIME_ELAPSED)
+        return "where it was, so the node goes by elapsed time unless most clocks keep the jump for 5 minutes";
+    if (clock.source != TIME_DISPUTED) return "its peers, so the node uses their time";
+    return clock.is_off ? "its peers, and no majority knows the time, so the node refuses to set TTLs"
+                        : "its peers, and no majority knows the time, so TTLs and holds can end early or late";
+}
+
 static void show_status(struct node *n, enum time_source source, int64_t ahead_ms)
 {
     const struct view_clock before = n->timekeeper->status,
@@ -151,11 +160,11 @@ static void choose_time(struct node *n)
 }
 
 /* A running peer reports at once, so one whose first dial has failed is not awaited. */
-static bool awaits_first_report(struct node *n)
+static bool awaits_first_report(struct node *n, bool is_catching_up)
 {
     bool is_imminent = false;
     const bool has_waited = n->now_ms - n->started_ms >= n->config.heartbeat_ms;
-    if (n->ready || (has_waited && catch_up_state(n) != CATCH_UP_BLOCKING)) return false;
+    if (n->ready || (has_waited && !is_catching_up)) return false;
     FOR_EACH_LINK (n, l) {
         const struct contact *contact = l->dialled ? membership_contact_of(&n->members, l->id) : NULL;
         if (l->clock.is_known) return false;
@@ -164,11 +173,12 @@ static bool awaits_first_report(struct node *n)
     return is_imminent;
 }
 
-void timekeeper_step(struct node *n, bool timed)
+void timekeeper_step(struct node *n, bool timed, bool is_catching_up)
 {
     const struct view_clock *status = &n->timekeeper->status;
     if (timed) choose_time(n);
-    const bool refuses = (status->source == TIME_DISPUTED && status->is_off) || awaits_first_report(n); /* rule (3) */
+    const bool refuses =
+        (status->source == TIME_DISPUTED && status->is_off) || awaits_first_report(n, is_catching_up); /* rule (3) */
     if (refuses == keyspace_ttls_refused(n->keyspace)) return;
     keyspace_refuse_ttls(n->keyspace, refuses);
     n->view_version++;
@@ -195,7 +205,8 @@ void timekeeper_receive(struct node *n, struct peer_link *l, const struct clock_
     lead_ms = lead_ms < low_ms ? low_ms : lead_ms > high_ms ? high_ms : lead_ms;
     l->clock =
         (struct peer_clock){ true, report->is_confirmed, lead_ms, lead_ms + correction_ms, low_ms + correction_ms };
-    if (!before.is_known || !agree(lead_ms, before.steady_lead_ms)) timekeeper_step(n, true); /* before its entries */
+    if (!before.is_known || !agree(lead_ms, before.steady_lead_ms))
+        timekeeper_step(n, true, false); /* before its entries */
 }
 
 int64_t timekeeper_peer_ms(const struct node *n, const struct peer_link *l)

@@ -32,7 +32,8 @@ struct peer_clock {
 
 /* Call at the start of a step, and of the node, once n->now_ms is set. It sets n->clock_ms. */
 void timekeeper_advance(struct node *n, uint64_t wall_ms);
-void timekeeper_step(struct node *n, bool timed);
+/* is_catching_up: clients still wait for the peers (catch_up.h), so the node may wait for their clocks too. */
+void timekeeper_step(struct node *n, bool timed, bool is_catching_up);
 /* The process was paused. */
 void timekeeper_paused(struct node *n);
 

@@ -103,7 +103,7 @@ void announcer_receive(struct node *n, struct peer_link *l, struct bytes body)
     n->view_version++;
     electorate_step(n, false); /* the region may have been renamed */
     if (report.flags & REPORT_USED) electorate_note_use(n, report.region, report.flags & REPORT_SAME_REGION);
-    region_review(n, l);
+    region_review(n, l, electorate_configuration(n, 0)->region);
 }
 
 const struct voter_report *announcer_own_report(const struct node *n)

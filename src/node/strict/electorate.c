@@ -95,7 +95,7 @@ static void change_region(struct node *n, uint64_t region)
     e->current_id = e->latest_id = configuration_id(&e->current);
     acceptor_clear_value(n);
     note_change(n);
-    FOR_EACH_PEER (n, l) region_review(n, l);
+    FOR_EACH_PEER (n, l) region_review(n, l, region);
     review_voters(n);
 }
 
@@ -189,9 +189,7 @@ void electorate_force_out(struct node *n, uint64_t name_hash)
 
 bool electorate_includes(const struct node *n, const struct member *m)
 {
-    const struct peer_link *l = region_link(n, m);
-    const bool has_report = l && l->votes.report.token != 0;
-    return region_includes(m) && (!has_report || l->votes.report.region == n->electorate->current.region);
+    return region_votes_in(n, m, n->electorate->current.region);
 }
 
 bool electorate_is_moving(const struct node *n)

@@ -4,7 +4,6 @@
 #include "node/context.h"
 #include "node/peers/initial_sync.h"
 #include "node/peers/region.h"
-#include "node/strict/electorate.h"
 
 struct founding {
     uint64_t id;
@@ -50,26 +49,26 @@ static bool has_unlisted_member(const struct node *n)
     return false;
 }
 
-static bool has_met_peers(struct node *n)
+static bool has_met_peers(const struct node *n)
 {
-    if (electorate_configuration(n, 0)->count != 1) return true;
-    return (!has_unreached_peer(n) || has_unlisted_member(n)) && has_heard_members(n, 1) && !pull_is_behind(n);
+    return (!has_unreached_peer(n) || has_unlisted_member(n)) && has_heard_members(n, 1);
 }
 
 /* The members that are moving here count too, so that new nodes wait for them instead of founding a second region. */
-void founding_step(struct node *n, bool timed)
+void founding_step(struct node *n, const struct configuration *current, bool is_behind, bool timed)
 {
     struct founding *f = n->founding;
-    if (!f->has_met_peers && has_met_peers(n)) {
+    if (!f->has_met_peers && (current->count != 1 || (!is_behind && has_met_peers(n)))) {
         f->has_met_peers = true;
         n->view_version++;
     }
     const uint64_t version = view_version_of(n) + n->members.gossip_seq + n->epoch;
     if (!timed && f->size > 0 && f->view_version == version) return;
     uint64_t sum = member_hash(member_name_hash(n->name), n->epoch);
+    const bool is_moving = current->region != member_name_hash(n->status.region);
     f->size = 1;
     FOR_EACH_MEMBER (n, m) {
-        if (electorate_is_moving(n) ? !electorate_includes(n, m) : !region_includes(m)) continue;
+        if (is_moving ? !region_votes_in(n, m, current->region) : !region_includes(m)) continue;
         sum += member_hash(m->name_hash, m->epoch);
         f->size++;
     }
@@ -93,11 +92,9 @@ bool founding_may_take_part(const struct node *n)
     return n->founding->has_reached_peers;
 }
 
-bool founding_awaits_nodes(const struct node *n, struct vote_count reachable)
+bool founding_awaits_nodes(const struct node *n, uint32_t intact, bool is_override)
 {
-    if (reachable.intact == 0) return !n->founding->has_reached_peers || !has_heard_members(n, 0);
-    const bool is_override =
-        acceptor_is_used(n) && vote_quorum_is_met(reachable) && !vote_quorum_is_majority(reachable);
+    if (intact == 0) return !n->founding->has_reached_peers || !has_heard_members(n, 0);
     return is_override ? !has_heard_members(n, 0) : !n->founding->has_met_peers;
 }
 

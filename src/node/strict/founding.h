@@ -12,16 +12,17 @@
 #ifndef QUIPU_NODE_STRICT_FOUNDING_H
 #define QUIPU_NODE_STRICT_FOUNDING_H
 
-#include "node/strict/vote_quorum.h"
+#include "node/part.h"
+#include "node/strict/configuration.h"
 
-/* Notices a change of members. Call in each step, before the functions below. */
-void founding_step(struct node *n, bool timed);
+/* Notices a change of members. Call in each step, before the functions below. is_behind: for rule (5). */
+void founding_step(struct node *n, const struct configuration *current, bool is_behind, bool timed);
 
 uint64_t founding_id(const struct node *n);   /* even, and not 0 */
 uint32_t founding_size(const struct node *n); /* including this node */
 /* Rule (3). */
 bool founding_may_take_part(const struct node *n);
-/* Rules (4) and (5), given the voters that the node reaches. */
-bool founding_awaits_nodes(const struct node *n, struct vote_count reachable);
+/* Rules (4) and (5), given the intact voters that the node reaches. is_override: its quorum is no majority. */
+bool founding_awaits_nodes(const struct node *n, uint32_t intact, bool is_override);
 
 #endif

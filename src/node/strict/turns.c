@@ -122,7 +122,8 @@ static enum strict_refusal find_obstacle(const struct node *n)
     const struct vote_count count = vote_quorum_reachable(n, c);
     const bool has_quorum = c ? vote_quorum_is_met(count) : reconfiguration_can_found(n);
     if (!has_quorum && has_peer_without_votes(n)) return STRICT_UNSUPPORTED;
-    if (c && founding_awaits_nodes(n, count)) return STRICT_UNHEARD;
+    const bool is_override = acceptor_is_used(n) && has_quorum && !vote_quorum_is_majority(count);
+    if (c && founding_awaits_nodes(n, count.intact, is_override)) return STRICT_UNHEARD;
     if (!has_quorum) return c ? STRICT_NO_MAJORITY : STRICT_NOT_FOUNDED;
     if (keyspace_ttls_refused(n->keyspace)) return STRICT_NO_TIME;
     if (electorate_cannot_move(n)) return STRICT_CANNOT_MOVE;
