@@ -57,6 +57,11 @@ static enum request_verdict await_data(struct command_context *c, const atomic_b
 
 /* --- Stalls, restarts and fences (node/replication/catch_up.h) --- */
 
+static bool may_misjudge_expiry(const struct service *service)
+{
+    return keyspace_ttls_refused(service->keyspace) && keyspace_count_volatile(service->keyspace, &(uint64_t){ 0 }) > 0;
+}
+
 /* A node gets a turn only after it has caught up. A delayed pipeline waits as a whole: if its client gave up between an
  * INCR that ran and an EXPIRE that waited, the key would be left without a TTL. So it would by an INCR at a time
  * that no peer has checked. */
@@ -65,7 +70,7 @@ static bool needs_catch_up(const struct command_context *c, const struct request
     const struct service *service = c->service;
     if (!service->may_be_behind || r->level >= CONSISTENCY_EXACT || c->waits.hold == HOLD_FEED) return false;
     const bool is_delayed = service->input == INPUT_DELAYED && r->is_followed;
-    if (r->use == USES_NO_VALUES && !is_delayed && !keyspace_ttls_refused(service->keyspace)) return false;
+    if (r->use == USES_NO_VALUES && !is_delayed && !may_misjudge_expiry(service)) return false;
     return may_wait_for_peers(c) && catch_up_is_needed(service->waits->options.admission.catch_up, waits_now_ms(c));
 }
 

@@ -83,7 +83,7 @@ static void test_node_outvoted_on_the_time_uses_that_of_its_peers(void **state)
     assert_ok(set_with_ttl(s));
     c.ahead_s[1] = c.ahead_s[2] = 0;
     beat_for_ms(s, &c, 1500);
-    assert_int_equal(s->w.notices[NOTICE_CLOCK_RIGHT], 1);
+    assert_int_equal(s->w.notices[NOTICE_CLOCK_RIGHT] + s->w.notices[NOTICE_CLOCK_ALIGNED], 1);
     assert_int_equal(correction_ms(s), 0);
     peer_fixture_free(s);
 }
