@@ -160,6 +160,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
 {
     REQUIRE(!n->started);
     keyspace_set_clock(n->keyspace, wall_ms * 1000);
+    keyspace_refuse_ttls(n->keyspace, membership_has_members(&n->members)); /* no key expires before they are asked */
     const uint32_t last_writer = n->own;
     const enum err err = identity_finish_recovery(n);
     if (err != ERR_OK) return err;
@@ -168,7 +169,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     n->view_version++; /* its replica ID may have changed */
     n->now_ms = n->started_ms = now_ms;
     timekeeper_advance(n, wall_ms);
-    while (!membership_has_members(&n->members) && keyspace_expire(n->keyspace, UINT32_MAX)) continue;
+    while (keyspace_expire(n->keyspace, UINT32_MAX)) continue;
     /* The peers may lack its last entries, and their lock would wait for them. */
     if (boot_marker_was_found(n) && last_writer != REPLICA_NONE && !salvage_is_corrupt(n))
         sync_restore_backlog(n, last_writer);
@@ -186,6 +187,12 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     timekeeper_step(n, true, false);
     n->actions = NULL;
     return n->failed ? ERR_NOMEM : ERR_OK;
+}
+
+void node_trust_clock(struct node *n)
+{
+    keyspace_refuse_ttls(n->keyspace, false);
+    while (keyspace_expire(n->keyspace, UINT32_MAX)) continue;
 }
 
 static void take_written(struct node *n, uint64_t append)

@@ -83,6 +83,8 @@ void node_share_scripts(struct node *n, struct script_cache *cache);
 void node_answer_queries(struct node *n, query_responder *respond, void *context);
 /* After recovery: makes the identity and the incarnation durable (append 1), and starts dialling peers. */
 MUST_USE enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct actions *actions);
+/* For a started node that is only inspected: expires its keys without waiting for the peers' time. */
+void node_trust_clock(struct node *n);
 /* ERR_NOMEM: the event was only partly processed and the process must exit. No acknowledged write is lost. */
 MUST_USE enum err node_step(struct node *n, const struct event *event, struct actions *actions);
 /* When the next EVENT_TICK is due. */

@@ -75,6 +75,7 @@ enum err inspect_node(struct files *files, struct stats *stats, struct contents 
     err = make_node(ret_contents, stats, &node);
     if (err == ERR_OK) err = read_journal(files, node_recover, node, &ret_contents->journal);
     if (err == ERR_OK) err = node_start(node, clock_ms(), clock_wall_us() / 1000, &actions);
+    if (err == ERR_OK) node_trust_clock(node);
     const struct view *view = NULL;
     if (err == ERR_OK) err = node_view(node, clock_ms(), &view);
     if (err == ERR_OK) ret_contents->counters = keyspace_count(node_keyspace(node));
