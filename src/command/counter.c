@@ -106,6 +106,13 @@ bool command_has_id(const struct command_context *c, struct key key, struct requ
     return keyspace_has_id(c->service->keyspace, key.hash, key.name, id);
 }
 
+void command_read_corrected(const struct command_context *c, struct key key, decimal *value)
+{
+    struct name_buffer room;
+    const struct key_ref ref = command_key_ref(c, key);
+    keyspace_read_corrected(c->service->keyspace, &ref, stored_key(c, key, &room).name, value);
+}
+
 enum err command_apply(struct command_context *c, struct key key, const struct change *change,
                        struct changed *ret_changed)
 {

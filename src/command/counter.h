@@ -142,6 +142,8 @@ MUST_USE enum err command_apply_once(struct command_context *c, struct key key, 
                                      const struct request_id *id, struct changed *ret_changed);
 /* keyspace_has_id, for a key that has passed command_check_key. */
 bool command_has_id(const struct command_context *c, struct key key, struct request_id id);
+/* keyspace_read_corrected, for a key that command_read has read as *value. */
+void command_read_corrected(const struct command_context *c, struct key key, decimal *value);
 /* Sets all the counters at one instant; with if_absent, only if none of them exists. */
 MUST_USE enum err command_set_all(struct command_context *c, const struct named_amount *items, uint32_t count,
                                   bool if_absent, bool *ret_done);

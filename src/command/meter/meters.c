@@ -97,6 +97,7 @@ enum err command_record(struct command_context *c, struct key key, const struct 
     ret_result->is_replay = recorded.outcome == RECORD_REPLAYED;
     if (recorded.outcome != RECORD_APPLIED && !ret_result->is_replay)
         return refuse_time(event->at_ms, &recorded, ret_result->detail);
+    if (event->is_dry_run) return ERR_OK;
     warn_of_reserve(c);
     c->has_replay |= ret_result->is_replay;
     stats_add(c->service->stats, ret_result->is_replay ? STAT_replays : STAT_increments, 1);

@@ -25,7 +25,9 @@ struct meter_event {
     bool has_id;
     bool is_remembered; /* the meter keeps its id and minute beyond the window; it has both */
     struct request_id id;
-    bool is_dated; /* the same id in another minute is another event, also within the window; it has both */
+    bool is_dated;   /* the same id in another minute is another event, also within the window; it has both */
+    bool forces_id;  /* its id may exceed the limits on memory; only for an event without a time */
+    bool is_dry_run; /* it only fails as it would in an atomic section if its id were new */
 };
 
 enum record_outcome {

@@ -128,6 +128,7 @@ static enum err add_event_once(struct open_key *o, struct bucket leaf, const str
     const struct counter_name name = { m.hash, meter_stored_name(o, &m, &room) };
     uint32_t ref;
     enum err err = reserve_receipt(o, name, event, &recorded->commit, &ref);
+    if (err == ERR_IDS_FULL && event->forces_id) err = receipt_force(o->k, name, event->id, event->amount, &ref);
     if (err == ERR_EXISTS) {
         recorded->outcome = RECORD_REPLAYED;
         depend_on_first_attempt(o, name, event, &recorded->commit);
@@ -138,6 +139,21 @@ static enum err add_event_once(struct open_key *o, struct bucket leaf, const str
     if (err == ERR_OK) err = add_event(o, leaf, event->amount, &recorded->commit);
     receipt_conclude(o->k, o->s, name, ref, err == ERR_OK);
     return err;
+}
+
+static enum err check_event(const struct open_key *o, struct bucket leaf, const struct meter_event *event,
+                            uint64_t *commit)
+{
+    struct bucket_name member_room;
+    struct name_buffer room;
+    struct key_member m = { 0 };
+    for (enum resolution r = RESOLUTIONS; r-- > leaf.resolution;) {
+        m = meter_find(o, bucket_at(r, bucket_start_ms(leaf)), &member_room);
+        const decimal sum = meter_amount(o, &m, &(bool){ false }, commit) + event->amount;
+        if (sum > DECIMAL_MAX || sum < DECIMAL_MIN) return ERR_RANGE;
+    }
+    if (!event->has_id || event->forces_id) return ERR_OK;
+    return receipt_check_room(o->k, (struct counter_name){ m.hash, meter_stored_name(o, &m, &room) });
 }
 
 static enum err record(struct open_key *o, const struct meter_times *retention, const struct meter_event *event,
@@ -151,6 +167,7 @@ static enum err record(struct open_key *o, const struct meter_times *retention, 
     const struct meter_times floors = is_stored ? (struct meter_times){ 0 } : meter_floors(o);
     if (!accepts_time(o, retention, floors.ms[RESOLUTION_DAY], at_ms, recorded)) return ERR_OK;
     const struct bucket leaf = bucket_at(floors_finest(&floors, at_ms), at_ms);
+    if (event->is_dry_run) return check_event(o, leaf, event, &recorded->commit);
     return event->has_id ? add_event_once(o, leaf, event, recorded)
                          : add_event(o, leaf, event->amount, &recorded->commit);
 }

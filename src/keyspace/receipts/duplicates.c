@@ -8,6 +8,7 @@
 #include "keyspace/receipts/effect.h"
 #include "keyspace/receipts/trailers.h"
 #include "keyspace/store/cell_name.h"
+#include "keyspace/store/table.h"
 #include "keyspace/store/write.h"
 
 /* A poll after the correction has reached every member collects the resets that were concurrent with it. The first
@@ -27,7 +28,7 @@ struct examination {
     bool may_correct;    /* the winner is on every member's disk, and no correction is pending */
     bool is_replicating; /* some member lacks a correction */
     bool has_corrections;
-    decimal excess;
+    decimal excess, pending;  /* the latter: the sum of the uncommitted corrections, which the excess leaves out */
     uint32_t cell;            /* that holds the excess, */
     generation_id generation; /* ... and its generation, so that the correction expires with it */
     uint64_t earliest_ms;     /* of the id's receipts */
@@ -130,6 +131,7 @@ static bool add_corrections(struct examination *e, uint32_t suspect, struct requ
     bool has_any = false;
     for (uint32_t ref = receipts_first(r, receipt_at(r, suspect)->counter, id); ref > 0; ref = receipts_next(r, ref)) {
         e->is_pending |= !receipt_chunk_of(r, ref)->log;
+        if (!receipt_chunk_of(r, ref)->log) e->pending += receipt_amount(r, ref);
         if (!receipt_chunk_of(r, ref)->log || !is_in_force(e, ref)) continue;
         has_any = e->has_corrections = true;
         e->is_replicating |= !is_replicated(e, ref);
@@ -338,6 +340,30 @@ bool duplicate_pass_step(struct keyspace *k, struct duplicate_pass *pass, uint32
     if (pass->corrects) receipts_raise_horizon(r, pass->horizon_ms);
     spinlock_give(&r->lock);
     return true;
+}
+
+void keyspace_read_corrected(struct keyspace *k, const struct key_ref *key, struct bytes stored, decimal *value)
+{
+    struct receipts *r = k->receipts;
+    struct open_key o = key_lock(k, key);
+    const struct counter_name name = { keyspace_hash(k, stored), stored };
+    decimal excess = 0;
+    spinlock_take(&r->lock);
+    const struct bytes list = receipts_suspects_of(r, receipts_find_counter(r, name));
+    for (size_t i = 0; i < list.len / sizeof(struct suspect); i++) {
+        struct examination e = { r, &(struct duplicate_pass){ 0 }, .key = &o };
+        sum_excess(&e, suspect_receipt(r, (const struct suspect *)(const void *)list.ptr + i));
+        if (!e.is_closed && e.excess != 0) excess += e.excess + e.pending;
+    }
+    spinlock_give(&r->lock);
+    const uint32_t cell = list.len > 0 ? table_find(o.s, name.hash, stored) : 0;
+    if (cell > 0) { /* a correction may have come after the caller's read */
+        struct read_result reading;
+        stripe_read(k, o.s, cell, o.by, &reading);
+        const struct value current = stripe_value(o.s, cell, o.by, &reading);
+        if (value_number(&current, value) == ERR_OK) *value -= excess;
+    }
+    key_unlock(&o);
 }
 
 /* Meters */

@@ -226,6 +226,14 @@ enum err receipt_reserve(struct keyspace *k, const struct stripe *s, struct coun
     return err;
 }
 
+enum err receipt_check_room(struct keyspace *k, struct counter_name name)
+{
+    spinlock_take(&k->receipts->lock);
+    const enum err err = admit_receipt(k, name);
+    spinlock_give(&k->receipts->lock);
+    return err;
+}
+
 enum err receipt_force(struct keyspace *k, struct counter_name name, struct request_id id, decimal amount,
                        uint32_t *ret_ref)
 {

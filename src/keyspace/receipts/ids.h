@@ -28,6 +28,10 @@ struct request_id request_id_derive(struct request_id id, uint64_t number);
 /* Whether keyspace_add_once would find that the id has been used on this counter, with any amount. */
 bool keyspace_has_id(struct keyspace *k, uint64_t hash, struct bytes name, struct request_id id);
 
+/* If the counter has had duplicates, replaces *value by the number that it will hold once they are corrected. `stored`
+ * is its stored name. Takes time in proportion to their number. */
+void keyspace_read_corrected(struct keyspace *k, const struct key_ref *key, struct bytes stored, decimal *value);
+
 struct id_stats {
     uint64_t count, bytes, bytes_max;
     uint64_t exempt_bytes;       /* of bytes, those that do not count against bytes_max */

@@ -72,6 +72,10 @@ static void counter_free(struct receipts *r, uint32_t counter)
         buffer_release(&meter_receipts_of(r, counter)->contested);
         handle_free(&r->meter_receipts, c->meter);
     }
+    if (c->suspects > 0) {
+        buffer_release(handle_item(&r->counter_suspects, c->suspects));
+        handle_free(&r->counter_suspects, c->suspects);
+    }
     handle_free(&r->counters, counter);
 }
 
@@ -582,12 +586,42 @@ static enum err log_unreserve(struct receipts *r, struct receipt_log *log, uint3
     return ERR_NOMEM;
 }
 
+struct bytes receipts_suspects_of(struct receipts *r, uint32_t counter)
+{
+    if (counter == 0 || counter_at(r, counter)->suspects == 0) return (struct bytes){ 0 };
+    struct buffer *list = handle_item(&r->counter_suspects, counter_at(r, counter)->suspects);
+    struct suspect *suspects = (void *)list->ptr;
+    size_t kept = 0;
+    for (size_t i = 0; i < list->len / sizeof *suspects; i++) {
+        if (log_find(r, suspects[i].log, suspects[i].position) > 0) suspects[kept++] = suspects[i];
+    }
+    list->len = kept * sizeof *suspects;
+    return buffer_view(list);
+}
+
+static enum err add_counter_suspect(struct receipts *r, uint32_t counter, const struct suspect *suspect)
+{
+    struct receipt_counter *c = counter_at(r, counter);
+    if (c->scope != counter) return ERR_OK;
+    if (c->suspects == 0) {
+        c->suspects = handle_alloc(&r->counter_suspects, sizeof(struct buffer));
+        if (c->suspects == 0) return ERR_NOMEM;
+        *(struct buffer *)handle_item(&r->counter_suspects, c->suspects) = (struct buffer){ 0 };
+    }
+    struct buffer *list = handle_item(&r->counter_suspects, c->suspects);
+    const bool is_full = list->cap - list->len < sizeof *suspect;
+    if (!is_full || buffer_reserve(list, receipts_suspects_of(r, counter).len + sizeof *suspect))
+        buffer_bytes(list, bytes_of(suspect, sizeof *suspect));
+    return buffer_end(list);
+}
+
 static void note_suspect(struct receipts *r, uint32_t ref)
 {
     if (receipt_at(r, ref)->is_suspect) return;
     receipt_at(r, ref)->is_suspect = true;
     const struct suspect suspect = { receipt_chunk_of(r, ref)->log, receipt_position(r, ref), 0, false };
     buffer_bytes(&r->suspects, bytes_of(&suspect, sizeof suspect));
+    if (add_counter_suspect(r, receipt_at(r, ref)->counter, &suspect) != ERR_OK) r->suspects.failed = true;
 }
 
 static enum err note_suspects(struct receipts *r, uint32_t ref)

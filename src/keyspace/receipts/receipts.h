@@ -85,6 +85,7 @@ struct receipt_counter {
         uint32_t first_pending;
         uint32_t meter; /* of a meter's scope: handle of its meter_receipts, or 0 */
     };
+    uint32_t suspects; /* handle of a buffer with the struct suspects of a counter outside meters, or 0 */
     uint16_t name_len;
     bool is_meter : 1;         /* it is a meter's scope */
     bool is_coarse_bucket : 1; /* an hour or a day */
@@ -132,7 +133,7 @@ struct receipts {
     uint64_t kept_bytes; /* of stats.bytes, those that rule (4) exempts from the limit */
     uint32_t meters;     /* that have receipts */
     uint32_t trailers;
-    struct handle_table chunks, counters, meter_receipts;
+    struct handle_table chunks, counters, meter_receipts, counter_suspects;
     struct chain_table by_id, by_name;
     struct receipt_log pending_slots; /* only its list of chunks is used */
     uint32_t first_free_slot;
@@ -196,6 +197,8 @@ uint32_t receipt_trailer(const struct receipts *r, uint32_t ref);               
 
 /* The request_ids that may have a duplicate in a meter's scope. Valid until the store changes. */
 struct bytes receipts_contested(struct receipts *r, uint32_t scope);
+/* The struct suspects of any other counter, whose receipts have not been dropped. Valid as long. */
+struct bytes receipts_suspects_of(struct receipts *r, uint32_t counter);
 
 /* These three also need the lock of the counter's stripe. */
 MUST_USE enum err receipts_add_pending(struct receipts *r, struct counter_name name, const struct receipt_data *data,
