@@ -201,7 +201,7 @@ static enum err refund_cost(struct limit_state *s)
 
 /* What the first pass over a batch has found. */
 struct limit_plan {
-    bool is_rejected, writes, sets_ttl, creates_key;
+    bool writes, sets_ttl, creates_key;
 };
 
 static enum err plan_item(const struct limit_state *s, bool is_forced, struct limit_plan *plan)
@@ -209,7 +209,6 @@ static enum err plan_item(const struct limit_state *s, bool is_forced, struct li
     const struct limit_request *r = &s->item->request;
     const int64_t used = amount_at(s, s->now_ms);
     s->item->result.is_allowed = is_forced || r->cost == 0 || used <= r->limit - r->cost;
-    plan->is_rejected |= !s->item->result.is_allowed;
     if (r->cost == 0 || !s->item->result.is_allowed) return ERR_OK;
     plan->writes = true;
     if (r->cost < 0) return s->hash.write_error;
@@ -238,27 +237,55 @@ static bool is_tighter(const struct limit_item *a, const struct limit_item *b)
     return a->result.reset_ms > b->result.reset_ms;
 }
 
-static enum err run_batch(struct limit_state *s, struct limit_batch *batch)
+static enum err check_batch(struct limit_state *s, struct limit_batch *batch)
 {
     struct limit_plan plan = { 0 };
     enum err err = ERR_OK;
+    batch->is_rejected = false;
     for (uint32_t i = 0; err == ERR_OK && i < batch->count; i++) {
         struct limit_item *item = &batch->items[batch->decisive = i];
         err = command_check_key(s->context, item->request.cost != 0 ? RIGHT_WRITE : RIGHT_READ, item->key.name);
         if (err == ERR_OK) err = read_state(s, item);
         if (err == ERR_OK) err = plan_item(s, batch->is_forced, &plan);
+        batch->is_rejected |= !item->result.is_allowed;
     }
-    if (err == ERR_OK && plan.writes && !plan.is_rejected)
+    if (err == ERR_OK && plan.writes && !batch->is_rejected)
         err = command_atomic_begin_writes(s->context, preflight, &plan);
+    return err;
+}
+
+static enum err finish_batch(struct limit_state *s, struct limit_batch *batch)
+{
+    enum err err = ERR_OK;
     for (uint32_t i = 0; err == ERR_OK && i < batch->count; i++) {
         struct limit_item *item = &batch->items[i];
-        if (batch->count > 1) err = read_state(s, item); /* an earlier item may have written to the same key */
-        if (err == ERR_OK && !plan.is_rejected && item->request.cost != 0)
+        if (s->item != item) err = read_state(s, item); /* an earlier item may have written to the same key */
+        if (err == ERR_OK && !batch->is_rejected && item->request.cost != 0)
             err = item->request.cost > 0 ? add_cost(s) : refund_cost(s);
         if (err == ERR_OK) set_result(s, item->result.is_allowed);
         if (i == 0 || err != ERR_OK || is_tighter(item, &batch->items[batch->decisive])) batch->decisive = i;
     }
-    if (err == ERR_OK && plan.is_rejected) command_record_rejection(s->context, batch->items[batch->decisive].key.name);
+    if (err == ERR_OK && batch->is_rejected)
+        command_record_rejection(s->context, batch->items[batch->decisive].key.name);
+    return err;
+}
+
+lock_set command_limit_locks(const struct command_context *c, struct limit_batch *batch)
+{
+    lock_set locks = 0;
+    for (struct limit_item *item = batch->items; item < batch->items + batch->count; item++) {
+        item->key = command_key(c, item->key.name);
+        locks |= command_lock_of(c, item->key.hash);
+    }
+    return locks;
+}
+
+enum err command_limit_pass(struct command_context *c, struct limit_batch *batch, enum limit_pass pass)
+{
+    REQUIRE(c->is_atomic);
+    struct limit_state s = { .context = c };
+    const enum err err = pass == LIMIT_PASS_CHECK ? check_batch(&s, batch) : finish_batch(&s, batch);
+    limit_hash_release(&s.hash);
     return err;
 }
 
@@ -267,15 +294,12 @@ enum err command_limit(struct command_context *c, struct limit_batch *batch)
     REQUIRE(batch->count > 0 && batch->count <= LIMITS_MAX);
     const bool has_own_section = !c->is_atomic;
     const uint64_t wait_commit = c->wait_commit;
-    lock_set locks = 0;
-    for (struct limit_item *item = batch->items; item < batch->items + batch->count; item++) {
-        item->key = command_key(c, item->key.name);
-        locks |= command_lock_of(c, item->key.hash);
-    }
+    const lock_set locks = command_limit_locks(c, batch);
     enum err err = has_own_section ? command_atomic_begin(c, locks, NULL, NULL) : ERR_OK;
     if (err != ERR_OK) return err;
     struct limit_state s = { .context = c };
-    err = run_batch(&s, batch);
+    err = check_batch(&s, batch);
+    if (err == ERR_OK) err = finish_batch(&s, batch);
     limit_hash_release(&s.hash);
     /* This error returns no count, so it need not wait for a commit that the full disk holds up. */
     if (err == ERR_FULL && has_own_section)

@@ -47,6 +47,7 @@ struct limit_batch {
     /* A result: the item that has failed; or else the one that rejects for longest; or else the one with room for the
      * fewest further requests. Its result is that of the call. */
     uint32_t decisive;
+    bool is_rejected; /* a result */
 };
 
 /* A limit's arguments as text. cost.ptr is NULL for the default. */
@@ -65,6 +66,15 @@ static inline enum consistency limit_level(const struct command_context *c, enum
 /* Sets the batch's results. Runs in the caller's atomic section, or else in its own. Fails like limit_hash_read,
  * command_fields_write and command_atomic_begin, and with ERR_WINDOWS if a key has no room for another window. */
 MUST_USE enum err command_limit(struct command_context *c, struct limit_batch *batch);
+
+/* The parts of command_limit, for a caller whose section has further conditions and writes. */
+enum limit_pass {
+    LIMIT_PASS_CHECK,  /* finds the errors, sets is_rejected, and writes nothing */
+    LIMIT_PASS_FINISH, /* counts the costs unless the batch is rejected, and sets the other results */
+};
+lock_set command_limit_locks(const struct command_context *c, struct limit_batch *batch);
+MUST_USE enum err command_limit_pass(struct command_context *c, struct limit_batch *batch, enum limit_pass pass);
+
 /* Reads each window in use in the key, with the limit of its newest bucket, which is 0 for a legacy bucket. Fails like
  * limit_hash_read. */
 MUST_USE enum err command_limit_describe(struct command_context *c, struct key key, struct limit_batch *ret_batch);

@@ -5,7 +5,8 @@
 
 #include <inttypes.h>
 
-void limit_write(struct buffer *out, const struct limit_item *item)
+/* Writes the members name, window, limit, used, remaining and reset_ms, without braces. */
+static void limit_write(struct buffer *out, const struct limit_item *item)
 {
     const struct limit_unit *unit = limit_unit_of(item->request.window_ms);
     json_write_name(out, item->key.name);
@@ -14,6 +15,52 @@ void limit_write(struct buffer *out, const struct limit_item *item)
     if (item->request.limit == 0) return; /* a legacy bucket does not record it */
     buffer_printf(out, ",\"limit\":%" PRId64 ",\"remaining\":%" PRId64 ",\"reset_ms\":%" PRId64, item->request.limit,
                   item->result.remaining, item->result.reset_ms);
+}
+
+static int64_t seconds_of(int64_t ms)
+{
+    return (ms + 999) / 1000;
+}
+
+/* Clients spread what remains over the time in the header, so that time must not imply more than the limit's rate. */
+static struct quota quota_of(const struct limit_item *item)
+{
+    const struct limit_request *r = &item->request;
+    const int64_t paced_ms = (int64_t)(((int128)item->result.remaining * r->window_ms + r->limit - 1) / r->limit);
+    const bool is_paced = item->result.is_allowed && paced_ms > item->result.reset_ms;
+    return (struct quota){ r->limit, seconds_of(r->window_ms), item->result.remaining,
+                           seconds_of(is_paced ? paced_ms : item->result.reset_ms) };
+}
+
+void limits_end_answer(struct answer *a, const struct limit_batch *batch)
+{
+    for (uint32_t i = 0; i < batch->count; i++) {
+        buffer_text(&a->body, i > 0 ? ",{" : ",\"limits\":[{");
+        limit_write(&a->body, &batch->items[i]);
+        buffer_printf(&a->body, ",\"allowed\":%s}", batch->items[i].result.is_allowed ? "true" : "false");
+    }
+    buffer_text(&a->body, "]}");
+    a->quota = quota_of(&batch->items[batch->decisive]);
+}
+
+void limits_answer(struct answer *a, const struct limit_batch *batch, enum fault rejection, bool has_list)
+{
+    const struct limit_item *item = &batch->items[batch->decisive];
+    if (item->result.is_allowed) {
+        buffer_text(&a->body, "{\"allowed\":true,");
+    } else {
+        answer_fail(a, rejection, NULL);
+        if (!a->body.failed) a->body.len--; /* the closing brace */
+        buffer_printf(&a->body, ",\"retry_after_ms\":%" PRId64 ",\"allowed\":false,", item->result.reset_ms);
+    }
+    if (has_list) {
+        limit_write(&a->body, item);
+        limits_end_answer(a, batch);
+        return;
+    }
+    buffer_printf(&a->body, "\"remaining\":%" PRId64 ",\"reset_ms\":%" PRId64 "}", item->result.remaining,
+                  item->result.reset_ms);
+    a->quota = quota_of(item);
 }
 
 static void write_grouped(struct buffer *out, int64_t number)

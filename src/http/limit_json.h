@@ -4,9 +4,12 @@
 #define QUIPU_HTTP_LIMIT_JSON_H
 
 #include "command/limit.h"
+#include "http/answer.h"
 
-/* Writes the members name, window, limit, used, remaining and reset_ms, without braces. */
-void limit_write(struct buffer *out, const struct limit_item *item);
+/* The whole response to a batch, with its headers. Without the list, the body has only the decisive limit's numbers. */
+void limits_answer(struct answer *a, const struct limit_batch *batch, enum fault rejection, bool has_list);
+/* Ends an open object in the body with the member "limits", and sets the headers. */
+void limits_end_answer(struct answer *a, const struct limit_batch *batch);
 /* For a key that holds a limit, adds the member "limits". Each of them has a summary for people. */
 MUST_USE enum err limits_write_usage(struct command_context *c, struct buffer *out, struct key key);
 

@@ -5,7 +5,6 @@
 #include "http/limit_json.h"
 #include "http/query.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 
 #define BODY_TEXT "the body must be {\"limits\":[...]}, and may also have the booleans force and sync"
@@ -145,54 +144,15 @@ static bool read_body(struct exchange *x, json_t *root, struct name names[LIMITS
     return true;
 }
 
-/* --- Responses --- */
-
-static int64_t seconds_of(int64_t ms)
-{
-    return (ms + 999) / 1000;
-}
-
-/* Clients spread what remains over the time in the header, so that time must not imply more than the limit's rate. */
-static struct quota quota_of(const struct limit_item *item)
-{
-    const struct limit_request *r = &item->request;
-    const int64_t paced_ms = (int64_t)(((int128)item->result.remaining * r->window_ms + r->limit - 1) / r->limit);
-    const bool is_paced = item->result.is_allowed && paced_ms > item->result.reset_ms;
-    return (struct quota){ r->limit, seconds_of(r->window_ms), item->result.remaining,
-                           seconds_of(is_paced ? paced_ms : item->result.reset_ms) };
-}
-
-static void write_list(struct buffer *out, const struct limit_batch *batch)
-{
-    limit_write(out, &batch->items[batch->decisive]);
-    for (uint32_t i = 0; i < batch->count; i++) {
-        buffer_text(out, i > 0 ? ",{" : ",\"limits\":[{");
-        limit_write(out, &batch->items[i]);
-        buffer_printf(out, ",\"allowed\":%s}", batch->items[i].result.is_allowed ? "true" : "false");
-    }
-    buffer_text(out, "]}");
-}
+/* --- Running --- */
 
 static void answer_result(struct exchange *x, const struct limit_call *call)
 {
-    struct answer *a = x->answer;
-    const struct limit_item *item = &call->batch.items[call->batch.decisive];
     bool has_cost = false;
     for (uint32_t i = 0; i < call->batch.count; i++) has_cost |= call->batch.items[i].request.cost != 0;
-    if (item->result.is_allowed) {
-        buffer_text(&a->body, "{\"allowed\":true,");
-        if (has_cost) exchange_ignore_key(x);
-    } else {
-        answer_fail(a, call->serves_proxy ? FAULT_LIMITED_403 : FAULT_LIMITED, NULL);
-        if (!a->body.failed) a->body.len--; /* the closing brace */
-        buffer_printf(&a->body, ",\"retry_after_ms\":%" PRId64 ",\"allowed\":false,", item->result.reset_ms);
-    }
-    if (call->has_list || call->batch.count > 1)
-        write_list(&a->body, &call->batch);
-    else
-        buffer_printf(&a->body, "\"remaining\":%" PRId64 ",\"reset_ms\":%" PRId64 "}", item->result.remaining,
-                      item->result.reset_ms);
-    a->quota = quota_of(item);
+    if (has_cost && !call->batch.is_rejected) exchange_ignore_key(x);
+    limits_answer(x->answer, &call->batch, call->serves_proxy ? FAULT_LIMITED_403 : FAULT_LIMITED,
+                  call->has_list || call->batch.count > 1);
 }
 
 /* A proxy gives up on a slow node, closes the connection and asks another. So that the request does not count twice, it
