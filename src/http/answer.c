@@ -86,7 +86,7 @@ void answer_fail_with(struct answer *a, enum fault fault, struct bytes text)
     struct buffer *body = &a->body;
     buffer_clear(body);
     a->status = faults[fault].status;
-    a->retry_after = fault == FAULT_CLOSING || fault == FAULT_LOGINS || fault == FAULT_BACKUP ||
+    a->retry_after = fault == FAULT_CLOSING || fault == FAULT_LOGINS || fault == FAULT_HOLDS || fault == FAULT_BACKUP ||
                      fault == FAULT_LOADING || fault == FAULT_NO_REPLICAS;
     a->close = fault == FAULT_LENGTH;
     a->is_fenced = fault == FAULT_FENCED;

@@ -36,6 +36,7 @@
     X(ID_REUSED, 422, "id-reused", "This id was used with another amount")                                             \
     X(UNCONFIRMED, 424, "unconfirmed", "No majority of the region confirmed the request in time")                      \
     X(LIMITED, 429, "rate-limited", "The rate limit is reached")                                                       \
+    X(HOLDS, 429, "too-many-holds", "The budget has too many open holds")                                              \
     X(LOGINS, 429, "too-many-logins", "Too many concurrent logins; try again")                                         \
     X(HEAD_LARGE, 431, "head-too-large", "The header fields are too large")                                            \
     X(UNKNOWN_METHOD, 501, "unknown-method", "Unknown method")                                                         \

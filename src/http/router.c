@@ -104,6 +104,7 @@ static const struct route routes[] = {
     { "/v1/budgets/{}/release", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
     { "/v1/budgets/{}/topup", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
     { "/v1/budgets/{}/refund", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
+    { "/v1/budgets/{}/revoke", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
     { "/v1/budgets/{}/charge", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
     { "/v1/budgets/{}/history", STYLE_PROBLEM, .get = route_budget, .query = "limit, cursor", CONDITIONAL_ROUTE },
     { "/v1/budgets/{}", STYLE_PROBLEM, .get = route_budget, .put = route_budget, .delete = route_budget, .query = "cap",
@@ -395,6 +396,6 @@ handler *router_find(struct exchange *x)
     if (r->query.len > 0 && (!check_query(x, route) || (takes_acks(x, route) && !ack_read(x)))) return NULL;
     if (r->method == METHOD_GET || r->method == METHOD_HEAD) return handle;
     if (r->method != METHOD_DELETE && !check_body(x, route, handle)) return NULL;
-    /* Counter routes test preconditions as they write. The others have no representation that could match. */
-    return route->has_acks || precondition_holds(r, false) ? handle : refuse(x, FAULT_PRECONDITION, NULL);
+    /* Keys and budgets test preconditions as they write. The others have no representation that could match. */
+    return route->has_acks || route->put || precondition_holds(r, false) ? handle : refuse(x, FAULT_PRECONDITION, NULL);
 }

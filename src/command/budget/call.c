@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/budget/call.h"
 
+#include "command/budget/plan.h"
 #include "command/budget/report.h"
 #include "command/budget/spending.h"
 #include "command/budget/survey.h"
+#include "command/budget/usage.h"
 #include "command/meter/calendar.h"
 #include "command/meter/usage_range.h"
 #include "command/shard_table.h"
 
-#define AMOUNT_LIMIT decimal_make(INT64_C(1000000000000000), 0)
 #define TTL_MS_MAX INT64_C(999999999999)
 #define START_MS_MIN INT64_C(31536000000)     /* 1971; an earlier time was given in seconds */
 #define START_MS_MAX INT64_C(253370764800000) /* 9999; in any zone, an earlier time can be stored */
+#define HOLDS_MAX 1000000000
 #define PAGE_ROWS_DEFAULT 100
 #define PAGE_ROWS_MAX 1000
 
@@ -60,20 +62,7 @@ static void check_keys(struct budget_run *r, const struct command_context *c)
                          "with shards, a budget's name needs a {hash tag}, the same for all in a call");
 }
 
-/* These two leave the result as it is if the argument is missing. */
-
-static void read_amount(struct budget_run *r, struct bytes text, const char *label, bool may_be_negative,
-                        decimal *amount)
-{
-    if (!text.ptr) return;
-    if (text.len == 0) (void)run_refuse(r, REFUSAL_INVALID, "the %s must not be empty", label);
-    if (decimal_parse(text, amount) != ERR_OK || *amount >= AMOUNT_LIMIT || *amount <= -AMOUNT_LIMIT)
-        (void)run_refuse(r, REFUSAL_INVALID, "the %s must be a decimal number below 10^15, not \"%.*s\"", label,
-                         SHOWN(text, 40));
-    if (*amount < 0 && !may_be_negative)
-        (void)run_refuse(r, REFUSAL_INVALID, "the %s must not be negative: %.*s", label, SHOWN(text, 40));
-}
-
+/* Leaves the result as it is if the argument is missing. */
 static void read_integer(struct budget_run *r, struct bytes text, const char *label, int64_t max, int64_t *integer)
 {
     if (text.ptr && (bytes_to_int64(text, integer) != ERR_OK || *integer < 1 || *integer > max))
@@ -92,11 +81,14 @@ enum err budget_call_check(const struct command_context *c, struct budget_call *
     }
     check_names(&r);
     check_keys(&r, c);
-    read_amount(&r, arguments[ARGUMENT_AMOUNT], action == BUDGET_SETTLE ? "cost" : "amount",
-                action == BUDGET_TOPUP && !arguments[ARGUMENT_TTL].ptr, &call->amount);
-    read_amount(&r, arguments[ARGUMENT_ALLOWANCE], "allowance", false, &call->amount);
-    for (uint32_t i = 0; i < call->count; i++)
-        read_amount(&r, call->budgets[i].cap, "cap", false, &call->budgets[i].cap_amount);
+    run_read_amount(&r, arguments[ARGUMENT_AMOUNT], action == BUDGET_SETTLE ? "cost" : "amount",
+                    action == BUDGET_TOPUP && !arguments[ARGUMENT_TTL].ptr, &call->amount);
+    run_read_amount(&r, arguments[ARGUMENT_ALLOWANCE], "allowance", false, &call->amount);
+    for (struct named_budget *b = call->budgets; b < call->budgets + call->count; b++) {
+        run_read_amount(&r, b->cap, "cap", false, &b->cap_amount);
+        read_integer(&r, b->max_holds, "value of max_holds must be a whole number", HOLDS_MAX, &b->max_holds_count);
+    }
+    usage_read(&r, c);
     read_integer(&r, arguments[ARGUMENT_TTL], "TTL must be a whole number of milliseconds", TTL_MS_MAX, &call->ttl_ms);
     call->limit = PAGE_ROWS_DEFAULT;
     read_integer(&r, arguments[ARGUMENT_LIMIT], "limit must be a whole number", PAGE_ROWS_MAX, &call->limit);
@@ -125,7 +117,13 @@ static void read_allowance(struct budget_run *r, struct allowance *ret_allowance
     struct parsed_time time;
     *ret_allowance = (struct allowance){ .amount = r->call->amount, .period = budget_period_find(period) };
     if (ret_allowance->period == PERIOD_NONE)
-        (void)run_refuse(r, REFUSAL_INVALID, "the period must be hour, day, week or month, not \"%.*s\"",
+        (void)run_refuse(r, REFUSAL_INVALID, "the period must be hour, day, week, month, quarter or year, not \"%.*s\"",
+                         SHOWN(period, 40));
+    const atomic_bool *has_old_member = r->context->service->has_legacy_limits;
+    if (ret_allowance->period > PERIOD_MONTH && has_old_member && atomic_load(has_old_member))
+        (void)run_refuse(r, REFUSAL_INVALID,
+                         "release 0.7.0 cannot read the period %.*s, and a member may still run it; upgrade and start "
+                         "all members first",
                          SHOWN(period, 40));
     if (!copy_word(zone, ret_allowance->zone))
         (void)run_refuse(r, REFUSAL_INVALID, "the time zone must be a name such as Europe/Berlin, not \"%.*s\"",
@@ -148,8 +146,9 @@ static void set_allowance(struct budget_run *r, struct ledger *l)
     struct allowance a;
     read_allowance(r, &a);
     spending_require_terms(r);
+    run_check_precondition(r, l->exists);
     if (!l->terms.exist) run_require_memory(r);
-    if (r->err != ERR_OK || allowance_equal(&a, &l->terms.credits.allowance)) return;
+    if (r->err != ERR_OK || allowance_equal(&a, plan_latest(&l->terms))) return;
     ledger_set_allowance(l, &a);
     describe_allowance(&a, run_text(r));
     if (run_note(r, buffer_end(&r->text)))

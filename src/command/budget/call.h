@@ -3,14 +3,14 @@
  *
  * The caller routes the request by its first name, fills it in, has it checked, admits it at its level, and runs it.
  *
- *  (1) A step that fails changes no balance, unless an allocation has failed.
+ *  (1) A step that fails or is refused changes no balance, limit or meter, unless an allocation has failed.
  *  (2) One commit takes all writes of a step, except for a deletion with over a slice of holds or credits.
  *  (3) Under `strict`, a hold or a charge never exceeds what its budgets have available. */
 #ifndef QUIPU_COMMAND_BUDGET_CALL_H
 #define QUIPU_COMMAND_BUDGET_CALL_H
 
 #include "command/budget/steps.h"
-#include "command/context.h"
+#include "command/limit.h"
 
 #define BUDGET_RETENTION_MS_DEFAULT 86400000u
 #define BUDGET_DETAIL_BYTES 512u
@@ -18,12 +18,15 @@
 #define BUDGET_STATE_LIST(X)                                                                                           \
     X(HELD, "held")                                                                                                    \
     X(REFUSED, "refused")                                                                                              \
+    X(LIMITED, "limited")                                                                                              \
+    X(BUSY, "busy")                                                                                                    \
     X(EXPIRED, "expired")                                                                                              \
     X(RELEASED, "released")                                                                                            \
     X(SETTLED, "settled")                                                                                              \
     X(CHARGED, "charged")                                                                                              \
     X(CREDITED, "credited")                                                                                            \
     X(REFUNDED, "refunded")                                                                                            \
+    X(REVOKED, "revoked")                                                                                              \
     X(DELETED, "deleted")                                                                                              \
     X(ABSENT, "absent")
 
@@ -32,12 +35,34 @@ enum budget_state { BUDGET_STATE_LIST(X) };
 #undef X
 const char *budget_state_name(enum budget_state state);
 
-enum budget_refusal { REFUSAL_INVALID, REFUSAL_ID_REUSED, REFUSAL_CROSS_SLOT, REFUSAL_NO_ZONE };
+enum budget_refusal {
+    REFUSAL_INVALID,
+    REFUSAL_ID_REUSED,
+    REFUSAL_CROSS_SLOT,
+    REFUSAL_NO_ZONE,
+    REFUSAL_DENIED,
+    REFUSAL_WRONG_TYPE,
+    REFUSAL_RANGE,
+    REFUSAL_PRECONDITION,
+};
 
 struct named_budget {
-    struct bytes name, cap; /* cap.ptr is NULL if there is none */
-    decimal cap_amount;     /* set by budget_call_check */
-    decimal available;      /* a result of the steps with an id */
+    struct bytes name, cap;  /* cap.ptr is NULL if there is none */
+    decimal cap_amount;      /* set by budget_call_check */
+    decimal available;       /* a result of the steps with an id */
+    struct bytes max_holds;  /* ptr is NULL if there is none */
+    int64_t max_holds_count; /* set by budget_call_check */
+    uint32_t open_holds;     /* a result, with BUDGET_IS_BUSY */
+};
+
+struct named_limit {
+    struct bytes name;
+    struct limit_arguments arguments;
+};
+
+struct named_meter {
+    struct bytes name, text;
+    decimal amount; /* set by budget_call_check */
 };
 
 /* Starts as zeroes. It may be moved, and its views are not used after the first budget_call_run. */
@@ -47,15 +72,19 @@ struct budget_call {
     enum consistency level;
     struct bytes arguments[ARGUMENT_COUNT]; /* ptr is NULL for one that is missing */
     struct named_budget budgets[BUDGETS_MAX];
-    uint32_t count;
+    struct named_limit limits[LIMITS_MAX];
+    struct named_meter meters[STEP_METERS_MAX];
+    uint32_t count, limits_count, meters_count;
+    bool fails_if_present, fails_if_absent; /* the preconditions of `set` and `delete` */
 
     /* Set by budget_call_check. */
     decimal amount; /* or the allowance */
     int64_t ttl_ms, limit;
+    struct limit_batch batch; /* it gets results, unless a budget refuses the step */
 
     /* The result. */
     enum budget_state state;
-    uint32_t refused_by; /* the index of the budget, with BUDGET_IS_REFUSED */
+    uint32_t refused_by; /* the index of the budget, with BUDGET_IS_REFUSED or BUDGET_IS_BUSY */
     struct buffer rows;  /* for budget_row_next */
     uint32_t rows_count;
     struct buffer cursor;        /* of the next page; empty after the last */
@@ -78,7 +107,7 @@ MUST_USE enum err budget_call_check(const struct command_context *c, struct budg
 MUST_USE enum err budget_call_run(struct command_context *c, struct budget_call *call);
 void budget_call_release(struct budget_call *call);
 
-#define BUDGET_ROW_FIELDS_MAX 16u
+#define BUDGET_ROW_FIELDS_MAX 20u
 
 /* A budget, or an item of its history. That of a budget starts with its name, spent, held, available and cap. */
 struct budget_row {

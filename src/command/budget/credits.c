@@ -9,7 +9,8 @@
 #define FIRST_MONDAY_MS (4 * (int64_t)DAY_MS)
 #define NO_WORD "-"
 
-const char *const budget_period_names[PERIOD_COUNT] = { NO_WORD, "hour", "day", "week", "month" };
+const char *const budget_period_names[PERIOD_COUNT] = { NO_WORD, "hour", "day", "week", "month", "quarter", "year" };
+static const int period_months[PERIOD_COUNT] = { [PERIOD_MONTH] = 1, [PERIOD_QUARTER] = 3, [PERIOD_YEAR] = 12 };
 
 enum budget_period budget_period_find(struct bytes name)
 {
@@ -33,18 +34,21 @@ static int64_t to_local_ms(const struct time_zone *zone, int64_t ms)
 static int64_t nth_start_ms(enum budget_period period, const struct time_zone *zone, int64_t anchor_ms, int64_t n)
 {
     const int64_t day_ms = (int64_t)DAY_MS;
-    if (period != PERIOD_MONTH)
+    if (period_months[period] == 0)
         return time_zone_to_utc_ms(zone, anchor_ms + n * (period == PERIOD_WEEK ? 7 : 1) * day_ms);
     const struct date_parts date = calendar_date(anchor_ms / day_ms);
-    const int64_t day = calendar_days((struct date_parts){ date.year, date.month + (int)n, date.day });
-    const int64_t last_day = calendar_days((struct date_parts){ date.year, date.month + (int)n + 1, 1 }) - 1;
+    const int month = date.month + (int)n * period_months[period];
+    const int64_t day = calendar_days((struct date_parts){ date.year, month, date.day });
+    const int64_t last_day = calendar_days((struct date_parts){ date.year, month + 1, 1 }) - 1;
     return time_zone_to_utc_ms(zone, (day < last_day ? day : last_day) * day_ms + anchor_ms % day_ms);
 }
 
 /* The period that contains this time. The time before the allowance's start is a period from 0. */
 static struct span_ms period_at(const struct allowance *a, const struct time_zone *zone, int64_t ms)
 {
-    static const int64_t longest_days[PERIOD_COUNT] = { [PERIOD_DAY] = 1, [PERIOD_WEEK] = 7, [PERIOD_MONTH] = 31 };
+    static const int64_t longest_days[PERIOD_COUNT] = {
+        [PERIOD_DAY] = 1, [PERIOD_WEEK] = 7, [PERIOD_MONTH] = 31, [PERIOD_QUARTER] = 92, [PERIOD_YEAR] = 366
+    };
     struct parsed_time start = { a->period == PERIOD_WEEK ? FIRST_MONDAY_MS : 0, .is_local = true };
     if (a->start[0]) REQUIRE(calendar_parse(bytes_of_text(a->start), &start));
     const int64_t anchor_ms = start.is_local ? start.ms : to_local_ms(zone, start.ms);
@@ -61,7 +65,18 @@ static struct span_ms period_at(const struct allowance *a, const struct time_zon
                              nth_start_ms(a->period, zone, anchor_ms, n + 1) };
 }
 
+int64_t allowance_start_ms(const struct allowance *a, const struct time_zone *zone)
+{
+    return period_at(a, zone, INT64_MIN).end_ms;
+}
+
 /* --- The grants --- */
+
+decimal grant_left(const struct credits *t, const struct grant *g)
+{
+    const decimal taken = g->used + (g->id == 0 ? carried_of_allowance(&t->carried) : 0);
+    return g->amount > taken ? g->amount - taken : 0;
+}
 
 /* There is room for it. */
 static void insert_grant(struct credits *t, struct grant g)
@@ -110,14 +125,15 @@ bool credits_have_grant(const struct credits *t, int64_t id)
 
 decimal credits_balance(const struct credits *t, decimal lasting)
 {
-    decimal balance = lasting + t->covered - t->spent;
-    for (uint32_t i = 0; i < t->count; i++) balance += grant_left(&t->grants[i]);
+    decimal balance = lasting + t->covered - t->spent + carried_sum(&t->carried);
+    for (uint32_t i = 0; i < t->count; i++) balance += grant_left(t, &t->grants[i]);
     return balance;
 }
 
 void credits_release(struct credits *t)
 {
     mem_free(t->grants);
+    buffer_release(&t->carried.items);
     *t = (struct credits){ 0 };
 }
 
@@ -126,7 +142,7 @@ void credits_release(struct credits *t)
 /* Takes as much as `limit` allows out of *amount, and returns it. */
 static decimal take(decimal *amount, decimal limit)
 {
-    const decimal least = *amount < limit ? *amount : limit, taken = least > 0 ? least : 0;
+    const decimal taken = amount_within(*amount, limit);
     *amount -= taken;
     return taken;
 }
@@ -135,7 +151,7 @@ static decimal take(decimal *amount, decimal limit)
 static decimal pay(struct credits *t, decimal amount)
 {
     decimal rest = amount;
-    for (uint32_t i = 0; i < t->count; i++) t->grants[i].used += take(&rest, grant_left(&t->grants[i]));
+    for (uint32_t i = 0; i < t->count; i++) t->grants[i].used += take(&rest, grant_left(t, &t->grants[i]));
     t->covered += amount - rest;
     return amount - rest;
 }
@@ -152,7 +168,10 @@ static void refund(struct credits *t, decimal amount)
 
 void credits_divide(struct credits *t, decimal spent, decimal lasting)
 {
-    const decimal growth = spent - t->spent;
+    struct grant *period = credits_current_period(t);
+    const decimal carried = carried_divide(&t->carried, spent - t->spent, period ? &period->used : &(decimal){ 0 });
+    const decimal growth = spent - t->spent - carried;
+    t->covered += carried;
     if (growth < 0)
         refund(t, -growth);
     else
@@ -164,9 +183,33 @@ void credits_divide(struct credits *t, decimal spent, decimal lasting)
 
 /* --- Beginning and ending --- */
 
+static void move_period_end(struct credits *t, int64_t end_ms)
+{
+    struct grant period = remove_grant(t, credits_current_period(t));
+    period.end_ms = end_ms;
+    insert_grant(t, period);
+}
+
+void credits_cut_period(struct credits *t, int64_t cut_ms)
+{
+    const struct grant *current = credits_current_period(t);
+    t->cut_ms = cut_ms;
+    if (current && t->period_start_ms < cut_ms && cut_ms < current->end_ms) move_period_end(t, cut_ms);
+}
+
+void credits_restore_period(struct credits *t, int64_t now_ms, const struct time_zone *zone)
+{
+    const struct grant *current = credits_current_period(t);
+    if (current && current->end_ms == t->cut_ms)
+        move_period_end(
+            t, period_at(&t->allowance, zone, now_ms > t->period_start_ms ? now_ms : t->period_start_ms).end_ms);
+    t->cut_ms = 0;
+}
+
 static void insert_period(struct credits *t, struct span_ms period, decimal used)
 {
     insert_grant(t, (struct grant){ period.end_ms, period.start_ms > 0 ? t->allowance.amount : 0, used, 0 });
+    credits_cut_period(t, t->cut_ms);
 }
 
 /* Replaces the current period, and returns it if it had spending. */
@@ -177,6 +220,7 @@ static struct past_period begin_period(struct credits *t, struct span_ms period,
     t->period_start_ms = period.start_ms;
     t->period_base = t->spent;
     t->recent = 0;
+    (void)carried_detach(&t->carried);
     insert_period(t, period, used > 0 ? used : 0);
     return past.spent > 0 && past.start_ms > 0 ? past : (struct past_period){ 0 };
 }
@@ -190,24 +234,32 @@ static struct past_period follow_jump(struct credits *t, int64_t now_ms, const s
     const bool is_back = period.end_ms < period_at(&t->allowance, zone, t->period_start_ms).start_ms;
     if (!is_back && period.start_ms <= current->end_ms) return (struct past_period){ 0 };
     const struct jump_origin origin = t->origin;
-    t->origin = (struct jump_origin){ t->period_start_ms, current->end_ms, t->covered - current->used };
+    const decimal covered = t->covered + carried_sum(&t->carried);
+    t->origin = (struct jump_origin){ t->period_start_ms, current->end_ms, covered - current->used };
     if (now_ms >= origin.start_ms && now_ms < origin.end_ms)
-        return begin_period(t, period, t->covered - origin.covered_base);
+        return begin_period(t, period, covered - origin.covered_base);
     return is_back ? begin_period(t, period, 0) : (struct past_period){ 0 };
 }
 
 struct past_period credits_advance(struct credits *t, int64_t now_ms, const struct time_zone *zone, decimal lasting)
 {
     /* An update of tzdata may have moved a period's end by this much, which must not become a period of its own. */
-    static const int64_t shifts_ms[PERIOD_COUNT] = { 0, HOUR_MS / 2, DAY_MS / 2, 26 * HOUR_MS, 26 * HOUR_MS };
+    static const int64_t shifts_ms[PERIOD_COUNT] = {
+        0, HOUR_MS / 2, DAY_MS / 2, 26 * HOUR_MS, 26 * HOUR_MS, 26 * HOUR_MS, 26 * HOUR_MS
+    };
     for (struct past_period past = follow_jump(t, now_ms, zone);;) {
-        while (t->count > 0 && t->grants[0].id != 0 && t->grants[0].end_ms <= now_ms) (void)remove_grant(t, t->grants);
+        while (t->count > 0 && t->grants[0].id != 0 && t->grants[0].end_ms <= now_ms) {
+            carried_add(&t->carried, grant_left(t, t->grants), false);
+            (void)remove_grant(t, t->grants);
+        }
         credits_divide(t, t->spent, lasting);
         if (t->count == 0 || t->grants[0].end_ms > now_ms) return past;
-        /* A period without a step changes nothing, unless it pays a debt. */
-        const bool pays_debt = t->allowance.amount > 0 && t->spent - t->covered > lasting;
+        carried_add(&t->carried, grant_left(t, t->grants), false);
+        /* A period without a step changes nothing, unless it pays a debt or backs a hold. */
+        const bool is_needed =
+            t->allowance.amount > 0 && (t->spent - t->covered > lasting || carried_need(&t->carried, 1) > 0);
         const int64_t next_ms = t->grants[0].end_ms + shifts_ms[t->allowance.period];
-        struct span_ms period = period_at(&t->allowance, zone, pays_debt || now_ms < next_ms ? next_ms : now_ms);
+        struct span_ms period = period_at(&t->allowance, zone, is_needed || now_ms < next_ms ? next_ms : now_ms);
         if (period.start_ms > now_ms) period.start_ms = t->grants[0].end_ms;
         const struct past_period ended = begin_period(t, period, 0);
         if (ended.end_ms > 0) past = ended;
@@ -219,8 +271,8 @@ bool credits_make_room(struct credits *t)
     uint32_t unused = 0;
     for (uint32_t i = t->count, used_up = 0; i-- > 0;) {
         struct grant *g = &t->grants[i];
-        unused += g->id != 0 && grant_left(g) > 0;
-        if (g->id == 0 || grant_left(g) > 0 || ++used_up <= USED_UP_GRANTS_MAX) continue;
+        unused += g->id != 0 && grant_left(t, g) > 0;
+        if (g->id == 0 || grant_left(t, g) > 0 || ++used_up <= USED_UP_GRANTS_MAX) continue;
         const int64_t end_ms = remove_grant(t, g).end_ms;
         if (end_ms > t->dropped_until_ms) t->dropped_until_ms = end_ms;
     }
@@ -235,6 +287,16 @@ enum err credits_add_grant(struct credits *t, struct grant g)
     return ERR_OK;
 }
 
+decimal credits_revoke_grant(struct credits *t, int64_t id)
+{
+    struct grant *g = find_grant(t, id);
+    if (!g) return 0;
+    const decimal left = grant_left(t, g);
+    carried_add(&t->carried, left, false);
+    g->amount = g->used = 0;
+    return left;
+}
+
 enum err credits_set_allowance(struct credits *t, const struct allowance *a, int64_t now_ms,
                                const struct time_zone *zone)
 {
@@ -243,12 +305,14 @@ enum err credits_set_allowance(struct credits *t, const struct allowance *a, int
     struct span_ms period = period_at(a, zone, now_ms > t->period_start_ms ? now_ms : t->period_start_ms); /* (5) */
     t->allowance.amount = a->amount;
     if (current && allowance_equal(a, &t->allowance)) period.end_ms = current->end_ms; /* only the amount changes */
+    const decimal needed = current ? carried_need(&t->carried, grant_left(t, current)) : 0;
     const decimal used = current ? remove_grant(t, current).used : 0;
     if (!current) t->period_base = t->spent;
     if (!current) t->recent = 0;
     if (t->period_start_ms == 0) t->period_start_ms = period.start_ms;
     t->allowance = *a;
     insert_period(t, period, used);
+    if (grant_left(t, credits_current_period(t)) < needed) carried_add(&t->carried, needed, true);
     return ERR_OK;
 }
 

@@ -13,17 +13,27 @@
  *  (4) The grants are ordered by their end, and exactly one of them is the allowance if the budget has one.
  *  (5) A time in the period before the current one counts as the current one. Any other time begins its own period.
  *  (6) A jump over a whole period, in either direction, may come from a wrong clock. So if the next jump returns to
- *      the period that was left, that period continues, and counts all that grants have paid meanwhile. */
+ *      the period that was left, that period continues, and counts all that grants have paid meanwhile.
+ *  (7) When a grant ends or is lowered, the open holds keep what they need of it (carried.h). */
 #ifndef QUIPU_COMMAND_BUDGET_CREDITS_H
 #define QUIPU_COMMAND_BUDGET_CREDITS_H
 
+#include "command/budget/carried.h"
 #include "command/meter/time_zone.h"
-#include "node/counters.h"
 
 #define GRANTS_MAX 1000u
 #define ALLOWANCE_WORD_BYTES 65u
 
-enum budget_period { PERIOD_NONE, PERIOD_HOUR, PERIOD_DAY, PERIOD_WEEK, PERIOD_MONTH, PERIOD_COUNT };
+enum budget_period {
+    PERIOD_NONE,
+    PERIOD_HOUR,
+    PERIOD_DAY,
+    PERIOD_WEEK,
+    PERIOD_MONTH,
+    PERIOD_QUARTER,
+    PERIOD_YEAR,
+    PERIOD_COUNT
+};
 extern const char *const budget_period_names[PERIOD_COUNT];
 /* Case-insensitive. PERIOD_NONE for an unknown name. */
 enum budget_period budget_period_find(struct bytes name);
@@ -36,6 +46,8 @@ struct allowance {
 };
 
 bool allowance_equal(const struct allowance *a, const struct allowance *b);
+/* When its first period begins. */
+int64_t allowance_start_ms(const struct allowance *a, const struct time_zone *zone);
 /* As words.h. */
 void allowance_encode(const struct allowance *a, struct buffer *out);
 bool allowance_decode(struct bytes *text, struct allowance *ret_allowance);
@@ -49,7 +61,7 @@ struct grant {
 /* The period that the latest jump has left. */
 struct jump_origin {
     int64_t start_ms, end_ms;
-    decimal covered_base; /* `covered`, less what the period had paid */
+    decimal covered_base; /* `covered` and the carried credit, less what the period had paid */
 };
 
 /* Zero-initialized, a budget has only lasting credit. */
@@ -58,13 +70,17 @@ struct credits {
     decimal covered; /* all that grants have paid */
     decimal recent;  /* what lasting credit has paid since a grant last began */
     struct allowance allowance;
-    int64_t period_start_ms;   /* 0 before the allowance's start */
-    decimal period_base;       /* `spent` when the period began */
-    int64_t topups_added;      /* with a TTL; for the caller */
-    int64_t dropped_until_ms;  /* the latest end of a top-up that was dropped before it */
-    struct jump_origin origin; /* not encoded, since release 0.7.0 accepts no further words */
+    int64_t period_start_ms;  /* 0 before the allowance's start */
+    decimal period_base;      /* `spent` when the period began */
+    int64_t topups_added;     /* with a TTL; for the caller */
+    int64_t dropped_until_ms; /* the latest end of a top-up that was dropped before it */
     struct grant *grants;
     uint32_t count, cap;
+
+    /* Not encoded with the above, since release 0.7.0 accepts no further words. */
+    struct jump_origin origin;
+    struct carried carried;
+    int64_t cut_ms; /* the period that contains this time ends there; 0: there is none */
 };
 
 struct past_period {
@@ -77,7 +93,7 @@ void credits_release(struct credits *t);
 MUST_USE enum err credits_decode(struct bytes text, struct credits *t);
 void credits_encode(const struct credits *t, struct buffer *out);
 
-/* Call it whenever `spent` or the lasting credit has changed, and before each of the other changes. */
+/* Call it whenever `spent`, the holds or the lasting credit have changed, and before each of the other changes. */
 void credits_divide(struct credits *t, decimal spent, decimal lasting);
 /* Ends the grants that are due, and renews the allowance, for which it needs the zone and the origin. Returns the
  * period that has ended, if anything was spent in it. */
@@ -87,6 +103,11 @@ bool credits_make_room(struct credits *t);
 /* ERR_NOMEM. */
 MUST_USE enum err credits_add_grant(struct credits *t, struct grant g);
 bool credits_have_grant(const struct credits *t, int64_t id);
+/* Ends the grant, if there is one, and returns what was left of it. An empty grant with its id remains. */
+decimal credits_revoke_grant(struct credits *t, int64_t id);
+/* These set and clear cut_ms. The zone is that of the allowance. */
+void credits_cut_period(struct credits *t, int64_t cut_ms);
+void credits_restore_period(struct credits *t, int64_t now_ms, const struct time_zone *zone);
 /* The current period keeps its spending, and ends as the new allowance says. ERR_NOMEM. */
 MUST_USE enum err credits_set_allowance(struct credits *t, const struct allowance *a, int64_t now_ms,
                                         const struct time_zone *zone);
@@ -98,9 +119,6 @@ bool credits_are_in_period(const struct credits *t, int64_t now_ms);
 /* NULL without an allowance. */
 struct grant *credits_current_period(const struct credits *t);
 
-static inline decimal grant_left(const struct grant *g)
-{
-    return g->amount > g->used ? g->amount - g->used : 0;
-}
+decimal grant_left(const struct credits *t, const struct grant *g);
 
 #endif

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/budget/ledger.h"
 
+#include "command/budget/carried_holds.h"
+#include "command/budget/plan.h"
+#include "command/budget/usage.h"
+
 #include <math.h>
 
 #define UNCACHED_HOLDS_MAX 64u /* adding these up costs less than replicating their sum */
@@ -25,14 +29,42 @@ static decimal lasting_credit(const struct ledger *l)
     return l->topups + l->cap;
 }
 
-static void divide(struct ledger *l)
+static decimal paid_by_lasting_credit(const struct ledger *l)
 {
+    return l->terms.credits.spent - l->terms.credits.covered;
+}
+
+void ledger_divide(struct ledger *l)
+{
+    const struct credits *credits = &l->terms.credits;
     credits_divide(&l->terms.credits, l->cost - l->refunds, lasting_credit(l));
+    /* A debt remains only while no grant can pay it. */
+    for (uint32_t i = 0; paid_by_lasting_credit(l) > lasting_credit(l) && i < credits->count; i++)
+        REQUIRE(grant_left(credits, &credits->grants[i]) == 0);
+}
+
+/* Those of the header. They hold whatever a client has written into the keys. */
+static void assert_invariants(const struct ledger *l)
+{
+    const struct credits *credits = &l->terms.credits;
+    if (l->run->err != ERR_OK) return;
+    REQUIRE(l->ended_count <= l->holds_count);
+    REQUIRE(credits->spent == l->cost - l->refunds);
+    REQUIRE(credits->carried.held == l->held);
+    REQUIRE(carried_sum(&credits->carried) == amount_within(carried_sum(&credits->carried), l->held));
+    for (uint32_t i = 1; i < credits->count; i++) REQUIRE(credits->grants[i - 1].end_ms <= credits->grants[i].end_ms);
+}
+
+static decimal effective_cap(const struct ledger *l, decimal cap)
+{
+    const decimal paid = amount_within(paid_by_lasting_credit(l) - l->topups, l->cap);
+    return l->terms.exist && paid > cap ? paid : cap;
 }
 
 decimal ledger_available(const struct ledger *l, decimal cap)
 {
-    return credits_balance(&l->terms.credits, l->topups + cap) - l->held;
+    assert_invariants(l);
+    return credits_balance(&l->terms.credits, l->topups + effective_cap(l, cap)) - l->held;
 }
 
 /* --- Entries --- */
@@ -92,7 +124,7 @@ static void load_holds(struct ledger *l, struct bytes cache, int64_t version)
     l->is_cache_current = word_take_integer(&cache, &cached_version) && cached_version == version;
     if (l->holds_count > 0)
         l->ended_count = run_count_scores(l->run, key_of(l, PART_ENTRIES), -INFINITY, (double)r->now_ms, NULL);
-    const uint32_t open = l->holds_count - l->ended_count;
+    const uint32_t open = ledger_open_holds(l);
     if (open <= greater(UNCACHED_HOLDS_MAX, l->ended_count)) {
         l->held = sum_holds(l, l->ended_count, open);
         return;
@@ -120,6 +152,11 @@ static struct scored_member find_hold(struct ledger *l, struct hold hold)
     return member;
 }
 
+uint32_t ledger_open_holds(const struct ledger *l)
+{
+    return l->holds_count - l->ended_count;
+}
+
 bool ledger_is_held(struct ledger *l, struct hold hold)
 {
     const struct scored_member member = find_hold(l, hold);
@@ -143,6 +180,7 @@ void ledger_hold(struct ledger *l, struct hold hold, int64_t end_ms)
     (void)run_write_member(l->run, key_of(l, PART_ENTRIES), write, old.name, (double)end_ms);
     if (old.exists) count_hold(l, hold.amount, old.score, -1);
     count_hold(l, hold.amount, (double)end_ms, 1);
+    if (!old.exists || old.score <= (double)l->run->now_ms) carried_holds_begin(&l->terms, hold.request, hold.amount);
     l->has_new_entries |= !old.exists;
 }
 
@@ -152,7 +190,13 @@ void ledger_end_hold(struct ledger *l, struct hold hold)
     if (!old.exists) return;
     (void)run_write_member(l->run, key_of(l, PART_ENTRIES), (struct score_write){ .kind = CHANGE_DELETE }, old.name, 0);
     count_hold(l, hold.amount, old.score, -1);
+    carried_holds_end(&l->terms, hold.request, old.score > (double)l->run->now_ms ? hold.amount : 0);
     l->has_new_entries = true;
+}
+
+static void forget_hold(struct ledger *l, const struct credit *hold)
+{
+    carried_holds_end(&l->terms, hold->request, 0);
 }
 
 static void sweep_holds(struct ledger *l)
@@ -160,6 +204,7 @@ static void sweep_holds(struct ledger *l)
     const uint32_t count = (uint32_t)lesser(l->ended_count, SWEEP_HOLDS_MAX);
     if (count == 0) return;
     if (l->has_holds_sum) l->holds_sum -= sum_holds(l, 0, count);
+    if (l->terms.credits.carried.last_number > 0) (void)sum_entries((struct summing){ l, forget_hold, 0 }, 0, count);
     run_remove_first(l->run, key_of(l, PART_ENTRIES), count);
     l->holds_count -= count;
     l->has_new_entries = true;
@@ -193,6 +238,7 @@ static void load_cost(struct ledger *l)
     if (!spent.exists || !run_note(r, spent.type == KEY_COUNTER ? ERR_OK : ERR_WRONG_TYPE)) return;
     const struct bytes text = reading_bytes(&spent, &r->text, &room);
     if (decimal_parse(text, &l->cost) != ERR_OK) run_refuse_stored(l->run, l->name, PART_SPENT, text, "an amount");
+    command_read_corrected(r->context, key_of(l, PART_SPENT), &l->cost);
 }
 
 static void add_once(struct ledger *l, const struct change *change, struct request_id id)
@@ -201,7 +247,7 @@ static void add_once(struct ledger *l, const struct change *change, struct reque
     struct changed changed = { 0 };
     if (r->err == ERR_OK)
         (void)run_note(r, command_apply_once(r->context, key_of(l, PART_SPENT), change, &id, &changed));
-    if (changed.done && !changed.is_replay) l->cost = changed.number;
+    if (changed.done && !changed.is_replay) l->cost += decimal_make(change->amount, change->fraction);
 }
 
 /* The bounds refuse this increment, but only after the node has made room for its id. */
@@ -222,42 +268,61 @@ void ledger_add_cost(struct ledger *l, struct bytes request, decimal cost)
     struct change change = { CHANGE_ADD, .lower = INT64_MIN, .upper = INT64_MAX, .forces_id = true };
     change_set_decimal(&change, cost);
     add_once(l, &change, id);
-    divide(l);
     l->has_new_entries |= !l->exists;
 }
 
 /* --- Credits --- */
 
-/* Returns the field of NAME:sums that remembers the credit's id, and leaves its value in the run's text. */
-static struct bytes describe_credit(struct ledger *l, const struct credit *credit, struct key_room *room)
+/* The field of NAME:sums that remembers a credit's id. Its value is "AMOUNT [METERS] [with a TTL]". */
+static struct bytes credit_field(const struct credit *credit, struct key_room *room)
 {
     const struct bytes kind = name_join(bytes_of_text(credit->kind), " ", room);
     const size_t len = lesser(credit->request.len, ID_BYTES_MAX);
     if (len > 0) memcpy(room->bytes + kind.len, credit->request.ptr, len);
-    word_add_amount(run_text(l->run), credit->amount);
-    if (credit->end_ms > 0) word_add(&l->run->text, bytes_of_text("with a TTL"));
     return bytes_of(room->bytes, kind.len + len);
 }
 
-bool ledger_has_credit(struct ledger *l, const struct credit *credit)
+static const char *ttl_words(const struct credit *credit)
+{
+    return credit->end_ms > 0 ? " with a TTL" : "";
+}
+
+bool ledger_find_credit(struct ledger *l, const char *kind, struct bytes request, struct credit *ret_credit)
 {
     struct key_room room;
     struct buffer text = { 0 };
-    struct field field = { .name = describe_credit(l, credit, &room) };
+    *ret_credit = (struct credit){ kind, .request = request };
+    struct field field = { .name = credit_field(ret_credit, &room) };
     (void)run_read_fields(l->run, key_of(l, PART_SUMS), &field, 1, &text);
-    const struct bytes wanted = buffer_view(&l->run->text);
-    if (field.text.ptr && run_note(l->run, buffer_end(&l->run->text)) && !bytes_equal(field.text, wanted))
-        (void)run_refuse(l->run, REFUSAL_ID_REUSED, "%.*s was used to %s %.*s, not %.*s", SHOWN(credit->request, 255),
-                         credit->kind, SHOWN(field.text, 48), SHOWN(wanted, 48));
-    const bool is_known = field.text.ptr != NULL;
+    struct bytes words = field.text;
+    const bool is_known = words.ptr != NULL;
+    if (is_known && !word_take_amount(&words, &ret_credit->amount))
+        run_refuse_stored(l->run, l->name, PART_SUMS, field.text, "an amount");
+    ret_credit->meters = usage_take_digest(&words);
+    ret_credit->end_ms = words.len > 0;
     buffer_release(&text);
     return is_known;
 }
 
-static void store_credit_id(struct ledger *l, const struct credit *credit)
+bool ledger_has_credit(struct ledger *l, const struct credit *credit)
+{
+    struct credit known;
+    if (!ledger_find_credit(l, credit->kind, credit->request, &known)) return false;
+    if (known.amount != credit->amount || (known.end_ms > 0) != (credit->end_ms > 0))
+        (void)run_refuse(l->run, REFUSAL_ID_REUSED, "%.*s was used to %s %s%s, not %s%s", SHOWN(credit->request, 255),
+                         credit->kind, word_of_amount(known.amount).text, ttl_words(&known),
+                         word_of_amount(credit->amount).text, ttl_words(credit));
+    usage_check_digest(l->run, credit->request, known.meters);
+    return true;
+}
+
+static void store_credit_id(struct ledger *l, const struct credit *credit, bool is_of_call)
 {
     struct key_room room;
-    run_write_field(l->run, key_of(l, PART_SUMS), describe_credit(l, credit, &room), 0);
+    word_add_amount(run_text(l->run), credit->amount);
+    if (is_of_call) usage_add_digest(l->run->call, &l->run->text);
+    buffer_text(&l->run->text, ttl_words(credit));
+    run_write_field(l->run, key_of(l, PART_SUMS), credit_field(credit, &room), 0);
 }
 
 static void count_credit(struct ledger *l, const struct credit *credit)
@@ -270,13 +335,8 @@ static void count_credit(struct ledger *l, const struct credit *credit)
 static void recount_credit(struct ledger *l, const struct credit *credit)
 {
     count_credit(l, credit);
-    if (!l->run->writes) return;
-    struct key_room room;
-    struct buffer text = { 0 };
-    struct field field = { .name = describe_credit(l, credit, &room) };
-    (void)run_read_fields(l->run, key_of(l, PART_SUMS), &field, 1, &text);
-    if (!field.text.ptr) store_credit_id(l, credit);
-    buffer_release(&text);
+    if (l->run->writes && !ledger_find_credit(l, credit->kind, credit->request, &(struct credit){ 0 }))
+        store_credit_id(l, credit, false);
 }
 
 static void load_credits(struct ledger *l, struct bytes sums)
@@ -302,24 +362,36 @@ void ledger_add_credit(struct ledger *l, const struct credit *credit)
         l->credits_count += is_new;
         if (is_new) count_credit(l, credit);
     }
-    store_credit_id(l, credit);
+    store_credit_id(l, credit, true);
     terms_add_credit(&l->terms, credit);
-    divide(l);
+    ledger_divide(l);
     l->has_new_entries = true;
+}
+
+/* Lasting top-ups are one sum, so what is left of that counts as this one's. */
+void ledger_revoke(struct ledger *l, struct credit topup)
+{
+    struct credits *credits = &l->terms.credits;
+    if (ledger_find_credit(l, "revoke", topup.request, &(struct credit){ 0 })) return;
+    const decimal left = topup.end_ms > 0 ? credits_revoke_grant(credits, request_key_hash(topup.request))
+                                          : amount_within(topup.amount, l->topups - paid_by_lasting_credit(l));
+    ledger_add_credit(l, &(struct credit){ "revoke", topup.request, -left, .end_ms = topup.end_ms });
+    if (topup.end_ms == 0) carried_add(&credits->carried, amount_within(left, -ledger_available(l, l->cap)), false);
 }
 
 void ledger_set_cap(struct ledger *l, decimal cap)
 {
+    cap = effective_cap(l, cap);
     if (cap == l->cap) return;
     l->cap = cap;
-    divide(l);
+    ledger_divide(l);
     l->has_new_cap = l->terms.have_changed = true;
 }
 
 void ledger_set_allowance(struct ledger *l, const struct allowance *a)
 {
-    terms_set_allowance(&l->terms, a);
-    divide(l);
+    plan_set(&l->terms, a);
+    ledger_divide(l);
     l->has_new_entries |= !l->exists;
 }
 
@@ -354,7 +426,7 @@ void ledger_open(struct ledger *l, struct budget_run *r, struct bytes name)
     if (r->writes) check_history(l);
     load_credits(l, sums[SUM_CREDITS].text);
     load_holds(l, sums[SUM_CACHE].text, version);
-    terms_load(&l->terms, sums[SUM_TERMS].text, l->cost - l->refunds, lasting_credit(l));
+    terms_load(&l->terms, sums[SUM_TERMS].text, l->cost - l->refunds, lasting_credit(l), l->held);
     r->has_written = false; /* a repair of the keys is not an effect of the step */
     buffer_release(&text);
 }
@@ -362,6 +434,7 @@ void ledger_open(struct ledger *l, struct budget_run *r, struct bytes name)
 void ledger_close(struct ledger *l)
 {
     struct budget_run *r = l->run;
+    assert_invariants(l);
     if (r->has_written && l->has_new_cap) {
         word_add_amount(run_text(r), l->cap);
         write_sum(l, "cap");

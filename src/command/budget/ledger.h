@@ -5,7 +5,9 @@
  *  (1) `held` is the sum of the holds that have not expired. Opening a ledger reads only as many holds as have
  *      expired since the last write, or as are still open if those are fewer.
  *  (2) terms.credits has divided all of `cost - refunds`, and has no grant that has ended, unless the node lacks
- *      the zone. */
+ *      the zone. After a change of the holds or the cost, that takes ledger_divide.
+ *  (3) The holds that terms.credits has counted add up to `held`, and the credit carried for them is not more.
+ *  (4) `cost` has each request once, also while a duplicate waits for its correction. */
 #ifndef QUIPU_COMMAND_BUDGET_LEDGER_H
 #define QUIPU_COMMAND_BUDGET_LEDGER_H
 
@@ -31,6 +33,10 @@ void ledger_open(struct ledger *l, struct budget_run *r, struct bytes name);
 /* If the step has had an effect, this stores the cap, the sums and the credits, and removes holds that have ended. */
 void ledger_close(struct ledger *l);
 
+/* Call it once after a step has ended its hold and added its cost, so that the credit of that hold pays. */
+void ledger_divide(struct ledger *l);
+
+/* On a budget with terms, a lower cap does not take back what the stored one has paid. */
 decimal ledger_available(const struct ledger *l, decimal cap);
 void ledger_set_cap(struct ledger *l, decimal cap);
 
@@ -39,6 +45,7 @@ struct hold {
     struct bytes request;
     decimal amount;
 };
+uint32_t ledger_open_holds(const struct ledger *l);
 bool ledger_is_held(struct ledger *l, struct hold hold);
 /* Adds the hold, or extends it. */
 void ledger_hold(struct ledger *l, struct hold hold, int64_t end_ms);
@@ -52,6 +59,10 @@ void ledger_add_cost(struct ledger *l, struct bytes request, decimal cost);
 /* Whether the budget has this credit already. Fails if its id was used for another. */
 bool ledger_has_credit(struct ledger *l, const struct credit *credit);
 void ledger_add_credit(struct ledger *l, const struct credit *credit);
+/* False if there is no such credit. Its end_ms only tells whether it has one. */
+bool ledger_find_credit(struct ledger *l, const char *kind, struct bytes request, struct credit *ret_credit);
+/* Ends what is left of a top-up, unless that has been done. */
+void ledger_revoke(struct ledger *l, struct credit topup);
 void ledger_set_allowance(struct ledger *l, const struct allowance *a);
 
 /* Parses a member of NAME:entries. If it is a hold, the kind means nothing. */

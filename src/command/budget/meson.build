@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 command_sources += files(
   'call.c',
+  'carried.c',
+  'carried_holds.c',
   'credits.c',
   'ledger.c',
+  'plan.c',
   'record.c',
   'report.c',
   'run.c',
@@ -10,5 +13,6 @@ command_sources += files(
   'steps.c',
   'survey.c',
   'terms.c',
+  'usage.c',
   'words.c',
 )

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/budget/record.h"
 
+#include "command/budget/usage.h"
+
 #include <gnutls/crypto.h>
 #include <stdio.h>
 
@@ -173,11 +175,12 @@ static struct bytes ended_field(const struct record *q, enum recorded_step step,
     return bytes_of(room, ENDED_FIELD_BYTES);
 }
 
-/* "AMOUNT [RESERVED [DIGEST [KEYS]]]" */
+/* "AMOUNT [METERS] [RESERVED [DIGEST [KEYS]]]" */
 static bool take_ended(struct record *q, enum recorded_step step, struct bytes text)
 {
     q->steps[step].exists = true;
     if (!word_take_amount(&text, &q->steps[step].amount)) return false;
+    q->steps[step].meters = usage_take_digest(&text);
     q->steps[RECORDED_RESERVE].exists |= word_take_amount(&text, &q->steps[RECORDED_RESERVE].amount);
     return text.len == 0 || (take_digest(q, &text) && (text.len == 0 || take_others(q, text)));
 }
@@ -263,6 +266,7 @@ void record_end(struct record *q, enum recorded_step step, decimal amount)
     const struct digest digest = has_others ? digest_of(q, r->call->count) : (struct digest){ 0 };
     struct buffer *text = run_text(r);
     word_add_amount(text, amount);
+    usage_add_digest(r->call, text);
     if (was_reserved) word_add_amount(text, q->steps[RECORDED_RESERVE].amount);
     if (has_others) buffer_printf(text, "%s %s", was_reserved ? "" : " " NO_AMOUNT, digest.text);
     if (has_others && was_reserved && step == RECORDED_RELEASE)

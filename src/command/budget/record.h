@@ -24,6 +24,7 @@ struct record {
     struct {
         bool exists;
         decimal amount;
+        uint32_t meters; /* their digest (usage.h) */
     } steps[RECORDED_STEPS];
     char digest[DIGEST_BYTES + 1]; /* of the budgets that the steps have named; empty: only the first */
     struct buffer others;          /* the further budgets of a reservation that is not settled, for reader_string */

@@ -53,10 +53,18 @@ static void add_allowance(struct budget_call *call, const struct credits *t, con
     add_field(call, "period", bytes_of_text(budget_period_names[t->allowance.period]));
     add_field(call, "tz", bytes_of_text(t->allowance.zone));
     if (t->allowance.start[0]) add_field(call, "start", bytes_of_text(t->allowance.start));
-    add_amount(call, "allowance_left", grant_left(period));
+    add_amount(call, "allowance_left", grant_left(t, period));
     add_amount(call, "period_spent", t->spent - t->period_base);
     add_time(call, "period_start", (double)t->period_start_ms);
     add_time(call, "period_end", (double)period->end_ms);
+}
+
+static void add_next_allowance(struct budget_call *call, const struct allowance *a)
+{
+    add_amount(call, "next_allowance", a->amount);
+    add_field(call, "next_period", bytes_of_text(budget_period_names[a->period]));
+    add_field(call, "next_tz", bytes_of_text(a->zone));
+    add_field(call, "next_start", bytes_of_text(a->start));
 }
 
 void report_budget(const struct ledger *l, decimal cap)
@@ -69,15 +77,17 @@ void report_budget(const struct ledger *l, decimal cap)
     add_amount(call, "available", ledger_available(l, cap));
     add_amount(call, "cap", cap);
     if (credits_current_period(t)) add_allowance(call, t, credits_current_period(t));
+    if (l->terms.plan.stage == PLAN_SCHEDULED) add_next_allowance(call, &l->terms.plan.other);
     decimal expiring = 0;
     int64_t first_ms = 0;
     for (uint32_t i = t->count; i-- > 0;) {
-        const decimal left = t->grants[i].id == 0 ? 0 : grant_left(&t->grants[i]);
+        const decimal left = t->grants[i].id == 0 ? 0 : grant_left(t, &t->grants[i]);
         expiring += left;
         if (left > 0) first_ms = t->grants[i].end_ms;
     }
     if (expiring > 0) add_amount(call, "expiring", expiring);
     add_time(call, "expires_at", (double)first_ms);
+    if (t->carried.items.len > 0) add_amount(call, "carried", carried_sum(&t->carried));
     end_row(call);
 }
 
@@ -114,15 +124,22 @@ static void report_credit(struct budget_run *r, struct scored_member member)
     if (history_parse_credit(member.name, &credit)) add_credit(r->call, &credit, member.score, (double)credit.end_ms);
 }
 
-/* The script does not write the history, so its credits have no time. */
+static bool is_in_history(struct budget_run *r, struct credit credit, const char *kind)
+{
+    credit.kind = kind;
+    history_name_credit(run_text(r), &credit);
+    return run_find_member(r, run_key(r, r->call->budgets[0].name, PART_HISTORY), buffer_view(&r->text)).exists;
+}
+
+/* The script does not write the history, so its credits have no time. A revocation has the entry of a top-up. */
 static void report_undated_credit(struct budget_run *r, struct scored_member member)
 {
     struct credit credit;
-    if (!entry_parse(member.name, &credit)) return;
-    history_name_credit(run_text(r), &credit);
+    if (!entry_parse(member.name, &credit) || is_in_history(r, credit, credit.kind) ||
+        is_in_history(r, credit, "revoke"))
+        return;
     credit.request = request_key_id(credit.request);
-    if (!run_find_member(r, run_key(r, r->call->budgets[0].name, PART_HISTORY), buffer_view(&r->text)).exists)
-        add_credit(r->call, &credit, 0, 0);
+    add_credit(r->call, &credit, 0, 0);
 }
 
 static void add_period(struct budget_call *call, const struct past_period *period)

@@ -6,6 +6,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#define AMOUNT_LIMIT decimal_make(INT64_C(1000000000000000), 0)
+
 const char *const part_suffixes[PARTS] = { ":spent",           ":entries",         ":sums",
                                            ":entries:history", ":entries:ended:0", ":entries:ended:1",
                                            ":entries:ended:2", ":entries:ended:3", ":entries:ended:4" };
@@ -31,6 +33,26 @@ lock_set parts_locks(const struct command_context *c, struct bytes name, enum bu
     for (enum budget_part part = 0; part < end; part++)
         locks |= command_lock_of(c, command_hash(c, name_join(name, part_suffixes[part], &room)));
     return locks;
+}
+
+struct bytes request_key_id(struct bytes request)
+{
+    for (struct bytes rest = request; rest.len > 0; rest = bytes_after(rest, 1)) {
+        if (bytes_starts_with(rest, REQUEST_INFIX)) return bytes_after(rest, sizeof REQUEST_INFIX - 1);
+    }
+    return request;
+}
+
+/* Two first budgets may use one id. The braces that an import adds to a name do not change the hash. */
+int64_t request_key_hash(struct bytes request)
+{
+    const size_t id_at = request.len - request_key_id(request).len;
+    struct key_room room;
+    size_t len = 0;
+    for (size_t i = 0; i < request.len && len < sizeof room.bytes; i++) {
+        if (i >= id_at || (request.ptr[i] != '{' && request.ptr[i] != '}')) room.bytes[len++] = request.ptr[i];
+    }
+    return (int64_t)(request_id_of(bytes_of(room.bytes, len)).low >> 2) + 1;
 }
 
 /* --- The section --- */
@@ -59,6 +81,24 @@ void run_refuse_stored(struct budget_run *r, struct bytes name, enum budget_part
                      SHOWN(text, 40), expected);
 }
 
+void run_read_amount(struct budget_run *r, struct bytes text, const char *label, bool may_be_negative, decimal *amount)
+{
+    if (!text.ptr) return;
+    if (text.len == 0) (void)run_refuse(r, REFUSAL_INVALID, "the %s must not be empty", label);
+    if (decimal_parse(text, amount) != ERR_OK || *amount >= AMOUNT_LIMIT || *amount <= -AMOUNT_LIMIT)
+        (void)run_refuse(r, REFUSAL_INVALID, "the %s must be a decimal number below 10^15, not \"%.*s\"", label,
+                         SHOWN(text, 40));
+    if (*amount < 0 && !may_be_negative)
+        (void)run_refuse(r, REFUSAL_INVALID, "the %s must not be negative: %.*s", label, SHOWN(text, 40));
+}
+
+void run_check_precondition(struct budget_run *r, bool exists)
+{
+    if (exists ? r->call->fails_if_present : r->call->fails_if_absent)
+        (void)run_refuse(r, REFUSAL_PRECONDITION, "the precondition is false: the budget %s",
+                         exists ? "exists" : "does not exist");
+}
+
 static void list_keys(struct command_context *c, const void *request)
 {
     const struct budget_call *call = request;
@@ -68,6 +108,8 @@ static void list_keys(struct command_context *c, const void *request)
             command_claim_key(c, name_join(call->budgets[i].name, part_suffixes[part], &room),
                               call->step->writes ? CLAIM_EXCLUSIVE : CLAIM_READ);
     }
+    for (uint32_t i = 0; i < call->limits_count; i++) command_claim_key(c, call->limits[i].name, CLAIM_UPDATE);
+    for (uint32_t i = 0; i < call->meters_count; i++) command_claim_key(c, call->meters[i].name, CLAIM_UPDATE);
 }
 
 /* Holds and periods end by this node's clock. */
@@ -148,6 +190,14 @@ void run_write_field(struct budget_run *r, struct key key, struct bytes field, i
     r->has_written = true;
     member_value_set(&value, buffer_view(&r->text));
     (void)run_note(r, command_fields_write(r->context, key, &write, &value, 1, &(struct read_result){ 0 }));
+}
+
+void run_delete_field(struct budget_run *r, struct key key, struct bytes field)
+{
+    const struct field_write write = { .kind = CHANGE_DELETE };
+    struct member_value value = { .name = field };
+    if (r->err == ERR_OK)
+        (void)run_note(r, command_fields_write(r->context, key, &write, &value, 1, &(struct read_result){ 0 }));
 }
 
 int64_t run_count_field(struct budget_run *r, struct key key, const char *field)

@@ -28,6 +28,10 @@ struct bytes name_join(struct bytes name, const char *suffix, struct key_room *r
 /* The locks of the parts before `end`. */
 lock_set parts_locks(const struct command_context *c, struct bytes name, enum budget_part end);
 
+/* The client's id in the name of a request's key, and a hash of that name, which is never 0. */
+struct bytes request_key_id(struct bytes request);
+int64_t request_key_hash(struct bytes request);
+
 struct budget_run {
     struct command_context *context;
     struct budget_call *call;
@@ -39,7 +43,7 @@ struct budget_run {
     struct key_room room;
 };
 
-/* Opens the section. Fails with ERR_LOCKED if it has to wait for the keys of the call's budgets. */
+/* Opens the section. Fails with ERR_LOCKED if it has to wait for the call's keys. */
 void run_begin(struct budget_run *r, lock_set locks, bool writes);
 /* Returns the run's error. */
 MUST_USE enum err run_end(struct budget_run *r);
@@ -54,6 +58,9 @@ void run_refuse_stored(struct budget_run *r, struct bytes name, enum budget_part
 /* For "%.*s". */
 #define SHOWN(text, len_max) (int)lesser((text).len, (len_max)), (text).len > 0 ? (const char *)(text).ptr : ""
 
+/* Leaves *amount as it is if the argument is missing. */
+void run_read_amount(struct budget_run *r, struct bytes text, const char *label, bool may_be_negative, decimal *amount);
+void run_check_precondition(struct budget_run *r, bool exists);
 /* Fails if the node has reached its memory limit, which the writes of a section ignore. */
 void run_require_memory(struct budget_run *r);
 
@@ -76,6 +83,7 @@ struct read_result run_read_fields(struct budget_run *r, struct key key, struct 
                                    struct buffer *room);
 /* Sets the field to r->text. A ttl_ms of 0 leaves the hash's TTL as it is. */
 void run_write_field(struct budget_run *r, struct key key, struct bytes field, int64_t ttl_ms);
+void run_delete_field(struct budget_run *r, struct key key, struct bytes field);
 /* Adds 1 to the field, and returns the sum. A field that cannot be incremented starts again at 1. */
 int64_t run_count_field(struct budget_run *r, struct key key, const char *field);
 

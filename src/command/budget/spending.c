@@ -3,6 +3,7 @@
 
 #include "command/budget/ledger.h"
 #include "command/budget/record.h"
+#include "command/budget/usage.h"
 
 struct spending {
     struct budget_run *run;
@@ -21,6 +22,11 @@ static bool has_step(const struct spending *s, enum recorded_step step)
 static struct hold hold_of(const struct spending *s)
 {
     return (struct hold){ s->record.key.name, s->record.steps[RECORDED_RESERVE].amount };
+}
+
+static bool is_held_in(const struct spending *s, struct ledger *l)
+{
+    return has_step(s, RECORDED_RESERVE) && ledger_is_held(l, hold_of(s));
 }
 
 /* --- Checks --- */
@@ -46,6 +52,7 @@ static void check_same_amount(struct spending *s, enum recorded_step step)
     if (has_step(s, step) && earlier != s->call->amount)
         (void)run_refuse(s->run, REFUSAL_ID_REUSED, "%.*s was used to %s %s, not %s", SHOWN(s->record.key.name, 255),
                          recorded_step_names[step], word_of_amount(earlier).text, word_of_amount(s->call->amount).text);
+    if (has_step(s, step)) usage_check_digest(s->run, s->record.key.name, s->record.steps[step].meters);
 }
 
 /* The record of a settled reservation does not name its further budgets, since no step changes them any more. */
@@ -78,11 +85,32 @@ static bool check_available(struct spending *s)
         struct named_budget *b = &call->budgets[i];
         if (b->cap.ptr) ledger_set_cap(l, b->cap_amount);
         b->available = ledger_available(l, b->cap.ptr || call->amount == 0 ? l->cap : 0);
-        if (b->available >= call->amount || (has_step(s, RECORDED_RESERVE) && ledger_is_held(l, hold_of(s)))) continue;
+        if (b->available >= call->amount || is_held_in(s, l)) continue;
         call->refused_by = i;
         return false;
     }
     return true;
+}
+
+/* False if a budget has no place for the hold. */
+static bool check_max_holds(struct spending *s)
+{
+    for (uint32_t i = 0; i < s->call->count; i++) {
+        struct named_budget *b = &s->call->budgets[i];
+        b->open_holds = ledger_open_holds(&s->ledgers[i]);
+        if (!b->max_holds.ptr || b->open_holds < b->max_holds_count || is_held_in(s, &s->ledgers[i])) continue;
+        s->call->refused_by = i;
+        return false;
+    }
+    return true;
+}
+
+/* Returns `granted`, or the refusal. That for credit comes first, since the others tell the client to wait. */
+static enum budget_state decide(struct spending *s, enum budget_state granted)
+{
+    if (!check_available(s)) return BUDGET_IS_REFUSED;
+    if (s->call->batch.is_rejected) return BUDGET_IS_LIMITED;
+    return check_max_holds(s) ? granted : BUDGET_IS_BUSY;
 }
 
 /* --- Holds and costs --- */
@@ -103,8 +131,9 @@ static enum budget_state reserve(struct spending *s)
     const struct hold hold = { s->record.key.name, call->amount };
     check_same_amount(s, RECORDED_RESERVE);
     if (has_ended(s)) return ended_state(s);
-    if (!has_step(s, RECORDED_RESERVE) || !ledger_is_held(s->ledgers, hold)) admit_cost(s);
-    if (!check_available(s)) return BUDGET_IS_REFUSED;
+    if (!is_held_in(s, s->ledgers)) admit_cost(s);
+    const enum budget_state state = decide(s, BUDGET_IS_HELD);
+    if (state != BUDGET_IS_HELD) return state;
     record_add_reservation(&s->record, call->amount, call->ttl_ms);
     FOR_EACH_LEDGER (s, l) ledger_hold(l, hold, s->run->now_ms + call->ttl_ms);
     return BUDGET_IS_HELD;
@@ -114,7 +143,7 @@ static enum budget_state renew(struct spending *s)
 {
     if (has_ended(s)) return ended_state(s);
     FOR_EACH_LEDGER (s, l) {
-        if (!has_step(s, RECORDED_RESERVE) || !ledger_is_held(l, hold_of(s))) return BUDGET_IS_EXPIRED;
+        if (!is_held_in(s, l)) return BUDGET_IS_EXPIRED;
     }
     record_retain(&s->record, s->call->ttl_ms);
     FOR_EACH_LEDGER (s, l) ledger_hold(l, hold_of(s), s->run->now_ms + s->call->ttl_ms);
@@ -162,9 +191,9 @@ static enum budget_state charge(struct spending *s)
     check_same_amount(s, RECORDED_SETTLE);
     if (has_step(s, RECORDED_SETTLE)) return BUDGET_IS_CHARGED;
     admit_cost(s);
-    if (!check_available(s)) return BUDGET_IS_REFUSED;
-    add_cost(s);
-    return BUDGET_IS_CHARGED;
+    const enum budget_state state = decide(s, BUDGET_IS_CHARGED);
+    if (state == BUDGET_IS_CHARGED) add_cost(s);
+    return state;
 }
 
 /* --- Credits --- */
@@ -217,7 +246,54 @@ static enum budget_state refund(struct spending *s)
     return BUDGET_IS_REFUNDED;
 }
 
+static enum budget_state revoke_topup(struct spending *s)
+{
+    struct credit topups[BUDGETS_MAX];
+    if (s->call->level != CONSISTENCY_STRICT)
+        (void)run_refuse(s->run, REFUSAL_INVALID, "revoke needs the level strict");
+    FOR_EACH_LEDGER (s, l) {
+        if (!ledger_find_credit(l, "topup", s->record.key.name, &topups[l - s->ledgers])) return BUDGET_IS_ABSENT;
+    }
+    FOR_EACH_LEDGER (s, l) ledger_revoke(l, topups[l - s->ledgers]);
+    return BUDGET_IS_REVOKED;
+}
+
 /* --- A step --- */
+
+static enum usage_mode usage_mode_of(struct spending *s)
+{
+    const enum budget_action action = budget_action_of(s->call->step);
+    if (action == BUDGET_RESERVE) return record_exists(&s->record) ? USAGE_RESENT : USAGE_NEW;
+    if (action == BUDGET_REFUND)
+        return ledger_find_credit(s->ledgers, "refund", s->record.key.name, &(struct credit){ 0 }) ? USAGE_RESENT
+                                                                                                   : USAGE_NEW;
+    return has_step(s, RECORDED_SETTLE) ? USAGE_RESENT : has_step(s, RECORDED_RESERVE) ? USAGE_GRANTED : USAGE_NEW;
+}
+
+static void run_step(struct spending *s)
+{
+    static enum budget_state (*const handlers[])(struct spending *) = {
+        [BUDGET_RESERVE] = reserve, [BUDGET_RENEW] = renew, [BUDGET_RELEASE] = release, [BUDGET_SETTLE] = settle,
+        [BUDGET_CHARGE] = charge,   [BUDGET_TOPUP] = topup, [BUDGET_REFUND] = refund,   [BUDGET_REVOKE] = revoke_topup,
+    };
+    struct budget_run *r = s->run;
+    struct budget_call *call = s->call;
+    const enum usage_mode mode = usage_mode_of(s);
+    usage_check(r, mode);
+    if (r->err == ERR_OK) call->state = handlers[budget_action_of(call->step)](s);
+    if (r->err != ERR_OK) return;
+    const bool is_refused = call->state == BUDGET_IS_REFUSED || call->state == BUDGET_IS_BUSY;
+    REQUIRE(!r->has_written || !(is_refused || call->batch.is_rejected));
+    if (is_refused) {
+        command_record_rejection(r->context, call->budgets[call->refused_by].name);
+        return;
+    }
+    usage_finish(r, mode, s->record.key.name);
+    FOR_EACH_LEDGER (s, l) {
+        ledger_divide(l);
+        call->budgets[l - s->ledgers].available = ledger_available(l, l->cap);
+    }
+}
 
 /* Adds the further budgets of the reservation to a call that has left them out. Their names are views of *names. */
 static bool add_others(struct spending *s, struct buffer *names)
@@ -239,7 +315,7 @@ static void begin(struct spending *s, struct buffer *names)
     do {
         if (r->context->is_atomic) REQUIRE(run_end(r) == ERR_OK);
         record_init(&s->record, r);
-        lock_set locks = record_locks(&s->record);
+        lock_set locks = record_locks(&s->record) | usage_locks(r);
         for (uint32_t i = 1; i < s->call->count; i++)
             locks |= parts_locks(r->context, s->call->budgets[i].name, PART_ENDED);
         run_begin(r, locks, true);
@@ -249,10 +325,6 @@ static void begin(struct spending *s, struct buffer *names)
 
 enum err spending_run(struct budget_run *r)
 {
-    static enum budget_state (*const handlers[])(struct spending *) = {
-        [BUDGET_RESERVE] = reserve, [BUDGET_RENEW] = renew, [BUDGET_RELEASE] = release, [BUDGET_SETTLE] = settle,
-        [BUDGET_CHARGE] = charge,   [BUDGET_TOPUP] = topup, [BUDGET_REFUND] = refund,
-    };
     struct budget_call *call = r->call;
     const enum budget_action action = budget_action_of(call->step);
     const uint32_t named = call->count;
@@ -261,17 +333,13 @@ enum err spending_run(struct budget_run *r)
     s.run = r;
     s.call = call;
     begin(&s, &names);
-    if (action != BUDGET_REFUND) check_record(&s);
+    if (action != BUDGET_REFUND && action != BUDGET_REVOKE) check_record(&s);
     for (uint32_t i = 0; i < call->count; i++) {
         ledger_open(&s.ledgers[i], r, call->budgets[i].name);
         if (s.ledgers[i].terms.exist && !budget_step_follows_hold(call->step)) spending_require_terms(r);
     }
-    if (r->err == ERR_OK) call->state = handlers[action](&s);
-    for (uint32_t i = 0; i < call->count; i++) {
-        if (call->state != BUDGET_IS_REFUSED)
-            call->budgets[i].available = ledger_available(&s.ledgers[i], s.ledgers[i].cap);
-        ledger_close(&s.ledgers[i]);
-    }
+    run_step(&s);
+    FOR_EACH_LEDGER (&s, l) ledger_close(l);
     call->count = named;
     record_close(&s.record);
     buffer_release(&names);

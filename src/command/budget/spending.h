@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* spending: the steps that have an id, from `reserve` to `refund`. Private to this folder. */
+/* spending: the steps that have an id, from `reserve` to `revoke`. Private to this folder. */
 #ifndef QUIPU_COMMAND_BUDGET_SPENDING_H
 #define QUIPU_COMMAND_BUDGET_SPENDING_H
 

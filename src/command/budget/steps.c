@@ -10,13 +10,15 @@ const char *const budget_argument_names[ARGUMENT_COUNT] = { BUDGET_ARGUMENT_LIST
 #define PAGING (BIT(LIMIT) | BIT(CURSOR))
 
 const struct budget_step budget_steps[BUDGET_ACTIONS] = {
-    [BUDGET_RESERVE] = { "reserve", REQUEST(BIT(AMOUNT) | BIT(TTL)), .has_caps = true },
+    [BUDGET_RESERVE] = { "reserve", REQUEST(BIT(AMOUNT) | BIT(TTL)), .has_caps = true, .has_max_holds = true,
+                         .has_limits = true },
     [BUDGET_RENEW] = { "renew", REQUEST(BIT(TTL)) },
     [BUDGET_RELEASE] = { "release", REQUEST(0) },
-    [BUDGET_SETTLE] = { "settle", REQUEST(BIT(AMOUNT)) },
-    [BUDGET_CHARGE] = { "charge", REQUEST(BIT(AMOUNT)), .has_caps = true },
+    [BUDGET_SETTLE] = { "settle", REQUEST(BIT(AMOUNT)), .has_limits = true, .has_meters = true },
+    [BUDGET_CHARGE] = { "charge", REQUEST(BIT(AMOUNT)), .has_caps = true, .has_limits = true, .has_meters = true },
     [BUDGET_TOPUP] = { "topup", REQUEST(BIT(AMOUNT)), .optional = BIT(TTL) },
-    [BUDGET_REFUND] = { "refund", REQUEST(BIT(AMOUNT)) },
+    [BUDGET_REFUND] = { "refund", REQUEST(BIT(AMOUNT)), .has_meters = true },
+    [BUDGET_REVOKE] = { "revoke", REQUEST(0) },
     [BUDGET_GET] = { "get", NAMES_ONE, RESULT_ROW, .has_caps = true },
     [BUDGET_SET] = { "set", NAMES_ONE, RESULT_ROW, BIT(ALLOWANCE) | BIT(PERIOD), BIT(ZONE) | BIT(START),
                      .writes = true },

@@ -7,6 +7,7 @@
 #include "base/bytes.h"
 
 #define BUDGETS_MAX 16u /* in one step */
+#define STEP_METERS_MAX 16u
 
 /* The names are fields and parameters in HTTP, and options in RESP. Positional arguments come in this order. */
 #define BUDGET_ARGUMENT_LIST(X)                                                                                        \
@@ -36,6 +37,7 @@ enum budget_action {
     BUDGET_CHARGE,
     BUDGET_TOPUP,
     BUDGET_REFUND,
+    BUDGET_REVOKE,
     BUDGET_GET,
     BUDGET_SET,
     BUDGET_DELETE,
@@ -50,6 +52,8 @@ struct budget_step {
     enum { RESULT_STATE, RESULT_ROW, RESULT_PAGE } result;
     uint32_t required, optional; /* ARGUMENT_BITs */
     bool has_caps;               /* each budget may have a cap */
+    bool has_max_holds;          /* likewise */
+    bool has_limits, has_meters;
     bool writes;
 };
 extern const struct budget_step budget_steps[BUDGET_ACTIONS];

@@ -231,6 +231,7 @@ static bool delete_parts(struct survey *s, struct budget_run *r)
         struct read_result key;
         if (!run_note(r, command_stat(r->context, run_key(r, name, part), &key)) || !key.exists) continue;
         (void)run_note(r, key.type == part_types[lesser(part, PART_ENDED)] ? ERR_OK : ERR_WRONG_TYPE);
+        if (part < PART_ENDED) run_check_precondition(r, true);
         is_large[part] = part != PART_SPENT && key.value > KEY_ATOMIC_MEMBERS_MAX;
         is_whole &= !is_large[part] || part >= PART_ENDED;
     }

@@ -4,7 +4,8 @@
  * The state of credits.h is one field of NAME:sums, so a merge keeps only one of two concurrent versions.
  *  (1) Only strict steps write it.
  *  (2) Two regions can still write it at once, when one takes over the other's budgets. So the allowance also has a
- *      field of its own, and the expiring top-ups are counted. Loading restores what the surviving state lacks. */
+ *      field of its own, and the expiring top-ups and their revocations are counted. Loading restores what the
+ *      surviving state lacks. */
 #ifndef QUIPU_COMMAND_BUDGET_TERMS_H
 #define QUIPU_COMMAND_BUDGET_TERMS_H
 
@@ -12,11 +13,22 @@
 #include "command/budget/run.h"
 
 struct credit {
-    const char *kind;     /* "topup" or "refund" */
+    const char *kind;     /* "topup", "refund" or "revoke" */
     struct bytes request; /* the name of its key */
     decimal amount;
-    int64_t end_ms; /* 0: it does not expire */
-    int64_t hash;   /* of the request; only history_parse_credit sets it */
+    int64_t end_ms;  /* 0: it does not expire */
+    int64_t hash;    /* of the request; only history_parse_credit sets it */
+    uint32_t meters; /* their digest (usage.h); only ledger_find_credit sets it */
+};
+
+enum plan_stage { PLAN_STEADY, PLAN_SCHEDULED, PLAN_SWITCHED };
+
+/* See plan.h. */
+struct plan {
+    enum plan_stage stage;
+    int64_t switch_ms;
+    struct allowance other; /* the next or the previous one */
+    bool has_switched;      /* since it was stored */
 };
 
 struct terms {
@@ -26,19 +38,18 @@ struct terms {
     bool exist;             /* the budget has had an allowance or an expiring top-up */
     bool have_changed;      /* otherwise than by a cost */
     bool has_jumped;        /* credits.origin has changed */
+    bool had_carry_overs;   /* when it was loaded */
     struct past_period past;
+    struct plan plan;
 };
 
 /* `state` is the field `terms`. Call terms_close also after an error. */
-void terms_load(struct terms *t, struct bytes state, decimal spent, decimal lasting);
+void terms_load(struct terms *t, struct bytes state, decimal spent, decimal lasting, decimal held);
 void terms_close(struct terms *t);
 
-void terms_set_allowance(struct terms *t, const struct allowance *a);
-/* For a new credit of any kind. */
+/* For a new credit of any kind. A revocation has an end_ms if its top-up has. */
 void terms_add_credit(struct terms *t, const struct credit *credit);
 
-/* The client's id in the name of a request's key. */
-struct bytes request_key_id(struct bytes request);
 /* A credit's member of the history, whose score is its time. Parsing it gives the bare id as the request. */
 void history_name_credit(struct buffer *out, const struct credit *credit);
 bool history_parse_credit(struct bytes member, struct credit *ret_credit);

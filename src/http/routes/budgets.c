@@ -3,6 +3,8 @@
 #include "base/alloc.h"
 #include "command/budget/call.h"
 #include "command/budget/words.h"
+#include "http/limit_json.h"
+#include "http/precondition.h"
 #include "http/query.h"
 #include "http/routes/key_body.h"
 
@@ -38,6 +40,16 @@ static void answer_refused(struct exchange *x, const struct named_budget *budget
     add_available(x, budget);
 }
 
+static void answer_busy(struct exchange *x, const struct named_budget *budget)
+{
+    answer_fail(x->answer, FAULT_HOLDS,
+                "max_holds is reached; a place is free once a hold is settled or released, or expires");
+    extend_body(x, "budget", budget->name);
+    if (x->answer->body.failed) return;
+    x->answer->body.len--;
+    buffer_printf(&x->answer->body, ",\"holds\":%u}", budget->open_holds);
+}
+
 static void answer_state(struct exchange *x, const struct budget_call *call)
 {
     struct buffer *body = &x->answer->body;
@@ -48,14 +60,18 @@ static void answer_state(struct exchange *x, const struct budget_call *call)
         buffer_text(body, "{}");
     extend_body(x, "state", bytes_of_text(budget_state_name(call->state)));
     if (action != BUDGET_DELETE) add_available(x, call->budgets);
-    if (call->count == 1 || body->failed) return;
+    if (body->failed) return;
     body->len--;
     for (uint32_t i = 1; i < call->count; i++) {
         buffer_text(body, i == 1 ? ",\"budgets\":[{}" : ",{}");
         extend_body(x, "name", call->budgets[i].name);
         add_available(x, &call->budgets[i]);
     }
-    buffer_text(body, "]}");
+    if (call->count > 1) buffer_u8(body, ']');
+    if (call->limits_count > 0 && x->answer->status == 200)
+        limits_end_answer(x->answer, &call->batch);
+    else
+        buffer_u8(body, '}');
 }
 
 static void answer_rows(struct exchange *x, const struct budget_call *call)
@@ -78,10 +94,16 @@ static void answer_rows(struct exchange *x, const struct budget_call *call)
 
 static void answer_call(struct exchange *x, const struct budget_call *call, enum err err)
 {
-    static const enum fault faults[] = { [REFUSAL_INVALID] = FAULT_INVALID,
-                                         [REFUSAL_ID_REUSED] = FAULT_ID_REUSED,
-                                         [REFUSAL_CROSS_SLOT] = FAULT_CROSS_SHARD,
-                                         [REFUSAL_NO_ZONE] = FAULT_UNAVAILABLE };
+    static const enum fault faults[] = {
+        [REFUSAL_INVALID] = FAULT_INVALID,
+        [REFUSAL_ID_REUSED] = FAULT_ID_REUSED,
+        [REFUSAL_CROSS_SLOT] = FAULT_CROSS_SHARD,
+        [REFUSAL_NO_ZONE] = FAULT_UNAVAILABLE,
+        [REFUSAL_DENIED] = FAULT_FORBIDDEN,
+        [REFUSAL_WRONG_TYPE] = FAULT_WRONG_TYPE,
+        [REFUSAL_RANGE] = FAULT_RANGE,
+        [REFUSAL_PRECONDITION] = FAULT_PRECONDITION,
+    };
     if (err == ERR_INVALID)
         answer_fail(x->answer, faults[call->refusal], call->detail);
     else if (err == ERR_WRONG_TYPE)
@@ -94,8 +116,14 @@ static void answer_call(struct exchange *x, const struct budget_call *call, enum
         answer_rows(x, call);
     else if (call->state == BUDGET_IS_REFUSED)
         answer_refused(x, &call->budgets[call->refused_by]);
+    else if (call->state == BUDGET_IS_LIMITED)
+        limits_answer(x->answer, &call->batch, FAULT_LIMITED, true);
+    else if (call->state == BUDGET_IS_BUSY)
+        answer_busy(x, &call->budgets[call->refused_by]);
     else if (call->state == BUDGET_IS_ABSENT)
-        answer_fail(x->answer, FAULT_NOT_FOUND, "there is no such budget");
+        answer_fail(x->answer, FAULT_NOT_FOUND,
+                    call->step->names == NAMES_ONE ? "there is no such budget"
+                                                   : "a budget of the step has no top-up with this id");
     else
         answer_state(x, call);
 }
@@ -159,14 +187,60 @@ static bool read_scalar(struct key_body *b, const json_t *object, const char *fi
     return !scalar || key_body_scalar(b, scalar, field, text);
 }
 
-/* Only a step with caps uses the cap. The other steps accept it, so that a client can send them the same list. */
-static bool read_further_budget(struct key_body *b, json_t *item, struct budget_call *call)
+/* In an item of "budgets", every step accepts these, so that a client can send them all the same list. */
+static bool read_budget_options(struct key_body *b, json_t *object, struct budget_call *call)
 {
-    struct named_budget *budget = &call->budgets[call->count++];
-    if (!key_body_check_fields(b, item, "name, name_base64, cap") || !key_body_bytes(b, item, "name", &budget->name))
-        return false;
-    if (!budget->name.ptr) return key_body_fail(b, "each item of budgets must be an object with a name");
-    return !call->step->has_caps || read_scalar(b, item, "cap", &budget->cap);
+    struct named_budget *budget = &call->budgets[call->count - 1];
+    return (!call->step->has_caps || read_scalar(b, object, "cap", &budget->cap)) &&
+           (!call->step->has_max_holds || read_scalar(b, object, "max_holds", &budget->max_holds));
+}
+
+static bool read_further_budget(struct key_body *b, json_t *item, struct bytes name, struct budget_call *call)
+{
+    call->budgets[call->count++].name = name;
+    return read_budget_options(b, item, call);
+}
+
+static bool read_limit(struct key_body *b, json_t *item, struct bytes name, struct budget_call *call)
+{
+    struct limit_arguments *a = &call->limits[call->limits_count].arguments;
+    call->limits[call->limits_count++].name = name;
+    return read_scalar(b, item, "limit", &a->limit) && read_scalar(b, item, "window", &a->window) &&
+           read_scalar(b, item, "cost", &a->cost);
+}
+
+static bool read_meter(struct key_body *b, json_t *item, struct bytes name, struct budget_call *call)
+{
+    struct named_meter *meter = &call->meters[call->meters_count++];
+    meter->name = name;
+    return read_scalar(b, item, "amount", &meter->text);
+}
+
+static const struct item_list {
+    const char *name, *fields;
+    uint32_t count_max;
+    bool (*read)(struct key_body *b, json_t *item, struct bytes name, struct budget_call *call);
+} item_lists[] = {
+    { "budgets", "name, name_base64, cap, max_holds", BUDGETS_MAX - 1, read_further_budget },
+    { "limits", "name, name_base64, limit, window, cost", LIMITS_MAX, read_limit },
+    { "meters", "name, name_base64, amount", STEP_METERS_MAX, read_meter },
+};
+
+static bool read_list(struct key_body *b, const struct item_list *list, struct budget_call *call)
+{
+    const json_t *items = json_object_get(b->root, list->name);
+    if (items && (!json_is_array(items) || json_array_size(items) > list->count_max))
+        return key_body_fail(b, "%s must be an array of at most %u objects", list->name, list->count_max);
+    b->list = list->name;
+    for (b->index = 0; b->index < json_array_size(items); b->index++) {
+        json_t *item = json_array_get(items, b->index);
+        struct bytes name;
+        if (!key_body_check_fields(b, item, list->fields) || !key_body_bytes(b, item, "name", &name)) return false;
+        if (!name.ptr) return key_body_fail(b, "each item of %s must be an object with a name", list->name);
+        if (!list->read(b, item, name, call)) return false;
+    }
+    b->list = NULL;
+    return true;
 }
 
 static bool read_body(struct exchange *x, struct key_body *b, struct budget_call *call)
@@ -179,17 +253,15 @@ static bool read_body(struct exchange *x, struct key_body *b, struct budget_call
             len +=
                 (size_t)snprintf(fields + len, sizeof fields - len, "%s%s", len ? ", " : "", budget_argument_names[i]);
     }
-    snprintf(fields + len, sizeof fields - len, "%s%s", step->has_caps ? ", cap" : "",
-             step->names == NAMES_SEVERAL ? ", budgets" : "");
-    if (!key_body_read(x, fields, b) || !read_scalar(b, b->root, "cap", &call->budgets[0].cap)) return false;
+    snprintf(fields + len, sizeof fields - len, "%s%s%s%s%s", step->has_caps ? ", cap" : "",
+             step->names == NAMES_SEVERAL ? ", budgets" : "", step->has_max_holds ? ", max_holds" : "",
+             step->has_limits ? ", limits" : "", step->has_meters ? ", meters" : "");
+    if (!key_body_read(x, fields, b) || !read_budget_options(b, b->root, call)) return false;
     for (enum budget_argument i = 0; i < ARGUMENT_COUNT; i++) {
         if (!read_scalar(b, b->root, budget_argument_names[i], &call->arguments[i])) return false;
     }
-    const json_t *budgets = json_object_get(b->root, "budgets");
-    if (budgets && (!json_is_array(budgets) || json_array_size(budgets) >= BUDGETS_MAX))
-        return key_body_fail(b, "budgets must be an array of at most %u objects", BUDGETS_MAX - 1);
-    for (size_t i = 0; i < json_array_size(budgets); i++) {
-        if (!read_further_budget(b, json_array_get(budgets, i), call)) return false;
+    for (size_t i = 0; i < sizeof item_lists / sizeof *item_lists; i++) {
+        if (!read_list(b, &item_lists[i], call)) return false;
     }
     return true;
 }
@@ -232,7 +304,9 @@ static const struct budget_step *step_of(const struct exchange *x)
 
 void route_budget(struct exchange *x)
 {
-    struct budget_call call = { .step = step_of(x) };
+    struct budget_call call = { .step = step_of(x),
+                                .fails_if_present = !precondition_holds(x->request, true),
+                                .fails_if_absent = !precondition_holds(x->request, false) };
     struct name name, rooms[PARAMETERS_MAX];
     struct key_body body = { 0 };
     char ttl_ms[INT128_TEXT_BYTES];

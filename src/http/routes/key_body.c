@@ -12,9 +12,10 @@
 bool key_body_fail(const struct key_body *b, const char *format, ...)
 {
     char detail[320];
+    const int len = b->list ? snprintf(detail, sizeof detail, "%s[%u]: ", b->list, b->index) : 0;
     va_list args;
     va_start(args, format);
-    vsnprintf(detail, sizeof detail, format, args);
+    vsnprintf(detail + len, sizeof detail - (size_t)len, format, args);
     va_end(args);
     answer_fail(b->exchange->answer, FAULT_INVALID, detail);
     return false;

@@ -12,6 +12,8 @@ struct key_body {
     json_t *root;
     struct request_body options; /* ttl_ms, only_new, saturate and id */
     struct buffer copies;        /* of the bytes that were handed out; it never moves */
+    const char *list;            /* unless NULL, errors name this array ... */
+    uint32_t index;              /* ... and this item of it */
 };
 
 /* `fields` lists the allowed ones, separated by ", ". Call key_body_release also after false. */

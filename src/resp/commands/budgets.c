@@ -9,17 +9,29 @@
 
 #define BALANCE_FIELDS 4u /* that GET returns, after the name */
 
-/* --- Arguments: QUIPU.BUDGET step [name] operand... option... Every option has one value. --- */
+/* --- Arguments: QUIPU.BUDGET step [name] operand... option... --- */
 
 static uint32_t first_option(const struct command *c)
 {
     return (uint32_t)-c->arity;
 }
 
+/* With its values. */
+static uint32_t option_words(const struct budget_step *step, struct bytes option)
+{
+    return step->has_limits && arg_is(option, "limit") ? 4 : arg_is(option, "meter") ? 3 : 2;
+}
+
+/* GET keeps its reply of four amounts. INFO is the same step, and returns all fields. */
+static const struct budget_step *step_of(const struct request *q)
+{
+    return arg_is(request_arg(q, 1), "info") ? &budget_steps[BUDGET_GET] : budget_step_find(request_arg(q, 1));
+}
+
 enum consistency budget_level(const struct request *q, const struct command *c)
 {
     enum consistency level;
-    for (uint32_t i = first_option(c); i + 1 < q->argc; i += 2) {
+    for (uint32_t i = first_option(c); i + 1 < q->argc; i += option_words(step_of(q), request_arg(q, i))) {
         if (arg_is(request_arg(q, i), "consistency") && consistency_parse(request_arg(q, i + 1), &level)) return level;
     }
     return CONSISTENCY_STRICT;
@@ -30,6 +42,8 @@ static struct bytes *find_option(struct budget_call *call, struct bytes option, 
 {
     if (arg_is(option, "consistency")) return level;
     if (arg_is(option, "cap") && call->step->has_caps) return &call->budgets[call->count - 1].cap;
+    if (arg_is(option, "max_holds") && call->step->has_max_holds) return &call->budgets[call->count - 1].max_holds;
+    if (arg_is(option, "cost") && call->limits_count > 0) return &call->limits[call->limits_count - 1].arguments.cost;
     if (arg_is(option, "budget") && call->step->names == NAMES_SEVERAL) return &call->budgets[call->count++].name;
     for (enum budget_argument i = 0; i < ARGUMENT_COUNT; i++) {
         if (call->step->optional >> i & 1 && arg_is(option, budget_argument_names[i])) return &call->arguments[i];
@@ -37,7 +51,31 @@ static struct bytes *find_option(struct budget_call *call, struct bytes option, 
     return NULL;
 }
 
-/* Returns an error, or NULL. */
+/* These two return an error, or NULL. */
+
+static const char *read_option(const struct request *q, uint32_t at, struct budget_call *call, struct bytes *level)
+{
+    const struct bytes option = request_arg(q, at);
+    if (call->count == BUDGETS_MAX && arg_is(option, "budget")) return "ERR a call takes at most 16 budgets";
+    if (at + option_words(call->step, option) > q->argc) return "ERR syntax error";
+    const struct bytes first = request_arg(q, at + 1);
+    if (arg_is(option, "limit") && call->step->result == RESULT_STATE) {
+        if (!call->step->has_limits) return "ERR syntax error: only CHARGE, RESERVE and SETTLE take limits";
+        if (call->limits_count == LIMITS_MAX) return "ERR a call takes at most 16 limits";
+        call->limits[call->limits_count++] =
+            (struct named_limit){ first, { .limit = request_arg(q, at + 2), .window = request_arg(q, at + 3) } };
+    } else if (arg_is(option, "meter")) {
+        if (!call->step->has_meters) return "ERR syntax error: only CHARGE, SETTLE and REFUND take meters";
+        if (call->meters_count == STEP_METERS_MAX) return "ERR a call takes at most 16 meters";
+        call->meters[call->meters_count++] = (struct named_meter){ first, .text = request_arg(q, at + 2) };
+    } else {
+        struct bytes *value = find_option(call, option, level);
+        if (!value || value->ptr) return "ERR syntax error";
+        *value = first;
+    }
+    return NULL;
+}
+
 static const char *read_call(const struct request *q, const struct command *c, struct budget_call *call)
 {
     struct bytes level = { 0 };
@@ -47,12 +85,9 @@ static const char *read_call(const struct request *q, const struct command *c, s
         if (call->step->required >> i & 1) call->arguments[i] = request_arg(q, at++);
     }
     REQUIRE(at == first_option(c));
-    for (; at < q->argc; at += 2) {
-        const struct bytes option = request_arg(q, at);
-        if (call->count == BUDGETS_MAX && arg_is(option, "budget")) return "ERR a call takes at most 16 budgets";
-        struct bytes *value = at + 1 < q->argc ? find_option(call, option, &level) : NULL;
-        if (!value || value->ptr) return "ERR syntax error";
-        *value = request_arg(q, at + 1);
+    for (; at < q->argc; at += option_words(call->step, request_arg(q, at))) {
+        const char *error = read_option(q, at, call, &level);
+        if (error) return error;
     }
     call->level = CONSISTENCY_STRICT;
     if (!level.ptr || consistency_parse(level, &call->level)) return NULL;
@@ -76,20 +111,24 @@ static void reply_rows(struct reply *reply, const struct budget_call *call, bool
 
 static void reply_state(struct reply *reply, const struct budget_call *call)
 {
-    const bool is_refused = call->state == BUDGET_IS_REFUSED;
+    const struct named_budget *budget = &call->budgets[call->refused_by];
+    const bool is_limited = call->state == BUDGET_IS_LIMITED;
+    const bool is_refused = is_limited || call->state == BUDGET_IS_REFUSED || call->state == BUDGET_IS_BUSY;
     reply_array(reply, is_refused ? 3 : 1);
     reply_bulk_text(reply, budget_state_name(call->state));
-    if (!is_refused) return;
-    reply_integer(reply, call->refused_by + 1);
-    reply_bulk_text(reply, word_of_amount(call->budgets[call->refused_by].available).text);
+    if (is_refused) reply_integer(reply, (is_limited ? call->batch.decisive : call->refused_by) + 1);
+    if (is_limited) reply_integer(reply, call->batch.items[call->batch.decisive].result.reset_ms);
+    if (call->state == BUDGET_IS_BUSY) reply_integer(reply, budget->open_holds);
+    if (call->state == BUDGET_IS_REFUSED) reply_bulk_text(reply, word_of_amount(budget->available).text);
 }
 
 static void reply_call(struct resp_session *s, const struct budget_call *call, enum err err, bool is_balance)
 {
-    static const char *const codes[] = { [REFUSAL_INVALID] = "ERR",
-                                         [REFUSAL_ID_REUSED] = "IDREUSED",
-                                         [REFUSAL_CROSS_SLOT] = "CROSSSLOT",
-                                         [REFUSAL_NO_ZONE] = "NOREPLICAS" };
+    static const char *const codes[] = {
+        [REFUSAL_INVALID] = "ERR",        [REFUSAL_ID_REUSED] = "IDREUSED", [REFUSAL_CROSS_SLOT] = "CROSSSLOT",
+        [REFUSAL_NO_ZONE] = "NOREPLICAS", [REFUSAL_DENIED] = "NOPERM",      [REFUSAL_WRONG_TYPE] = "WRONGTYPE",
+        [REFUSAL_RANGE] = "ERR",          [REFUSAL_PRECONDITION] = "ERR",
+    };
     if (err == ERR_INVALID) reply_errorf(&s->reply, "%s %s", codes[call->refusal], call->detail);
     if (err == ERR_INVALID || !succeeded(s, err)) return;
     if (call->step->result == RESULT_STATE) reply_state(&s->reply, call);
@@ -130,11 +169,10 @@ static enum err continue_in_slices(struct resp_session *s, const struct budget_c
     return ERR_PARTIAL;
 }
 
-/* GET keeps its reply of four amounts. INFO is the same step, and returns all fields. */
 void quipu_budget(struct resp_session *s, const struct request *q)
 {
     const struct bytes name = request_arg(q, 1);
-    struct budget_call call = { .step = arg_is(name, "info") ? &budget_steps[BUDGET_GET] : budget_step_find(name) };
+    struct budget_call call = { .step = step_of(q) };
     const char *error = read_call(q, request_resolve(q), &call);
     if (error) {
         reply_error(&s->reply, error);

@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/budget/carried_holds.h"
+
+#include <float.h>
+
+static struct bytes mark_field(struct bytes request, struct key_room *room)
+{
+    char digits[INT128_TEXT_BYTES];
+    return name_join(bytes_of_text("mark "), int128_text(request_key_hash(request), digits), room);
+}
+
+/* 0 if it has none. */
+static int64_t read_mark(struct terms *t, struct bytes request)
+{
+    if (t->credits.carried.last_number == 0) return 0;
+    struct key_room room;
+    struct buffer text = { 0 };
+    struct field field = { .name = mark_field(request, &room) };
+    int64_t mark;
+    (void)run_read_fields(t->run, run_key(t->run, t->name, PART_SUMS), &field, 1, &text);
+    if (!word_take_integer(&field.text, &mark)) mark = 0;
+    buffer_release(&text);
+    return mark;
+}
+
+struct tally {
+    struct terms *terms;
+    int sign;
+};
+
+static void tally_hold(void *context, struct scored_member member)
+{
+    const struct tally *tally = context;
+    decimal amount;
+    if (word_take_amount(&member.name, &amount))
+        carried_count(&tally->terms->credits.carried, read_mark(tally->terms, member.name), tally->sign * amount);
+}
+
+/* Counts the holds that end after counted_ms, and up to this time. */
+static void tally_holds(struct terms *t, double until_ms, int sign)
+{
+    const struct sorted_range range = { RANGE_BY_SCORE, .low.score = (double)t->credits.carried.counted_ms + 1,
+                                        .high.score = until_ms };
+    run_visit(t->run, run_key(t->run, t->name, PART_ENTRIES), &range, tally_hold, &(struct tally){ t, sign });
+}
+
+void carried_holds_expire(struct terms *t, int64_t until_ms)
+{
+    if (until_ms > t->credits.carried.counted_ms) tally_holds(t, (double)until_ms, -1);
+    t->credits.carried.counted_ms = until_ms;
+}
+
+void carried_holds_verify(struct terms *t, decimal held)
+{
+    if (t->credits.carried.held == held) return;
+    carried_forget_holds(&t->credits.carried);
+    tally_holds(t, DBL_MAX, 1);
+    t->credits.carried.held = held; /* even if a client has written a malformed hold */
+}
+
+void carried_holds_begin(struct terms *t, struct bytes request, decimal amount)
+{
+    struct carried *c = &t->credits.carried;
+    struct key_room room;
+    carried_count(c, c->last_number, amount);
+    if (c->items.len == 0) return;
+    word_add_integer(run_text(t->run), c->last_number);
+    run_write_field(t->run, run_key(t->run, t->name, PART_SUMS), mark_field(request, &room), 0);
+}
+
+void carried_holds_end(struct terms *t, struct bytes request, decimal amount)
+{
+    struct key_room room;
+    const int64_t mark = read_mark(t, request);
+    carried_count(&t->credits.carried, mark, -amount);
+    if (mark != 0) run_delete_field(t->run, run_key(t->run, t->name, PART_SUMS), mark_field(request, &room));
+}

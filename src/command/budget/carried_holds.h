@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* carried_holds: keeps the sums of carried.h in step with the stored holds. Private to this folder.
+ *
+ * Only a hold that begins while credit is carried over stores its mark, as a field of NAME:sums. All other holds are
+ * older than every carry-over. So the end of a credit takes one write, however many holds are open.
+ *
+ * `request` is the name of a request's key. */
+#ifndef QUIPU_COMMAND_BUDGET_CARRIED_HOLDS_H
+#define QUIPU_COMMAND_BUDGET_CARRIED_HOLDS_H
+
+#include "command/budget/terms.h"
+
+/* Takes out the holds that have expired by this time. */
+void carried_holds_expire(struct terms *t, int64_t until_ms);
+/* The script and steps below `strict` end holds without storing the sums. So this counts all holds again unless they
+ * add up to `held`. */
+void carried_holds_verify(struct terms *t, decimal held);
+
+void carried_holds_begin(struct terms *t, struct bytes request, decimal amount);
+/* For each hold that is removed. The amount is 0 if it has expired. */
+void carried_holds_end(struct terms *t, struct bytes request, decimal amount);
+
+#endif

@@ -1,0 +1,149 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/budget/plan.h"
+
+#include "command/meter/usage_range.h"
+
+static const char *const stage_names[] = { [PLAN_SCHEDULED] = "next", [PLAN_SWITCHED] = "previous" };
+
+/* A stored zone that is missing is this node's fault. A granted request then goes on in the stored period. */
+static bool load_zone(struct budget_run *r, const char *name, bool is_stored, struct buffer *file,
+                      struct time_zone *ret_zone)
+{
+    char detail[METER_DETAIL_BYTES];
+    const struct service *service = r->context->service;
+    const enum err err = time_zone_load(bytes_of_text(name), service->ops->read_zone, file, ret_zone, detail);
+    if (err != ERR_INVALID) return run_note(r, err);
+    if (!is_stored) return run_refuse(r, REFUSAL_INVALID, "%s", detail);
+    if (service->ops->report_missing_zone) service->ops->report_missing_zone(service->server, name);
+    if (budget_step_follows_hold(r->call->step)) return false;
+    return run_refuse(r, REFUSAL_NO_ZONE, "this node's tzdata lacks the budget's time zone %s; use another node", name);
+}
+
+static void apply_allowance(struct terms *t, const struct allowance *a)
+{
+    struct buffer file = { 0 };
+    struct time_zone zone;
+    if (load_zone(t->run, a->zone, true, &file, &zone))
+        (void)run_note(t->run, credits_set_allowance(&t->credits, a, t->run->now_ms, &zone));
+    buffer_release(&file);
+    t->have_changed = true;
+}
+
+static void set_stage(struct terms *t, enum plan_stage stage)
+{
+    t->plan.stage = stage;
+    credits_cut_period(&t->credits, stage == PLAN_SCHEDULED ? t->plan.switch_ms : 0);
+}
+
+/* --- Storage --- */
+
+/* The allowance differs from that of the credits by rule (2) of terms.h. */
+void plan_load(struct terms *t, struct bytes field)
+{
+    struct allowance a;
+    if (!allowance_decode(&field, &a) || a.period == PERIOD_NONE) return;
+    const struct grant *period = credits_current_period(&t->credits);
+    if (period && period->end_ms <= t->run->now_ms) t->credits.allowance = a; /* for the renewal */
+    if (!allowance_equal(&a, &t->credits.allowance)) apply_allowance(t, &a);
+    const bool is_scheduled = bytes_equal(word_take(&field), bytes_of_text(stage_names[PLAN_SCHEDULED]));
+    if (word_take_time(&field, &t->plan.switch_ms) && allowance_decode(&field, &t->plan.other) &&
+        t->plan.other.period != PERIOD_NONE && credits_current_period(&t->credits))
+        set_stage(t, is_scheduled ? PLAN_SCHEDULED : PLAN_SWITCHED);
+}
+
+void plan_store(struct terms *t)
+{
+    struct buffer *text = run_text(t->run);
+    allowance_encode(&t->credits.allowance, text);
+    if (t->plan.stage != PLAN_STEADY) {
+        word_add(text, bytes_of_text(stage_names[t->plan.stage]));
+        word_add_integer(text, t->plan.switch_ms);
+        allowance_encode(&t->plan.other, text);
+    }
+    run_write_field(t->run, run_key(t->run, t->name, PART_SUMS), bytes_of_text("allowance"), 0);
+    t->plan.has_switched = false;
+}
+
+/* --- Advancing --- */
+
+/* False if the node lacks the zone. Of two jumps in one step, the first has the origin. */
+static bool advance_to(struct terms *t, int64_t ms, decimal lasting)
+{
+    struct credits *credits = &t->credits;
+    const bool is_in_period = credits_are_in_period(credits, ms);
+    if (is_in_period && (credits->count == 0 || credits->grants[0].end_ms > ms)) return true;
+    const struct jump_origin origin = credits->origin;
+    struct buffer file = { 0 };
+    struct time_zone zone = { 0 };
+    const bool has_zone = is_in_period || load_zone(t->run, credits->allowance.zone, true, &file, &zone);
+    const struct past_period past = has_zone ? credits_advance(credits, ms, &zone, lasting) : t->past;
+    if (past.end_ms > 0) t->past = past;
+    if (t->has_jumped) credits->origin = origin;
+    t->have_changed = true;
+    t->has_jumped |= memcmp(&origin, &credits->origin, sizeof origin) != 0;
+    buffer_release(&file);
+    return has_zone;
+}
+
+/* In either direction. */
+static void switch_allowance(struct terms *t)
+{
+    const struct allowance former = t->credits.allowance;
+    t->credits.allowance = t->plan.other;
+    t->plan.other = former;
+    t->plan.has_switched = !t->plan.has_switched;
+    t->have_changed = true;
+    set_stage(t, t->plan.stage == PLAN_SCHEDULED ? PLAN_SWITCHED : PLAN_SCHEDULED);
+}
+
+void plan_advance(struct terms *t, decimal lasting)
+{
+    const int64_t now_ms = t->run->now_ms, switch_ms = t->plan.switch_ms;
+    if (t->plan.stage == PLAN_SWITCHED && now_ms < switch_ms) {
+        switch_allowance(t);
+        (void)advance_to(t, now_ms, lasting);
+        if (t->credits.period_start_ms >= switch_ms) switch_allowance(t); /* rule (5) of credits.h */
+        return;
+    }
+    if (t->plan.stage == PLAN_SCHEDULED && now_ms >= switch_ms) {
+        const bool was_renewed = t->credits.period_start_ms >= switch_ms; /* by release 0.7.0 or another region */
+        if (!advance_to(t, was_renewed ? now_ms : switch_ms - 1, lasting)) return;
+        const struct allowance next = t->plan.other;
+        switch_allowance(t);
+        if (was_renewed) {
+            t->credits.allowance = t->plan.other;
+            apply_allowance(t, &next);
+            t->plan.has_switched = allowance_equal(&next, &t->credits.allowance);
+        }
+    }
+    (void)advance_to(t, now_ms, lasting);
+}
+
+/* --- Setting --- */
+
+const struct allowance *plan_latest(const struct terms *t)
+{
+    return t->plan.stage == PLAN_SCHEDULED ? &t->plan.other : &t->credits.allowance;
+}
+
+void plan_set(struct terms *t, const struct allowance *a)
+{
+    struct budget_run *r = t->run;
+    struct credits *credits = &t->credits;
+    struct buffer file = { 0 };
+    struct time_zone zone;
+    if (t->plan.stage == PLAN_SCHEDULED && load_zone(r, credits->allowance.zone, true, &file, &zone))
+        credits_restore_period(credits, r->now_ms, &zone);
+    buffer_release(&file);
+    if (load_zone(r, a->zone, strcmp(a->zone, credits->allowance.zone) == 0, &file, &zone)) {
+        const int64_t start_ms = allowance_start_ms(a, &zone);
+        t->plan = (struct plan){ PLAN_STEADY, start_ms, .other = *a };
+        if (credits->period_start_ms > 0 && start_ms > r->now_ms && start_ms > credits->period_start_ms)
+            set_stage(t, PLAN_SCHEDULED);
+        else
+            (void)run_note(r, credits_set_allowance(credits, a, r->now_ms, &zone));
+    }
+    buffer_release(&file);
+    t->exist = t->have_changed = true;
+    plan_store(t);
+}
