@@ -22,7 +22,7 @@
     X(login_failures, "Logins refused for a wrong user name or password.")                                             \
     X(memory_refusals, "Writes refused because of --max-memory or a failed allocation.")                               \
     X(increments, "Increments accepted from clients.")                                                                 \
-    X(bound_rejections, "Increments not applied because of their lower or upper bound.")                               \
+    X(bound_rejections, "Requests refused by a bound, by a rate limit or by a budget.")                                \
     X(drain_remainders, "Drains that left an amount that no member can collect.")                                      \
     X(replays, "Increments not applied again because their id was known.")                                             \
     X(ids_ignored, "Writes applied without deduplication despite an Idempotency-Key header.")                          \

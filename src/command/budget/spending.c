@@ -83,7 +83,9 @@ static bool check_available(struct spending *s)
     for (uint32_t i = 0; i < call->count; i++) {
         struct ledger *l = &s->ledgers[i];
         struct named_budget *b = &call->budgets[i];
-        if (b->cap.ptr) ledger_set_cap(l, b->cap_amount);
+        /* A resend is not checked, so its cap must not take away the credit of later holds. */
+        const bool is_outdated = l->terms.exist && b->cap_amount < l->cap && is_held_in(s, l);
+        if (b->cap.ptr && !is_outdated) ledger_set_cap(l, b->cap_amount);
         b->available = ledger_available(l, b->cap.ptr || call->amount == 0 ? l->cap : 0);
         if (b->available >= call->amount || is_held_in(s, l)) continue;
         call->refused_by = i;

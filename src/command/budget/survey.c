@@ -90,6 +90,18 @@ static bool has_any_field(struct budget_run *r, struct bytes key, const char *co
     return err != ERR_WRONG_TYPE && run_note(r, err) && count > 0;
 }
 
+bool budget_exists(struct command_context *c, struct bytes name)
+{
+    if (name.len == 0 || name.len > BUDGET_NAME_BYTES_MAX || !budget_is_permitted(c, name)) return false;
+    struct key_room room;
+    struct read_result hash = { 0 };
+    struct member_value marks[] = { { .name = bytes_of_text("version") }, { .name = bytes_of_text("cap") } };
+    const struct key_ref sums = command_key_ref(c, command_lock_key(c, name_join(name, ":sums", &room)));
+    const enum err err = keyspace_fields_read(c->service->keyspace, &sums, marks, 2, NULL, &hash);
+    command_depend_on(c, hash.commit);
+    return err == ERR_OK && (marks[0].exists || marks[1].exists);
+}
+
 /* Tries every split, because a name and an id may both contain REQUEST_INFIX. A request is a hash, like PART_ENDED. */
 bool budget_owns_key(struct command_context *c, struct bytes key, const struct read_result *reading)
 {
@@ -101,14 +113,7 @@ bool budget_owns_key(struct command_context *c, struct bytes key, const struct r
         const bool is_part = part < PARTS || bytes_starts_with(rest, REQUEST_INFIX);
         if (!is_part && (reading->exists || rest.len > 0)) continue;
         if (reading->exists && reading->type != part_types[lesser(part, PART_ENDED)]) continue;
-        if ((reading->exists && data_type_of_key(reading) == DATA_STRING) || !budget_is_permitted(c, name)) continue;
-        struct key_room room;
-        struct read_result hash = { 0 };
-        struct member_value marks[] = { { .name = bytes_of_text("version") }, { .name = bytes_of_text("cap") } };
-        const struct key_ref sums = command_key_ref(c, command_lock_key(c, name_join(name, ":sums", &room)));
-        const enum err err = keyspace_fields_read(c->service->keyspace, &sums, marks, 2, NULL, &hash);
-        command_depend_on(c, hash.commit);
-        if (err == ERR_OK && (marks[0].exists || marks[1].exists)) return true;
+        if (!(reading->exists && data_type_of_key(reading) == DATA_STRING) && budget_exists(c, name)) return true;
     }
     return false;
 }

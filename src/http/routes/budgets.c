@@ -42,8 +42,10 @@ static void answer_refused(struct exchange *x, const struct named_budget *budget
 
 static void answer_busy(struct exchange *x, const struct named_budget *budget)
 {
-    answer_fail(x->answer, FAULT_HOLDS,
-                "max_holds is reached; a place is free once a hold is settled or released, or expires");
+    char detail[BUDGET_DETAIL_BYTES];
+    snprintf(detail, sizeof detail, "the budget %.*s has reached max_holds, with %u open", (int)budget->name.len,
+             (const char *)budget->name.ptr, budget->open_holds);
+    answer_fail(x->answer, FAULT_HOLDS, detail);
     extend_body(x, "budget", budget->name);
     if (x->answer->body.failed) return;
     x->answer->body.len--;
@@ -122,8 +124,7 @@ static void answer_call(struct exchange *x, const struct budget_call *call, enum
         answer_busy(x, &call->budgets[call->refused_by]);
     else if (call->state == BUDGET_IS_ABSENT)
         answer_fail(x->answer, FAULT_NOT_FOUND,
-                    call->step->names == NAMES_ONE ? "there is no such budget"
-                                                   : "a budget of the step has no top-up with this id");
+                    call->step->names == NAMES_ONE ? "there is no such budget" : "there is no such top-up");
     else
         answer_state(x, call);
 }
