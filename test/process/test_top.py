@@ -213,7 +213,7 @@ def test_busy_budgets_are_omitted_unless_a_key_has_their_name(cluster):
     client = node.redis(db=1)
     for name in ("acme", "both"):
         client.execute_command("QUIPU.BUDGET", "TOPUP", name, "pay", 1)
-    repeat(client, 9, "QUIPU.BUDGET", "CHARGE", "acme", "r", 2)
+    repeat(client, 9, "QUIPU.BUDGET", "CHARGE", "acme", "r", 1)
     repeat(client, 7, "INCREX", "acme:spent", "UBOUND", -1)
     repeat(client, 5, "INCREX", "absent", "UBOUND", 0)
     repeat(client, 3, "INCREX", "both", "UBOUND", 1)
@@ -222,6 +222,26 @@ def test_busy_budgets_are_omitted_unless_a_key_has_their_name(cluster):
         answer = top(node, f"db=1&omit=budgets&sort={sort}&limit=2")
         assert [key["name"] for key in answer["keys"]] == ["absent", "both"]
         assert answer["omitted"] == len(names(node, f"db=1&sort={sort}")) - 2 > 0
+
+
+def test_budgets_that_refuse_are_listed(cluster):
+    [node] = wait_strict(cluster.start(1, "--data-dir", "none"))
+    client = node.redis()
+    for count, step in ((1, "TOPUP acme pay 1"), (1, "TOPUP rich pay 100"), (4, "CHARGE rich r 2 BUDGET acme"),
+                        (3, "CHARGE unknown r 1"), (1, "RESERVE jobs a 1 600000 CAP 9"),
+                        (2, "RESERVE jobs b 1 600000 CAP 9 MAX_HOLDS 1")):
+        repeat(client, count, "QUIPU.BUDGET", *step.split())
+    for query in ("sort=rejections", "sort=rejections&omit=budgets"):
+        got = [(key["name"], key.get("type"), key.get("exists"), key["rejections"]) for key in top(node, query)["keys"]]
+        assert got == [("acme", "budget", None, 4), ("unknown", None, False, 3), ("jobs", "budget", None, 2)]
+    busy = set(names(node, "sort=requests&omit=budgets")) - {"default"}  # which wait_strict reads
+    assert busy == {"acme", "jobs", "unknown"}
+    assert names(node, "sort=rejections&types=counter") == []
+    lines = out("top", "--sort", "rejections", node=node).splitlines()
+    assert [itemgetter(0, 1, 4, 5)(line.split("\t")) for line in lines] == [
+        ("acme", "-", "4", "budget"), ("unknown", "-", "3", "none"), ("jobs", "-", "2", "budget")]
+    client.get("acme:request:none")
+    assert top(node, "match=acme:request:none")["keys"][0]["exists"] is False
 
 
 def test_omitting_reveals_no_budget_that_the_user_may_not_list(cluster):

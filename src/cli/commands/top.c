@@ -184,7 +184,8 @@ static json_t *row_json(const struct row *row)
 static void row_put(const struct row *row, struct sheet *sheet)
 {
     sheet_cell(sheet, bytes_of_text(row->name), COLOUR_NONE);
-    const bool has_value = strcmp(row->type, "meter") != 0 && strcmp(row->type, "none") != 0;
+    const bool has_value =
+        strcmp(row->type, "meter") != 0 && strcmp(row->type, "budget") != 0 && strcmp(row->type, "none") != 0;
     sheet_cell(sheet, bytes_of_text(has_value ? row->value : "-"), COLOUR_STRONG);
     sheet_printf(sheet, COLOUR_NONE, "%+.0f", row->per_second);
     sheet_printf(sheet, COLOUR_NONE, "%" PRId64, row->requests);
@@ -225,7 +226,7 @@ static void put_missing_nodes(const struct top *t, bool is_screen)
     if (first) snprintf(text, sizeof text, "without %.100s%s: no answer", first, more);
     if (first && !is_screen) output_error(t->out, "%s", text);
     if (!is_screen) return;
-    buffer_text(&t->out->text, "\x1b[H\x1b[JRequests and rejected increments on all nodes, in the last minute\n");
+    buffer_text(&t->out->text, "\x1b[H\x1b[JRequests and rejections on all nodes, in the last minute\n");
     output_shown(t->out, bytes_of_text(text));
     buffer_u8(&t->out->text, '\n');
 }

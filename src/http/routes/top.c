@@ -122,7 +122,8 @@ static bool read_omit(struct exchange *x, struct top *t)
 
 /* Rows */
 
-/* Returns the work done, in bytes. A key in the samples need not exist, and then has no type. */
+/* Returns the work done, in bytes. A key in the samples need not exist, and then has no type, unless it is the name
+ * of a budget. A budget with rejections is never omitted, because nothing else reports them. */
 static size_t write_row(struct exchange *x, struct top *t, struct ranked *row)
 {
     struct buffer *body = &x->answer->body;
@@ -133,7 +134,9 @@ static size_t write_row(struct exchange *x, struct top *t, struct ranked *row)
     if (t->types != DATA_TYPES_ALL &&
         !(row->reading.exists && data_types_have(t->types, data_type_of_key(&row->reading))))
         return ROW_BYTES;
-    if (is_sampled && t->omits_budgets && budget_owns_key(x->context, row->name, &row->reading)) {
+    const bool is_budget = !row->reading.exists && budget_exists(x->context, row->name);
+    const bool is_refusing = is_budget && row->counts[SAMPLE_REJECTIONS] > 0;
+    if (is_sampled && t->omits_budgets && !is_refusing && budget_owns_key(x->context, row->name, &row->reading)) {
         t->omitted++;
         return ROW_BYTES;
     }
@@ -143,7 +146,7 @@ static size_t write_row(struct exchange *x, struct top *t, struct ranked *row)
         bytes += key_write_summary(x->context, body, row->name, &row->reading);
     } else {
         json_write_name(body, row->name);
-        buffer_text(body, ",\"exists\":false");
+        buffer_text(body, is_budget ? ",\"type\":\"budget\"" : ",\"exists\":false");
     }
     if (is_sampled) {
         buffer_printf(body, ",\"requests\":%" PRIu64 ",\"rejections\":%" PRIu64, row->counts[SAMPLE_REQUESTS],
