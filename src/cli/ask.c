@@ -43,8 +43,13 @@ static void report_status(const struct output *out, const struct question *q, co
     bool unsure = is_proxy_failure(answer) || json_is_true(json_object_get(problem, "indeterminate"));
     const bool is_wrong_type = ask_text_is(problem, "type", "urn:quipu:problem:wrong-type");
     const char *advice = unsure ? q->indeterminate_hint : is_wrong_type ? q->type_hint : NULL;
+    const char *limit = ask_text(problem, "name");
+    int64_t retry_ms;
     if (q->not_integer && ask_text_is(problem, "title", fault_title(FAULT_NOT_INTEGER)))
         *q->not_integer = true;
+    else if (limit && ask_integer(problem, "retry_after_ms", &retry_ms))
+        output_error(out, "%s returned HTTP %u: the rate limit %s is reached; retry in %" PRId64 " ms", q->node->text,
+                     answer->status, limit, retry_ms);
     else
         output_error(out, "%s returned HTTP %u%s%s%s%s", q->node->text, answer->status, detail ? ": " : "",
                      detail ? detail : "", advice ? "; " : "", advice ? advice : "");

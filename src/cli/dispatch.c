@@ -84,13 +84,17 @@ static const struct subcommand subcommands[] = {
     { "budget", "get NAME | STEP NAME... [AMOUNT]", subcommand_budget, 1, INT_MAX, ON_KEYS | TAKES_ID | TAKES_TTL,
       "read, list, set or delete budgets, or top up and spend them",
       "Get prints the amounts that are spent, held and available, and the cap, then any allowance and expiring credit. "
-      "A terminal shows them under headings, and --json names them. STEP is topup, reserve, renew, release, settle, "
-      "charge or refund. Each step needs --id, and applies to all the named budgets or to none. Reserve and renew need "
-      "--ttl, and exit with 1 unless the amount is held; so does charge unless it is spent. A top-up with --ttl "
-      "expires. Set gives a budget an allowance per hour, day, week or month. List takes a prefix or pattern.",
+      "A terminal and --json name them, and add any scheduled plan and carried credit. STEP is topup, revoke, reserve, "
+      "renew, release, settle, charge or refund. Each step needs --id, and applies to all the named budgets, limits "
+      "and meters or to none. Reserve and renew need --ttl, and exit with 1 unless the amount is held; so does charge "
+      "unless it is spent. A top-up with --ttl expires, and revoke takes back what is left of the top-up with that id. "
+      "Set gives a budget an allowance per hour, day, week, month, quarter or year; the current plan runs until a "
+      "future --start. List takes a prefix or pattern.",
       "  quipu budget topup acme 100 --id payment-1\n"
       "  quipu budget reserve acme acme:2026-12 3.50 --cap 0,50 --id job-1 --ttl 60s\n"
       "  quipu budget settle acme 2.75 --id job-1\n"
+      "  quipu budget charge acme 0.25 --id job-2 --limit rps:acme=10/1s\n"
+      "  quipu budget refund acme 2.75 --id ticket-1 --meter cost:acme=2.75\n"
       "  quipu budget get acme\n"
       "  quipu budget set acme 1000 month --tz Europe/Berlin --start 2027-01-15\n"
       "  quipu budget list 'team:*' --format csv\n"

@@ -65,6 +65,13 @@ const struct option_row option_table[] = {
 
     { "budget", "--cap", "LIST", FIELD(flags.cap), ONLY_ONCE,
       "what each budget has besides its top-ups (default: 0, or for get the latest)" },
+    { "budget", "--meter", "NAME=AMOUNT", FIELD(flags.meters), REPEATS,
+      "charge and settle also add to this meter, and refund subtracts; repeatable" },
+    { "budget", "--limit", "NAME=RATE", FIELD(flags.limits), REPEATS,
+      "charge, reserve and settle also count against this rate limit, such as 10/1s, or 10/1s,3 for a cost of 3; "
+      "repeatable" },
+    { "budget", "--max-holds", "LIST", FIELD(flags.max_holds), ONLY_ONCE,
+      "refuse to reserve while a budget has this many open holds; an empty item sets no maximum" },
     { "budget", "--consistency", "LEVEL", FIELD(flags.consistency), ONLY_ONCE,
       "strict (default), exact, fresh or local" },
     { "budget", "--tz", "ZONE", FIELD(flags.zone), ONLY_ONCE, "of the periods, such as Europe/Berlin (default: UTC)" },

@@ -87,7 +87,12 @@ static enum err take_option(struct options *o, const struct option_row *row, cha
     if (!value)
         return options_fail(ret_error, "%s: a value is missing; usage: %s %s (%s)", row->name, row->name,
                             row->value_name, row->help);
-    *(const char **)field = value;
+    const char **values = field;
+    int count = 0;
+    while (row->traits & REPEATS && values[count]) count++;
+    if (count == OPTION_REPEATS_MAX)
+        return options_fail(ret_error, "%s can be given at most %d times", row->name, OPTION_REPEATS_MAX);
+    values[count] = value;
     return ERR_OK;
 }
 

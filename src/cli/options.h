@@ -15,6 +15,7 @@
 #include <stdbool.h>
 
 #define OPTIONS_ERROR_BYTES 512
+#define OPTION_REPEATS_MAX 16
 #define TOP_SORTS "requests, rejections or change"
 
 /* As given on the command line. A string that was not given is NULL. */
@@ -31,7 +32,8 @@ struct option_flags {
     const char *name, *amount_column, *time_column, *id_column;
     bool dry_run, growing, replace, complete, set, single_shard;
     /* budget */
-    const char *cap, *consistency, *start;
+    const char *cap, *consistency, *start, *max_holds;
+    const char *limits[OPTION_REPEATS_MAX + 1], *meters[OPTION_REPEATS_MAX + 1];
     /* bench */
     const char *connections, *pipeline, *counters, *seconds;
     bool keep;

@@ -26,6 +26,7 @@ enum subcommand_trait {
     NEEDS_FILE = 1 << 14,    /* it applies only if the input is a file */
     NEEDS_URL = 1 << 15,     /* it applies only if the input is a Redis URL */
     NEEDS_REPLACE = 1 << 16, /* it applies only with record --replace */
+    REPEATS = 1 << 17,       /* its field is an array of all its values, which ends with NULL */
 };
 
 struct subcommand {

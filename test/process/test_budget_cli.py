@@ -105,9 +105,17 @@ def test_bad_arguments_are_usage_errors(node):
             ("list --cap 1", "--cap does not apply"), ("get a --tz UTC", "--tz does not apply"),
             ("get a --start 2027-01-01", "--start does not apply"), ("delete a --match a", "--match does not apply"),
             ("delete a --format csv", "--format does not apply"), ("list --format xml", "table, csv, json"),
-            ("list --format csv --json", "since --json"), ("topup a \udcff 1 --id r", "UTF-8")]:
+            ("list --format csv --json", "since --json"), ("topup a \udcff 1 --id r", "UTF-8"),
+            ("revoke a", "revoke needs --id"), ("topup a 1 --id r --meter m=1", "--meter does not apply"),
+            ("refund a 1 --id r --limit l=1/1s", "--limit does not apply"),
+            ("charge a 1 --id r --max-holds 1", "--max-holds does not apply"),
+            ("reserve a b 1 --id r --ttl 1s --max-holds 1", "one item for each budget"),
+            ("reserve a 1 --id r --ttl 1s --max-holds=", "one item for each budget"),
+            ("charge a 1 --id r" + " --meter m=1" * 17, "at most 16 times"),
+            *((f"charge a 1 --id r --meter {text}", "NAME=AMOUNT") for text in ("m", "m=", "=1", "\udcff=1")),
+            *((f"charge a 1 --id r --limit {text}", "NAME=LIMIT/WINDOW") for text in ("1/1s", "l/1s=1"))]:
         assert message in budget(node, words, 2), words
-    assert "must be hour, day, week or month" in budget(node, "set a 5 year", 1)
+    assert "month, quarter or year" in budget(node, "set a 5 decade", 1)
     assert node.redis().dbsize() == 0
 
 
@@ -127,6 +135,58 @@ def test_allowance_charge_expiring_credit_and_delete(node):
     assert on_terminal(node, "get", "team").split() == "SPENT HELD AVAILABLE CAP 30 0 10 40".split()
     assert budget(node, "delete a") + budget(node, "get a") == "deleted\n0\t0\t0\t0\n"
     assert "no such budget" in budget(node, "delete a", 1)
+
+
+def test_meters_follow_charges_settlements_and_refunds(node):
+    name = "cost:plan=pro,eu/1"
+    budget(node, "topup a 10 --id pay")
+    others = " ".join(f"--meter=m{number}={number}" for number in range(1, 16))
+    for words in [f"charge a 3 --id r --meter {name}=3 {others}", f"settle a 2 --id s --meter {name}=2",
+                  f"refund a 0.25 --id back --meter {name}=0.25"] * 2:
+        budget(node, words)
+    for option, message in (("--meter m1=1,5", "meters[0] (m1)"), ("--limit l=1/soon", "limits[0] (l)")):
+        assert message in budget(node, f"charge a 1 --id bad {option}", 1)
+    assert cells(budget(node, "get a"))[0][0] == "4.75"
+    usage = {row[0]: row[-1] for row in cells(output_at(node, "usage", "*", "--last", "24h"))}
+    assert usage == {name: "4.75", **{f"m{number}": str(number) for number in range(1, 16)}}
+
+
+def test_limits_and_max_holds_refuse_like_a_lack_of_credit(node):
+    budget(node, "topup a team 10 --id pay")
+    limits = "--limit wide=100/1d --limit k=1,/v1=5/1d"
+    assert budget(node, f"charge a 1 --id r {limits},5") == budget(node, f"charge a 1 --id r {limits},5") == "charged\n"
+    assert "HTTP 429: the rate limit k=1,/v1 is reached; retry in " in budget(node, f"charge a 1 --id r2 {limits}", 1)
+    budget(node, f"settle a 0 --id back {limits},-1")
+    assert budget(node, f"reserve a team 1 --id job --ttl 1h --max-holds 1,1 {limits}") == "held\n"
+    for holds, name in (("1,", "a"), (",1", "team"), ("2,1", "team")):
+        message = budget(node, f"reserve a team 1 --id job2 --ttl 1h --max-holds {holds}", 1)
+        assert "HTTP 429" in message and f"budget {name} " in message and "hold" in message
+    assert budget(node, "get a") == "1\t1\t8\t0\n"
+
+
+def test_revoke_is_in_the_history(node):
+    budget(node, "topup a team 10 --id pay")
+    budget(node, "charge a 3 --id r")
+    budget(node, "reserve team 2 --id job --ttl 1h")
+    assert budget(node, "revoke a team --id pay") == budget(node, "revoke a team --id pay") == "revoked\n"
+    assert "top-up" in budget(node, "revoke a --id other", 1)
+    rows = cells(budget(node, "history a"))
+    assert [row[:3] for row in rows] == [["revoke", "pay", "-7"], ["topup", "pay", "10"]]
+    assert {len(row) for row in rows} == {9}
+    assert on_terminal(node, "get", "team").split() == "SPENT HELD AVAILABLE CAP CARRIED 0 2 0 0 2".split()
+    assert budget(node, "get team") == "0\t2\t0\t0\n"
+
+
+def test_scheduled_plan_is_shown_without_changing_the_columns_of_scripts(node):
+    budget(node, "set a 100 quarter")
+    budget(node, "set a 900 year --start 2100-01-01")
+    for words, columns in (("get a", COLUMNS[1:]), ("list", COLUMNS)):
+        titles, row = (line.split() for line in on_terminal(node, *words.split()).splitlines())
+        assert titles[-3:] + row[-3:] == "NEXT_ALLOWANCE NEXT_PERIOD NEXT_START 900 year 2100-01-01".split()
+        info = json.loads(budget(node, f"{words} --json"))
+        assert (info["period"], info["next_period"]) == ("quarter", "year")
+        assert cells(budget(node, words)) == [[info.get(column, "-") for column in columns]]
+        assert budget(node, f"{words} --format csv").splitlines()[0] == ",".join(columns)
 
 
 def test_list_selects_by_prefix_or_pattern(node):

@@ -10,7 +10,7 @@
 #include "cli/transfer/cell.h"
 #include "config/spelling.h"
 
-#define STEP_NAMES "get, topup, reserve, renew, release, settle, charge, refund, set, delete, list or history"
+#define STEP_NAMES "get, topup, revoke, reserve, renew, release, settle, charge, refund, set, delete, list or history"
 #define STRAY_PUNCTUATION "-+$%*=.:;'\""
 
 /* A required argument that has no option is an operand after the names. */
@@ -26,6 +26,7 @@ struct order {
     const char *arguments[ARGUMENT_COUNT];
     int64_t ttl_ms;
     enum report_format format;
+    json_t *limits, *meters; /* NULL if there are none */
     json_t *responses;
     struct buffer rows; /* json_t *, which point into the responses */
 };
@@ -47,6 +48,32 @@ static int count_items(const char *list)
     return count;
 }
 
+/* NAME=AMOUNT, or NAME=LIMIT/WINDOW[,COST]. The last equals sign ends the name, which can thus hold any character. */
+static json_t *part_of(const char *text, bool is_limit)
+{
+    const char *equals = strrchr(text, '=');
+    if (!equals || equals == text || !equals[1]) return NULL;
+    const size_t name_len = (size_t)(equals - text);
+    const char *value = equals + 1, *slash = strchr(value, '/');
+    if (!is_limit) return json_pack("{s:s%,s:s}", "name", text, name_len, "amount", value);
+    if (!slash) return NULL;
+    const char *window = slash + 1, *comma = strchr(window, ',');
+    return json_pack("{s:s%,s:s%,s:s%,s:s*}", "name", text, name_len, "limit", value, (size_t)(slash - value), "window",
+                     window, strcspn(window, ","), "cost", comma ? comma + 1 : NULL);
+}
+
+/* The caller releases *list, also after a failure. */
+static bool read_parts(const struct output *out, const char *const *texts, bool is_limit, json_t **list)
+{
+    if (*texts) *list = json_array();
+    for (; *texts; texts++) {
+        if (json_array_append_new(*list, part_of(*texts, is_limit)) == 0) continue;
+        return is_limit ? output_refuse(out, "--limit", *texts, "NAME=LIMIT/WINDOW[,COST] in UTF-8, such as rps=10/1s")
+                        : output_refuse(out, "--meter", *texts, "NAME=AMOUNT in UTF-8, such as tokens=1200");
+    }
+    return true;
+}
+
 static bool read_format(const struct options *o, const struct output *out, struct order *order)
 {
     static const char *const formats[] = { [REPORT_TABLE] = "table", [REPORT_CSV] = "csv", [REPORT_JSON] = "json" };
@@ -60,18 +87,23 @@ static bool read_format(const struct options *o, const struct output *out, struc
 static bool read_options(const struct options *o, const struct output *out, struct order *order)
 {
     const struct budget_step *step = order->step;
-    const char *caps = o->flags.cap, *level = o->flags.consistency;
+    const char *caps = o->flags.cap, *holds = o->flags.max_holds, *level = o->flags.consistency;
     for (enum budget_argument i = 0; i < ARGUMENT_COUNT; i++) {
         if (option_names[i] && !check_option(out, step, option_names[i], order->arguments[i],
                                              budget_step_takes(step, i), step->required >> i & 1))
             return false;
     }
     if (!check_option(out, step, "--cap", caps, step->has_caps, false) ||
+        !check_option(out, step, "--max-holds", holds, step->has_max_holds, false) ||
+        !check_option(out, step, "--limit", o->flags.limits[0], step->has_limits, false) ||
+        !check_option(out, step, "--meter", o->flags.meters[0], step->has_meters, false) ||
         !check_option(out, step, "--format", o->flags.format, step->result != RESULT_STATE, false) ||
         !read_format(o, out, order))
         return false;
     if (caps && count_items(caps) != order->names_count)
         return output_refuse(out, "--cap", caps, "one number for each budget, separated by commas");
+    if (holds && (count_items(holds) != order->names_count || !holds[strspn(holds, ",")]))
+        return output_refuse(out, "--max-holds", holds, "one item for each budget, such as 5, or 5,20 or ,20 for two");
     if (level && !consistency_parse(bytes_of_text(level), &(enum consistency){ 0 }))
         return output_refuse(out, "--consistency", level, "strict, exact, fresh or local");
     if (!o->ttl) return true;
@@ -164,21 +196,22 @@ static const char *path_of(const struct options *o, const struct order *order, c
 }
 
 /* Moves the first item of the list, if there is a list, to the object. */
-static bool take_cap(json_t *object, const char **caps)
+static bool take_item(json_t *object, const char *member, const char **list, bool skips_empty)
 {
-    const char *cap = *caps;
-    if (!cap) return true;
-    const size_t len = strcspn(cap, ",");
-    *caps = cap + len + (cap[len] == ',');
-    return json_object_set_new(object, "cap", json_stringn(cap, len)) == 0;
+    const char *item = *list;
+    if (!item) return true;
+    const size_t len = strcspn(item, ",");
+    *list = item + len + (item[len] == ',');
+    return (len == 0 && skips_empty) || json_object_set_new(object, member, json_stringn(item, len)) == 0;
 }
 
 /* NULL if an argument is not UTF-8, or without memory. */
 static json_t *body_of(const struct options *o, const struct order *order)
 {
-    const char *caps = o->flags.cap;
-    json_t *body = order->names_count > 1 ? json_pack("{s:[]}", "budgets") : json_object();
-    bool is_whole = body && take_cap(body, &caps);
+    const char *caps = o->flags.cap, *holds = o->flags.max_holds;
+    json_t *body = json_pack("{s:O*,s:O*}", "limits", order->limits, "meters", order->meters);
+    bool is_whole = body && take_item(body, "cap", &caps, false) && take_item(body, "max_holds", &holds, true);
+    if (is_whole && order->names_count > 1) is_whole = json_object_set_new(body, "budgets", json_array()) == 0;
     for (enum budget_argument i = 0; is_whole && i < ARGUMENT_COUNT; i++) {
         if (!order->arguments[i]) continue;
         json_t *value = i == ARGUMENT_TTL ? json_integer(order->ttl_ms) : json_string(order->arguments[i]);
@@ -186,7 +219,8 @@ static json_t *body_of(const struct options *o, const struct order *order)
     }
     for (int i = 1; is_whole && i < order->names_count; i++) {
         json_t *budget = json_pack("{s:s}", "name", order->names[i]);
-        is_whole = json_array_append_new(json_object_get(body, "budgets"), budget) == 0 && take_cap(budget, &caps);
+        is_whole = json_array_append_new(json_object_get(body, "budgets"), budget) == 0 &&
+                   take_item(budget, "cap", &caps, false) && take_item(budget, "max_holds", &holds, true);
     }
     if (is_whole) return body;
     json_decref(body);
@@ -299,9 +333,13 @@ int subcommand_budget(const struct options *o, struct output *out)
     if (!order.step || !read_operands(o, out, &order) || !read_options(o, out, &order)) return EXIT_USAGE;
     if (order.step->writes) warn_of_oddities(out, &order);
     order.responses = json_array();
-    int status = order.step->names == NAMES_NONE ? fan_out(o, out, FAN_OUT_UNTIL_FAILURE, ask_pages, &order)
+    int status = EXIT_USAGE;
+    if (read_parts(out, o->flags.limits, true, &order.limits) && read_parts(out, o->flags.meters, false, &order.meters))
+        status = order.step->names == NAMES_NONE ? fan_out(o, out, FAN_OUT_UNTIL_FAILURE, ask_pages, &order)
                                                  : ask_pages(o, out, &order);
     if (status == EXIT_OK) status = show(o, out, &order);
+    json_decref(order.limits);
+    json_decref(order.meters);
     json_decref(order.responses);
     buffer_release(&order.rows);
     return status;

@@ -8,13 +8,16 @@
 #include <ctype.h>
 #include <stdlib.h>
 
-#define COLUMNS_MAX 11u
+#define COLUMNS_MAX 15u
 #define BALANCE_COLUMNS 0x1eu /* spent to cap, as bits */
+#define SCRIPT_COLUMNS 0x7ffu /* name to expires_at */
 #define SHEET_ROWS_MAX 1000u  /* aligning a sheet takes quadratic time */
 
-static const char *const budget_columns[COLUMNS_MAX] = { "name",       "spent",     "held",      "available",
-                                                         "cap",        "allowance", "period",    "period_spent",
-                                                         "period_end", "expiring",  "expires_at" };
+static const char *const budget_columns[COLUMNS_MAX] = { "name",           "spent",        "held",
+                                                         "available",      "cap",          "allowance",
+                                                         "period",         "period_spent", "period_end",
+                                                         "expiring",       "expires_at",   "carried",
+                                                         "next_allowance", "next_period",  "next_start" };
 static const char *const history_columns[COLUMNS_MAX] = { "type",  "id",  "amount",    "at",   "expires_at",
                                                           "start", "end", "allowance", "spent" };
 
@@ -81,8 +84,8 @@ static void put_rows(struct output *out, const json_t **rows, size_t count, cons
     }
 }
 
-/* A terminal shows the columns that are used. Scripts get all, in fixed places, except that a single budget with only a
- * balance has the four columns of release 0.6.0. */
+/* A terminal shows the columns that are used. Scripts get exactly those of release 0.7.0, except that a single budget
+ * with only a balance has the four columns of release 0.6.0. */
 bool budget_rows_print(const struct budget_step *step, const json_t **rows, size_t count, enum report_format format,
                        struct output *out)
 {
@@ -98,7 +101,8 @@ bool budget_rows_print(const struct budget_step *step, const json_t **rows, size
         if (is_one ? ~has & BALANCE_COLUMNS : ~has & 1) return false;
         used |= has;
     }
-    if (format == REPORT_CSV || !(out->table || used == BALANCE_COLUMNS)) used = ~0u;
+    if (!out->table) used &= SCRIPT_COLUMNS;
+    if (format == REPORT_CSV || !(out->table || used == BALANCE_COLUMNS)) used = SCRIPT_COLUMNS;
     for (uint32_t c = is_one, shown = 0; c < COLUMNS_MAX; c++) {
         if (used >> c & 1) members[shown++] = columns[c];
     }
