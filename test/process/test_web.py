@@ -137,6 +137,39 @@ def test_budget_is_one_row_with_its_balance(cluster, browser):
     browser.sees("No open holds", ".history")
 
 
+def test_scheduled_plan_and_revoked_top_up_are_shown(cluster, browser):
+    [node] = wait_strict(cluster.start(1, "--data-dir", "none"))
+    run_steps(node.redis(), "SET a 100 quarter", "SET a 9000 year TZ Europe/Berlin START 2100-01-01",
+              "SET b 5 year", "SET b 0 day START 4102444800000", "TOPUP c pay 10", "RESERVE c r 2 600000",
+              "REVOKE c pay")
+    browser.open(node)
+    browser.press("Budgets")
+    browser.sees("0 of 100/quarter, later 9,000/year", "#budget-rows")
+    for name, detail in (("a", "On 2100-01-01 it changes to 9,000 per year in the time zone Europe/Berlin."),
+                         ("b", "On 2100-01-01 00:00 UTC it changes to 0 per day in the time zone UTC."),
+                         ("c", "Open holds keep 2 of")):
+        browser.press(name)
+        browser.sees(detail, "tr.detail")
+    browser.sees("Revokedpay", ".history li")
+    for width in (1280, 1000, 700, 320):
+        browser("page.setViewportSize({ width: %, height: 800 })", width)
+        assert browser("page.evaluate(() => document.documentElement.scrollWidth)") == width
+
+
+def test_most_rejected_leads_to_the_budget_that_refuses(cluster, browser):
+    [node] = wait_strict(cluster.start(1, "--data-dir", "none"))
+    browser.open(node)
+    choose(browser, "#order", "Most rejected")
+    run_steps(node.redis(), "TOPUP a[1] pay 1", "TOPUP a1 pay 1", *["CHARGE a[1] r 2"] * 3, "CHARGE unknown r 1")
+    browser.sees("no such key or budget", row("unknown"))
+    browser.sees("a[1]budget", "#list tbody tr:not(.gone)")
+    browser.sees("3", row("a[1]", "rejections"))
+    assert listed(browser) == ["a[1]", "unknown"]
+    browser.press("a[1]")
+    browser.sees("Top-uppay", ".history li")
+    assert budgets(browser) == ["a[1]"]
+
+
 def test_thousands_of_budgets_are_paged_sorted_and_searched(cluster, browser):
     [node] = wait_strict(cluster.start(1, "--data-dir", "none"))
     names = [f"c:{number}:{'free' if number % 100 else 'paid'}" for number in range(1200)]

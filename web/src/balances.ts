@@ -23,8 +23,13 @@ export interface Balance extends Named {
   period_spent?: string;
   period_start?: string; // absent before the first period, which then starts at period_end
   period_end?: string;
+  next_allowance?: string;
+  next_period?: string;
+  next_tz?: string;
+  next_start?: string; // as it was set: a date, a time or Unix milliseconds
   expiring?: string;
   expires_at?: string;
+  carried?: string;
 }
 
 interface Page {

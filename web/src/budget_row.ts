@@ -35,6 +35,12 @@ function allowanceText({ allowance, period, period_spent = '', period_start }: B
   return period_start ? `${grouped(period_spent)} of ${terms}` : `${terms}, not started`;
 }
 
+function nextText({ next_allowance, next_period }: Balance): string {
+  return next_allowance ? `, later ${grouped(next_allowance)}/${next_period}` : '';
+}
+
+const startText = (start = ''): string => (/^\d+$/.test(start) ? `${moment(new Date(+start).toJSON())} UTC` : start);
+
 function termsText(b: Balance): string {
   if (b.error) return `Cannot read this budget: ${b.error}.`;
   const period = b.period_start
@@ -42,6 +48,9 @@ function termsText(b: Balance): string {
     : `It starts on ${moment(b.period_end)} UTC.`;
   return [
     b.allowance && `The allowance is ${grouped(b.allowance)} per ${b.period} in the time zone ${b.tz}. ${period}`,
+    b.next_allowance && `On ${startText(b.next_start)} it changes to ${grouped(b.next_allowance)} per ${b.next_period}`
+      + ` in the time zone ${b.next_tz}.`,
+    b.carried && `Open holds keep ${grouped(b.carried)} of credit that has ended.`,
     b.expiring && `Top-ups worth ${grouped(b.expiring)} will expire, the first on ${moment(b.expires_at)} UTC.`,
     b.cap !== '0' && `The cap is ${grouped(b.cap ?? '')}, as in the latest reservation or charge.`,
   ].filter(Boolean).join(' ');
@@ -84,7 +93,7 @@ export class BudgetRow {
     setText(this.label, label);
     setText(this.used, state === '' || state === 'nearly' ? `${Math.floor(percent)}%` : state);
     for (const field of ['available', 'spent', 'held'] as const) setText(this[field], grouped(balance[field] ?? ''));
-    setText(this.allowance, allowanceText(balance));
+    setText(this.allowance, allowanceText(balance) + nextText(balance));
     setText(this.end, balance.period_start ? moment(balance.period_end) : '');
     setText(this.terms, termsText(balance));
     const needsHistory = !this.detail || budget !== this.budget;

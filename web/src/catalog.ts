@@ -19,10 +19,11 @@ export interface Search {
 }
 
 export const isPattern = (filter: string): boolean => filter.search(WILDCARDS) >= 0;
+export const literal = (name: string): string => name.replace(WILDCARDS, '\\$&');
 
 /** A filter selects the names that start with it and, if it has a wildcard, those that match it as a pattern. */
 function queryOf({ filter, type }: Search): string {
-  const prefix = `${filter.replace(WILDCARDS, '\\$&')}*`;
+  const prefix = `${literal(filter)}*`;
   const globs = isPattern(filter) ? [prefix, filter] : filter ? [prefix] : [];
   return [`omit=budgets&types=${type}`, ...globs.map((name) => `match=${escaped({ name })}`)].join('&');
 }
@@ -82,7 +83,7 @@ export class Catalog {
     return this.figures.get(key.id);
   }
 
-  /** A key that does not exist is listed only while it has rejections. */
+  /** A budget, or a key that does not exist, is listed only while it has rejections. */
   ranked(): Key[] {
     const isByActivity = !this.stored || this.search.sort === 'requests';
     const entries = [...((isByActivity && this.active.answer?.keys) || []), ...(this.stored?.answer?.keys ?? [])];

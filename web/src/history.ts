@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-/* history: the open holds, top-ups, refunds and past periods of one budget, a page at a time. */
+/* history: the open holds, top-ups, refunds, revocations and past periods of one budget, a page at a time. */
 import { make, setText } from './dom';
 import { escaped, fitsInPath, shown, type Named } from './names';
 import { grouped } from './numbers';
 import { Failure, ask, inDatabase } from './wire';
 
 const PAGE = 20;
-const TITLES = { hold: 'Hold', topup: 'Top-up', refund: 'Refund', period: 'Period' };
+const TITLES = { hold: 'Hold', topup: 'Top-up', refund: 'Refund', revoke: 'Revoked', period: 'Period' };
 
 type Item =
   | { type: 'period'; start?: string; end: string; allowance: string; spent: string }
-  | { type: 'hold' | 'topup' | 'refund'; id?: string; id_base64?: string; amount: string; at?: string;
+  | { type: 'hold' | 'topup' | 'refund' | 'revoke'; id?: string; id_base64?: string; amount: string; at?: string;
     expires_at?: string };
 
 interface Page {

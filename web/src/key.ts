@@ -27,7 +27,7 @@ export interface Valued {
 
 /** A key as the node reports it. */
 export interface Entry extends Named, Valued {
-  type?: KeyType;
+  type?: KeyType | 'budget'; // only rankings have budgets, whose names are not keys
   length?: number; // the members of a collection, or the bytes of a string
   expires_at_ms?: number | string;
   exists?: false;
@@ -56,11 +56,12 @@ export class Key {
   }
 
   get exists(): boolean {
-    return this.entry.exists !== false;
+    return this.entry.exists !== false && this.entry.type !== 'budget';
   }
 
   get type(): KeyType {
-    return this.entry.type ?? 'counter';
+    const { type = 'counter' } = this.entry;
+    return type === 'budget' ? 'counter' : type;
   }
 
   get isNumber(): boolean {

@@ -54,7 +54,7 @@ function emptyText(): string {
   if (rows.size > 0) return '';
   if (catalog.isLoading) return 'Searching …';
   if (catalog.omitted > 0) return '';
-  if (sort === 'rejections') return 'No rate limit or bound has rejected a request for these keys in the last minute.';
+  if (sort === 'rejections') return 'No request for these keys or budgets was rejected in the last minute.';
   const [text, keys] = [shown({ name: filter }), type === 'all' ? 'keys' : 'keys of this type'];
   if (isPattern(filter)) return `No ${keys} match the pattern "${text}".`;
   if (text) return `No ${keys} match the prefix "${text}". To search anywhere in the name, type *${text}*`;

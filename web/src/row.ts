@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-/* row: one key in the list. Its only control opens the detail below it. */
+/* row: one key in the list. Its only control opens the detail below it, or a budget on the Budgets page. */
+import { literal } from './catalog';
 import { Detail } from './detail';
 import { make, setText } from './dom';
 import { TYPE_NAMES, type Key } from './key';
 import { decimal, duration, grouped } from './numbers';
 import type { Ranked } from './ranking';
 import { readMonth } from './totals';
+import { changeView } from './view';
 import { nodeTime } from './wire';
 
 const MONTH_REFRESH_MS = 10_000;
@@ -20,10 +22,11 @@ export class Row {
   private readonly rate = make('td', { class: 'number rate' });
   private readonly ttl = make('td', { class: 'number ttl', 'data-label': 'TTL' });
   private detail: Detail | undefined;
+  private figures: Ranked | undefined;
   private monthDueAt = 0;
 
   constructor(private readonly key: Key, private readonly onToggle: (opens: boolean) => void) {
-    const click = (): void => onToggle(!this.isOpen);
+    const click = (): void => (this.isBudget ? this.showBudget() : onToggle(!this.isOpen));
     this.opener = make('button', { type: 'button', 'aria-expanded': 'false', click }, make('bdi', {}, key.label));
     const value = make('td', { class: 'number value' }, this.value);
     this.element = make('tr', {}, make('th', { scope: 'row' }, this.opener),
@@ -41,6 +44,7 @@ export class Row {
   /** This may change `elements`. */
   update(figures: Ranked | undefined, isOpen: boolean): void {
     const { key } = this;
+    this.figures = figures;
     setText(this.requests, figures?.requests ? grouped(figures.requests) : '');
     setText(this.rejections, figures?.rejections ? grouped(figures.rejections) : '');
     this.opener.setAttribute('aria-expanded', String(isOpen));
@@ -67,12 +71,24 @@ export class Row {
     this.showState();
   }
 
+  private get isBudget(): boolean {
+    return !this.key.exists && this.figures?.type === 'budget';
+  }
+
+  private showBudget(): void {
+    const { entry, label } = this.key;
+    changeView({ show: 'budgets', budgets: literal(entry.name ?? ''), budget: label, budget_page: '1' });
+  }
+
   private showState(): void {
-    const { key } = this;
-    this.element.classList.toggle('gone', !key.exists);
+    const { key, isBudget } = this;
+    // The node does not record what rejected a request, and a budget that was never created rejects too.
+    const absence = isBudget ? '' : this.figures?.rejections ? 'no such key or budget' : 'does not exist';
+    const type = `${TYPE_NAMES[key.type]}${key.type === 'meter' ? ', this month' : ''}`;
+    this.element.classList.toggle('gone', !key.exists && !isBudget);
     this.value.className = key.exists && key.type === 'string' ? 'text' : '';
-    setText(this.type, key.exists ? `${TYPE_NAMES[key.type]}${key.type === 'meter' ? ', this month' : ''}` : '');
-    setText(this.value, key.exists ? key.summary : key.reportedAt ? 'does not exist' : '');
+    setText(this.type, key.exists ? type : isBudget ? 'budget' : '');
+    setText(this.value, key.exists ? key.summary : key.reportedAt ? absence : '');
     setText(this.rate, key.rate === 0 ? '' : `${key.rate > 0 ? '+' : ''}${decimal(key.rate)}/s`);
     setText(this.ttl, key.expiresAt === Infinity ? '' : duration(Math.max(0, key.expiresAt - nodeTime())));
     this.detail?.update();
