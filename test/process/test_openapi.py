@@ -8,7 +8,7 @@ import jsonschema
 import pytest
 
 from cluster import Cluster, Node, wait_mesh
-from contract import DOCUMENT, Contract
+from contract import DOCUMENT, Contract, resolve
 from http_client import Http
 from npm_clients import run_node_js
 from power import PoweredNode
@@ -69,6 +69,26 @@ def test_validator_accepts_it(contract, tmp_path):
     for schema in contract.document["components"]["schemas"].values():
         jsonschema.Draft202012Validator.check_schema(schema)
     assert json.loads(run_node_js(tmp_path, "openapi.js", str(DOCUMENT))) == {"valid": True}
+
+
+def objects_in(value):
+    if isinstance(value, dict):
+        yield value
+        value = list(value.values())
+    if isinstance(value, list):
+        for item in value:
+            yield from objects_in(item)
+
+
+def test_generated_clients_get_wide_numbers_and_optional_properties(contract):
+    """Generators take a number without a format for 32 bits, and a property with a default for a required one."""
+    for schema in objects_in(resolve(contract.document, contract.document)):
+        if "integer" in schema.get("type", ()) and "enum" not in schema:
+            assert schema.get("format") == "int64" or schema.get("maximum", MAX) < 2 ** 31, schema
+        if schema.get("type") == "number":
+            assert schema.get("format") == "double", schema
+        for name, field in schema.get("properties", {}).items():
+            assert "default" not in field, name
 
 
 # --- every promise is kept somewhere
@@ -138,9 +158,27 @@ def ask_budget_steps(http: Http, query: str, **headers: str) -> list[int]:
     return [http.post(f"/v1/budgets/b/{step}?{query}", body, **headers).status for step, body in BUDGET_STEPS.items()]
 
 
-def ask_about_a_budget(http: Http, query: str, headers: dict[str, str] | None = None) -> list[int]:
+def ask_about_a_budget(http: Http, query: str) -> list[int]:
     requests = ("PUT", "b", ALLOWANCE), ("GET", "b", None), ("GET", "b/history", None), ("DELETE", "b", None)
-    return [http(method, f"/v1/budgets/{path}?{query}", body, headers).status for method, path, body in requests]
+    return [http(method, f"/v1/budgets/{path}?{query}", body).status for method, path, body in requests]
+
+
+def ask_to_revoke(http: Http, query: str, **headers: str) -> int:
+    return http.post(f"/v1/budgets/b/revoke?{query}", {"id": "pay"}, **headers).status
+
+
+def ask_about_admission(http: Http) -> None:
+    """Also provokes the fields of a scheduled plan and of carried credit."""
+    path, hold = "/v1/budgets/plan", {"ttl_ms": 600_000}
+    assert http("PUT", path, ALLOWANCE).status == 200
+    for number, (step, fields) in enumerate((
+            ("reserve", {**hold, "max_holds": 1}),
+            ("reserve", {**hold, "limits": [{"name": "holds", "limit": 1, "window": "1d"}]}),
+            ("charge", {"limits": [{"name_base64": "/w==", "limit": 1, "window": "1d"}]}))):
+        for status in 200, 429:
+            assert http.post(f"{path}/{step}", {"id": f"{number}-{status}", "amount": 1, **fields}).status == status
+    assert "carried" in http("PUT", path, {**ALLOWANCE, "allowance": 0}).json
+    assert "next_start" in http("PUT", path, {"allowance": 1, "period": "year", "start": "2999-01-01"}).json
 
 
 def ask_about_budgets(http: Http) -> None:
@@ -155,7 +193,11 @@ def ask_about_budgets(http: Http) -> None:
     for step in "reserve", "charge":
         assert http.post(f"/v1/budgets/empty/{step}", BUDGET_STEPS[step]).status == 402
     assert [http.get(f"/v1/budgets?db={db}").status for db in (9, 16)] == [200, 400]
-    assert ask_about_a_budget(http, "db=9", {"If-Match": "*"}) == [412, 200, 200, 412]
+    ask_about_admission(http)
+    assert [ask_to_revoke(http, f"db={db}") for db in (9, 8, 10, 16)] == [200, 404, 409, 400]
+    assert ask_to_revoke(http, "db=9", If_Match='"x"') == 412
+    for method, body in ("PUT", ALLOWANCE), ("DELETE", None):
+        assert http(method, "/v1/budgets/b?db=9", body, {"If-None-Match": "*"}).status == 412
     for db, status in (9, 200), (10, 409), (16, 400):
         assert ask_about_a_budget(http, f"db={db}") == [status] * 4
     assert http("DELETE", "/v1/budgets/b?db=9").status == 404
@@ -247,7 +289,7 @@ def ask_without_room(cluster: Cluster, contract: Contract) -> None:
     gone.kill()
     eventually(lambda: node.members()[gone.id]["state"] == "down", 10)
     assert ask_budget_steps(http, "") + ask_about_a_budget(http, "") == [503] * 11
-    assert http.get("/v1/budgets").status == 503
+    assert http.get("/v1/budgets").status == ask_to_revoke(http, "") == 503
     for step in "topup", "reserve":
         assert http.post(f"/v1/budgets/b/{step}?consistency=local", BUDGET_STEPS[step]).status == 200
     assert http.post("/v1/budgets/b/settle?consistency=local", {"id": "cost", "amount": 1}).status == 200
