@@ -114,7 +114,7 @@ MANUAL_WORDS_LIMIT = 20_000  # as `wc -w` counts them
 
 # --- Files.
 
-SKIPPED_FOLDERS = {".git", "build", "node_modules", "__pycache__", ".pytest_cache", ".hypothesis"}
+SKIPPED_FOLDERS = {".git", "build", "generated", "node_modules", "__pycache__", ".pytest_cache", ".hypothesis"}
 CODE_SUFFIXES = {".c", ".h", ".py", ".sh", ".js", ".ts", ".css", ".html"}
 MADE = {"src/http/routes/dashboard.html"}  # of what is in web/, and read by nobody; test_web.py holds it against that
 CODE_NAMES = {"dev", "meson.build", "meson_options.txt", ".ci/run"}

@@ -14,7 +14,7 @@ from typing import Iterator
 FLAKE8 = [sys.executable, "-m", "flake8", "--isolated", "--max-line-length=120"]
 MYPY = [sys.executable, "-m", "mypy", "--disallow-untyped-defs", "--follow-imports=silent", "--ignore-missing-imports",
         "--disable-error-code=import", "--scripts-are-modules", "--no-error-summary", "--cache-dir=build/mypy"]
-SKIPPED_FOLDERS = re.compile(r"build|fuzz/corpus|(.*/)?(node_modules|__pycache__|\.git|\.hypothesis|\.?venv)")
+SKIPPED_FOLDERS = re.compile(r"build|fuzz/corpus|(.*/)?(generated|node_modules|__pycache__|\.git|\.hypothesis|\.?venv)")
 
 
 def source_files() -> Iterator[Path]:

@@ -65,7 +65,7 @@ def needs_module(name: str) -> ModuleType:
 
 
 def needs_npm(name: str) -> Path:
-    """Returns the node_modules folder of `clients` or `web`."""
+    """Returns the node_modules folder of `clients`, `web` or `example-LANGUAGE`."""
     install(f"npm-{name}")
     modules = ROOT / "build" / name / "node_modules"
     return modules if modules.exists() else missing(f"{modules} is missing; ./dev setup --test fetches it from npm")

@@ -1,53 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the examples in docs/guides against three nodes and compares their output with the page.
-
-A `pycon` block is a doctest, and a `console` block has `$ command` lines, each followed by its output. Blocks run in
-page order and share their variables. In expected output, `...` matches any text.
-"""
-import doctest
-import os
+"""Runs the examples in docs/guides against three nodes and compares their output with the page."""
 import re
 import shutil
-import subprocess
 from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from cluster import QUIPU, ROOT, clean_environment, wait_counts
+from cluster import ROOT, wait_counts
 from programs import needs, needs_module
+from support.guides import PAID_API, run_examples, shell
 from support.voters import available, wait_probes, wait_state, wait_voters
 from waiting import eventually
 
 TWO_REGIONS = ROOT / "docs" / "guides" / "two-regions.md"  # starts its own nodes
-GUIDES = sorted(set(TWO_REGIONS.parent.glob("*.md")) - {TWO_REGIONS}) + [ROOT / "README.md"]
-BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-
-
-def shell(command, node):
-    variables = {"no_proxy": "*", "NODE_ID": node.id, "PATH": f"{QUIPU.parent}:{os.environ['PATH']}"}
-    print(subprocess.run(["bash", "-ec", command], check=True, stdout=subprocess.PIPE, text=True, timeout=60,
-                         env=clean_environment(variables), cwd=node.cluster.folder).stdout.rstrip("\n"))
-
-
-def as_doctest(block):
-    """Replaces the fences with empty lines, so that failures have the page's line numbers."""
-    language, body = block.groups()
-    assert language in ("pycon", "console", "sh"), f"cannot run a '{language}' block; use pycon, console or sh"
-    if language == "console":
-        body = re.sub(r"^\$ (.*)", lambda line: f">>> shell({line[1]!r})", body, flags=re.MULTILINE)
-    if language == "sh":  # shows no output, so the commands only have to succeed
-        body = re.sub(r".+", lambda line: f">>> shell({'exec >&2; ' + line[0]!r})\n<BLANKLINE>", body)
-    return f"\n{body}"
-
-
-def run_examples(guide, text, run_command):
-    """Returns how many there are."""
-    examples = doctest.DocTestParser().get_doctest(BLOCK.sub(as_doctest, text), {"shell": run_command}, guide.stem,
-                                                   str(guide), 0)
-    report = []
-    result = doctest.DocTestRunner(verbose=False, optionflags=doctest.ELLIPSIS).run(examples, out=report.append)
-    assert result.failed == 0, "".join(report)
-    return result.attempted
+GUIDES = sorted(set(TWO_REGIONS.parent.glob("*.md")) - {TWO_REGIONS, PAID_API})
+GUIDES += [ROOT / "README.md", ROOT / "docs" / "reference" / "recipes.md"]
 
 
 @pytest.mark.parametrize("guide", GUIDES, ids=lambda path: path.stem)
