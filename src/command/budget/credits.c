@@ -225,6 +225,13 @@ static struct past_period begin_period(struct credits *t, struct span_ms period,
     return past.spent > 0 && past.start_ms > 0 ? past : (struct past_period){ 0 };
 }
 
+struct jump_origin credits_jump_origin(const struct credits *t)
+{
+    const struct grant *current = credits_current_period(t);
+    return (struct jump_origin){ t->period_start_ms, current->end_ms,
+                                 t->covered + carried_sum(&t->carried) - current->used };
+}
+
 /* Rules (5) and (6). A jump forward to a new period is left to the renewal. */
 static struct past_period follow_jump(struct credits *t, int64_t now_ms, const struct time_zone *zone)
 {
@@ -234,10 +241,9 @@ static struct past_period follow_jump(struct credits *t, int64_t now_ms, const s
     const bool is_back = period.end_ms < period_at(&t->allowance, zone, t->period_start_ms).start_ms;
     if (!is_back && period.start_ms <= current->end_ms) return (struct past_period){ 0 };
     const struct jump_origin origin = t->origin;
-    const decimal covered = t->covered + carried_sum(&t->carried);
-    t->origin = (struct jump_origin){ t->period_start_ms, current->end_ms, covered - current->used };
+    t->origin = credits_jump_origin(t);
     if (now_ms >= origin.start_ms && now_ms < origin.end_ms)
-        return begin_period(t, period, covered - origin.covered_base);
+        return begin_period(t, period, t->covered + carried_sum(&t->carried) - origin.covered_base);
     return is_back ? begin_period(t, period, 0) : (struct past_period){ 0 };
 }
 

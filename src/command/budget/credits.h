@@ -116,6 +116,8 @@ MUST_USE enum err credits_set_allowance(struct credits *t, const struct allowanc
 decimal credits_balance(const struct credits *t, decimal lasting);
 /* Also true without an allowance. credits_advance then needs no zone. */
 bool credits_are_in_period(const struct credits *t, int64_t now_ms);
+/* For a jump out of the current period, which must exist. */
+struct jump_origin credits_jump_origin(const struct credits *t);
 /* NULL without an allowance. */
 struct grant *credits_current_period(const struct credits *t);
 

@@ -66,7 +66,7 @@ void plan_store(struct terms *t)
 
 /* --- Advancing --- */
 
-/* False if the node lacks the zone. Of two jumps in one step, the first has the origin. */
+/* False if the node lacks the zone. */
 static bool advance_to(struct terms *t, int64_t ms, decimal lasting)
 {
     struct credits *credits = &t->credits;
@@ -78,7 +78,6 @@ static bool advance_to(struct terms *t, int64_t ms, decimal lasting)
     const bool has_zone = is_in_period || load_zone(t->run, credits->allowance.zone, true, &file, &zone);
     const struct past_period past = has_zone ? credits_advance(credits, ms, &zone, lasting) : t->past;
     if (past.end_ms > 0) t->past = past;
-    if (t->has_jumped) credits->origin = origin;
     t->have_changed = true;
     t->has_jumped |= memcmp(&origin, &credits->origin, sizeof origin) != 0;
     buffer_release(&file);
@@ -96,27 +95,41 @@ static void switch_allowance(struct terms *t)
     set_stage(t, t->plan.stage == PLAN_SCHEDULED ? PLAN_SWITCHED : PLAN_SCHEDULED);
 }
 
+/* The time may pass periods of both allowances, which counts as one jump. */
+static void advance_over_switch(struct terms *t, decimal lasting)
+{
+    struct credits *credits = &t->credits;
+    const struct jump_origin stored = credits->origin, left = credits_jump_origin(credits);
+    if (!advance_to(t, t->plan.switch_ms - 1, lasting)) return;
+    credits->origin = stored;
+    switch_allowance(t);
+    if (!advance_to(t, t->run->now_ms, lasting) || credits->period_start_ms <= left.end_ms) return;
+    credits->origin = left;
+    t->has_jumped = true;
+}
+
+/* Release 0.7.0 or another region has renewed the former allowance, so the period keeps its spending. */
+static void switch_late(struct terms *t, decimal lasting)
+{
+    const struct allowance former = t->credits.allowance;
+    if (!advance_to(t, t->run->now_ms, lasting)) return;
+    apply_allowance(t, &t->plan.other);
+    if (allowance_equal(&former, &t->credits.allowance)) return; /* the node lacks the zone */
+    t->credits.allowance = former;
+    switch_allowance(t);
+}
+
 void plan_advance(struct terms *t, decimal lasting)
 {
     const int64_t now_ms = t->run->now_ms, switch_ms = t->plan.switch_ms;
-    if (t->plan.stage == PLAN_SWITCHED && now_ms < switch_ms) {
-        switch_allowance(t);
-        (void)advance_to(t, now_ms, lasting);
-        if (t->credits.period_start_ms >= switch_ms) switch_allowance(t); /* rule (5) of credits.h */
+    if (t->plan.stage == PLAN_SCHEDULED && now_ms >= switch_ms) {
+        (t->credits.period_start_ms < switch_ms ? advance_over_switch : switch_late)(t, lasting);
         return;
     }
-    if (t->plan.stage == PLAN_SCHEDULED && now_ms >= switch_ms) {
-        const bool was_renewed = t->credits.period_start_ms >= switch_ms; /* by release 0.7.0 or another region */
-        if (!advance_to(t, was_renewed ? now_ms : switch_ms - 1, lasting)) return;
-        const struct allowance next = t->plan.other;
-        switch_allowance(t);
-        if (was_renewed) {
-            t->credits.allowance = t->plan.other;
-            apply_allowance(t, &next);
-            t->plan.has_switched = allowance_equal(&next, &t->credits.allowance);
-        }
-    }
+    const bool is_back = t->plan.stage == PLAN_SWITCHED && now_ms < switch_ms;
+    if (is_back) switch_allowance(t);
     (void)advance_to(t, now_ms, lasting);
+    if (is_back && t->credits.period_start_ms >= switch_ms) switch_allowance(t); /* rule (5) of credits.h */
 }
 
 /* --- Setting --- */
