@@ -32,6 +32,20 @@
     X(BUDGET, "a step on budgets has the reply of the reference's model, which conserves credit")                      \
     X(BUDGET_UNKNOWN, "... also a step that took effect without an acknowledgement")                                   \
     X(BUDGET_PERIOD, "... and the first step after a period's end")                                                    \
+    X(BUDGET_METERED, "a step's meters record its amount once, in its minute")                                         \
+    X(BUDGET_LIMITED, "a step that a limit refuses has used nothing")                                                  \
+    X(BUDGET_BUSY, "... nor has one that max_holds refuses")                                                           \
+    X(BUDGET_INVALID, "... nor one with an invalid limit or meter")                                                    \
+    X(BUDGET_RESENT, "a full limit does not refuse a resent step")                                                     \
+    X(BUDGET_CARRIED, "credit that has ended pays for the holds that were open then")                                  \
+    X(BUDGET_CROWDED, "... also for more than 64 holds")                                                               \
+    X(BUDGET_LOWERED, "... and after the allowance was lowered")                                                       \
+    X(BUDGET_SCHEDULED, "a plan runs until the start of the next")                                                     \
+    X(BUDGET_CANCELLED, "... unless that is replaced or cancelled")                                                    \
+    X(BUDGET_REVOKED, "a revocation takes what is left of its top-up")                                                 \
+    X(BUDGET_CAP, "a lower cap does not take back what the cap has paid")                                              \
+    X(BUDGET_LATE, "a hold that spans the end of its credit is settled below strict")                                  \
+    X(BUDGET_DUPLICATE, "a duplicate that is corrected in a later period counts as if it had never existed")           \
     X(BUDGET_MINORITY, "a cost that is settled several times, also below strict, counts once")                         \
     X(BUDGET_FORGETS, "the records of requests are freed without traffic")                                             \
     X(LIMIT_ADMISSION, "under exact and strict, a rate limit admits no more than its bound")                           \

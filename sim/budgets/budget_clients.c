@@ -3,12 +3,10 @@
 
 #include "command/counter.h"
 #include "node/context.h"
-#include "node/meters.h"
 #include "sim/budgets/budget_model.h"
 #include "sim/budgets/minority.h"
 #include "sim/world/world.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #define LINK_KEY STRICT_KEY_PREFIX "latest step"
@@ -61,8 +59,9 @@ struct budget_clients {
     uint32_t requests_count, requests_cap;
     struct logged_step *steps;
     uint32_t steps_count, steps_cap;
-    uint32_t deleted_by[MODEL_BUDGETS]; /* the latest step that may have */
-    int64_t latest_ms, granted_ms;      /* when a step last ran, and a top-up with a TTL */
+    uint32_t deleted_by[MODEL_BUDGETS];     /* the latest step that may have */
+    int64_t latest_ms, granted_ms;          /* when a step last ran, and a top-up with a TTL */
+    struct model_plan plans[MODEL_BUDGETS]; /* the latest that was drawn with a start in the past */
     struct minority minority;
     uint32_t minority_checked; /* its requests */
 
@@ -110,7 +109,43 @@ static struct budget_step_sent draw_budgets(struct sim *s, enum budget_action ac
     if (budget_steps[action].names == NAMES_SEVERAL) step.count += sim_random(s, 1) * sim_random(s, MODEL_BUDGETS - 1);
     for (uint32_t i = 0; i < step.count; i++) step.budgets[i] = (first + i * stride) % MODEL_BUDGETS;
     step.page_rows = action == BUDGET_LIST ? 1 + sim_random(s, MODEL_BUDGETS) : 4u << sim_random(s, 7);
+    step.reads_usage = action != BUDGET_DELETE;
     return step;
+}
+
+static struct model_cap draw_cap(const struct budget_clients *c)
+{
+    struct sim *s = c->sim;
+    if (!c->has_caps || sim_random(s, 3) == 0) return (struct model_cap){ 0 };
+    return (struct model_cap){ true, DECIMAL_ONE * 10 * (sim_random(s, 3) == 0 ? sim_random(s, 6) : 3) };
+}
+
+/* Each attempt has other limits. The meter of each budget gets the step's amount. */
+static void draw_usage(const struct budget_clients *c, struct budget_step_sent *step)
+{
+    struct sim *s = c->sim;
+    const struct budget_step *kind = &budget_steps[step->action];
+    step->limits_count = kind->has_limits && (!c->hoards || sim_random(s, 3) == 0) ? sim_random(s, STEP_LIMITS) : 0;
+    for (uint32_t i = 0; i < step->limits_count; i++) {
+        step->limit_costs[i] = sim_random(s, 2 + 2 * i);
+        if (step->action == BUDGET_SETTLE && sim_random(s, 2) == 0) step->limit_costs[i] *= -1;
+    }
+    step->max_holds = kind->has_max_holds && sim_random(s, 5) == 0 ? 1 + sim_random(s, c->hoards ? 127 : 7) : 0;
+    step->meters_count = kind->has_meters ? step->count : 0;
+    step->metered = step->amount;
+}
+
+/* Differences between the attempts of a step. */
+static void draw_variation(struct sim *s, struct budget_step_sent *step)
+{
+    const struct budget_step *kind = &budget_steps[step->action];
+    const enum step_flaw flaw = (enum step_flaw)(1 + sim_random(s, FLAW_KINDS - 2));
+    const uint32_t variation = sim_random(s, 31);
+    step->limit_flaw = kind->has_limits && variation == 0 ? flaw : FLAW_NONE;
+    step->meter_flaw = kind->has_meters && variation == 1 ? flaw : FLAW_NONE;
+    if (variation == 2) step->meters_count /= 2;
+    if (variation == 3) step->metered += QUARTER;
+    step->reverses_meters = sim_random(s, 1) == 0;
 }
 
 static struct budget_step_sent draw_request(struct budget_clients *c, enum budget_action action)
@@ -120,24 +155,39 @@ static struct budget_step_sent draw_request(struct budget_clients *c, enum budge
     step.request = ++c->requests_count;
     step.amount =
         action == BUDGET_RESERVE && c->hoards ? QUARTER * (sim_random(s, 7) == 0) : QUARTER * sim_random(s, 16);
-    if (c->has_caps && sim_random(s, 3) > 0) step.cap = DECIMAL_ONE * (sim_random(s, 15) == 0 ? 10 : 30);
+    step.cap = draw_cap(c);
     if (action == BUDGET_RESERVE) step.ttl_ms = 1 + sim_random(s, c->hold_ms_max);
     if (action == BUDGET_TOPUP && sim_random(s, 1) == 0) step.ttl_ms = 1 + sim_random(s, GRANT_TTL_MS_MAX);
     if (action == BUDGET_TOPUP) step.amount *= step.ttl_ms == 0 && sim_random(s, 4) == 0 ? -2 : 3;
+    draw_usage(c, &step);
     c->requests = sim_grow(c->requests, &c->requests_cap, step.request, sizeof *c->requests);
     c->requests[step.request] =
         (struct client_request){ .first = step, .cost = QUARTER * sim_random(s, 24), .steps_before = c->steps_count };
     return step;
 }
 
-/* The current period mostly ends within seconds. Now and then it is the first one that begins then. */
-static struct budget_step_sent draw_allowance(struct sim *s)
+/* The current period mostly ends within seconds, or the plan starts then. Some steps repeat the current plan. */
+static struct budget_step_sent draw_allowance(struct budget_clients *c)
 {
     static const int64_t periods_ms[] = { HOUR_MS, DAY_MS, 7 * DAY_MS };
+    struct sim *s = c->sim;
     struct budget_step_sent step = draw_budgets(s, BUDGET_SET);
-    step.plan = (struct model_plan){ DECIMAL_ONE * 5 * sim_random(s, 6), .period_ms = periods_ms[sim_random(s, 2)] };
+    struct model_plan *current = &c->plans[step.budgets[0]];
+    step.plan = *current;
+    if (current->period_ms > 0 && sim_random(s, 7) == 0) return step;
+    step.plan.amount = DECIMAL_ONE * 5 * sim_random(s, 6) << sim_random(s, 2);
+    step.plan.period_ms = periods_ms[sim_random(s, 2)];
     step.plan.start_ms = (int64_t)(sim_true_ms(s) + sim_random(s, 3000));
-    step.plan.start_ms -= step.plan.period_ms * sim_random(s, 7);
+    if (sim_random(s, 2) == 0) return step;
+    step.plan.start_ms -= step.plan.period_ms * (1 + sim_random(s, 6));
+    *current = step.plan;
+    return step;
+}
+
+static struct budget_step_sent draw_read(const struct budget_clients *c)
+{
+    struct budget_step_sent step = draw_budgets(c->sim, BUDGET_GET);
+    if (sim_random(c->sim, 1) == 0) step.cap = (struct model_cap){ true, draw_cap(c).amount };
     return step;
 }
 
@@ -158,10 +208,22 @@ static struct budget_step_sent draw_sequel(struct budget_clients *c)
     struct budget_step_sent step = q->first;
     if (step.action == BUDGET_CHARGE && sim_random(s, 3) == 0) step.action = BUDGET_REFUND;
     if (step.action == BUDGET_RESERVE) step.action = actions[sim_random(s, sizeof actions / sizeof *actions - 1)];
+    if (step.action != q->first.action) step.amount = step.action == BUDGET_SETTLE ? q->cost : q->cost / 2;
+    draw_usage(c, &step);
     if (step.action == q->first.action) return step;
-    step.amount = step.action == BUDGET_SETTLE ? q->cost : q->cost / 2;
     step.ttl_ms = step.action == BUDGET_RENEW ? 1 + sim_random(s, c->hold_ms_max) : 0;
     if (step.action != BUDGET_REFUND && q->was_held && sim_random(s, 1) == 0) step.count = 1;
+    return step;
+}
+
+/* Of a recent top-up, in some of its budgets. */
+static struct budget_step_sent draw_revocation(struct budget_clients *c)
+{
+    const struct client_request *q = &c->requests[draw_recent(c->sim, c->requests_count)];
+    while (q > &c->requests[1] && q->first.action != BUDGET_TOPUP) q--;
+    struct budget_step_sent step = q->first.action == BUDGET_TOPUP ? q->first : draw_request(c, BUDGET_TOPUP);
+    step.action = BUDGET_REVOKE;
+    step.count = 1 + sim_random(c->sim, step.count - 1);
     return step;
 }
 
@@ -176,12 +238,13 @@ static struct budget_step_sent draw_step(struct budget_clients *c)
     const uint32_t percent = sim_random(s, 99);
     if (percent < 20 || c->requests_count == 0 || (c->hoards && sim_random(s, 3) > 0))
         return draw_request(c, BUDGET_RESERVE);
-    if (percent < 58) return draw_sequel(c);
+    if (percent < 55) return draw_sequel(c);
+    if (percent < 58) return draw_revocation(c);
     if (percent < 68) return draw_request(c, BUDGET_CHARGE);
     if (percent < 76) return draw_request(c, BUDGET_TOPUP);
     if (percent < 78) return draw_request(c, BUDGET_REFUND);
-    if (percent < 82) return draw_allowance(s);
-    if (percent < 90 || c->steps_count == 0) return draw_budgets(s, BUDGET_GET);
+    if (percent < 82) return draw_allowance(c);
+    if (percent < 90 || c->steps_count == 0) return draw_read(c);
     if (percent < 91) return draw_budgets(s, sim_random(s, 1) == 0 ? BUDGET_LIST : BUDGET_HISTORY);
     if (percent < 92 && c->deletes && sim_random(s, 1) == 0) return draw_budgets(s, BUDGET_DELETE);
     struct budget_step_sent again = c->steps[draw_recent(s, c->steps_count)].sent;
@@ -202,6 +265,7 @@ static bool is_defined(const struct budget_clients *c, const struct budget_step_
         if (c->deleted_by[q->first.budgets[i]] > q->steps_before) return false;
     }
     if (step->action == BUDGET_TOPUP) return step->ttl_ms == 0 || now_ms >= c->granted_ms + GRANT_PAUSE_MS;
+    if (step->action == BUDGET_REVOKE) return true;
     return q->first.action == BUDGET_REFUND || q->remembered_until_ms == 0 || now_ms < q->remembered_until_ms;
 }
 
@@ -299,13 +363,11 @@ static void send_next(struct budget_clients *c, uint32_t node, struct budget_cli
     } else if (!c->has_minority || sim_random(s, client->is_cut_off ? 1 : 3) > 0 ||
                !minority_draw(&c->minority, s, client->is_cut_off, &client->step)) {
         client->step = draw_step(c);
+        draw_variation(s, &client->step);
     }
-    if (!sim_session_is_open(&client->session)) sim_session_open(&client->session, s, node);
-    client->session.service.budget_id_retention_ms = c->retention_ms;
     client->stage = CLIENT_WAITING;
-    (void)sim_session_send(&client->session,
-                           (struct request_profile){ client->step.level, USES_ALL_VALUES,
-                                                     .writes = budget_steps[client->step.action].writes });
+    budget_step_send(&client->session, s, node, &client->step);
+    client->session.service.budget_id_retention_ms = c->retention_ms;
 }
 
 /* The node may crash in any stage. */
@@ -371,17 +433,7 @@ static void check_step(struct budget_clients *c, uint32_t number)
         oracle_fail(s, step->node, "STRICT", "budget step %u follows step %u, and not %u", number, step->link, c->link);
     if (kind->writes) c->link = number;
     const uint32_t periods = c->model.budgets[0].credit.past_count;
-    char *expected = budget_model_apply(&c->model, &step->sent, step->now_ms);
-    if (s->tally->prints_trace)
-        printf("budget step %u at %lld: %s " REQUEST_ID_FORMAT " %g, ttl %lld: %s\n", number, (long long)step->now_ms,
-               kind->name, step->sent.request, (double)step->sent.amount / (double)DECIMAL_ONE,
-               (long long)step->sent.ttl_ms, step->reply);
-    if (expected && strcmp(expected, step->reply) != 0) {
-        fprintf(stderr, "expected: %s\nreturned: %s\n", expected, step->reply);
-        oracle_fail(s, step->node, "BUDGET", "the reply to step %u, %s, is not the reference's", number, kind->name);
-    }
-    free(expected);
-    s->tally->checks[CHECK_BUDGET]++;
+    budget_model_check(&c->model, s, step->node, &step->sent, step->now_ms, step->reply);
     s->tally->checks[CHECK_BUDGET_UNKNOWN] += !step->is_acknowledged;
     s->tally->checks[CHECK_BUDGET_PERIOD] += c->model.budgets[0].credit.past_count > periods;
 }
@@ -390,6 +442,7 @@ static void check_step(struct budget_clients *c, uint32_t number)
 static void check_steps(struct budget_clients *c)
 {
     uint32_t last = c->steps_count;
+    c->model.tally = c->sim->tally;
     while (last > c->checked && !c->steps[last].is_acknowledged) last--;
     for (uint32_t i = last; i > c->checked; i--) {
         struct logged_step *step = &c->steps[i];

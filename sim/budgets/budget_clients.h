@@ -5,7 +5,9 @@
  * In the turn of each step, its client reads a key that holds the number of the latest step that may have written, and
  * replaces it if this one may write. A turn takes effect whole or not at all, so these links tell which steps without
  * an acknowledgement took effect. Those and the acknowledged ones must form one chain, in which each reply is that of
- * budget_model.h. The time of each step must be true time, within the tolerance of wrong_clocks.h. */
+ * budget_model.h. The time of each step must be true time, within the tolerance of wrong_clocks.h.
+ *
+ * Steps name rate limits and meters, which the client reads in the same turn, also after a refusal or an error. */
 #ifndef QUIPU_SIM_BUDGETS_BUDGET_CLIENTS_H
 #define QUIPU_SIM_BUDGETS_BUDGET_CLIENTS_H
 

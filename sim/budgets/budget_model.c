@@ -1,12 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/budgets/budget_model.h"
 
+#include "command/budget/words.h"
+#include "sim/world/world.h"
+
+#include <stdio.h>
 #include <stdlib.h>
 
 struct model_amount {
     bool exists;
     decimal amount;
     int64_t at_ms, end_ms; /* end_ms: of a hold, or of a top-up with a TTL */
+    uint32_t meters_count;
+    decimal metered;
 };
 
 struct model_request {
@@ -14,7 +20,7 @@ struct model_request {
     struct model_amount reserved, cost;
     bool is_released;
     struct {
-        struct model_amount hold, topup, refund;
+        struct model_amount topup, refund, revoked;
     } in[MODEL_BUDGETS];
 };
 
@@ -31,19 +37,9 @@ struct spending {
 
 #define FOR_EACH_BUDGET(s, b) for (const uint32_t *b = (s)->budgets; b < (s)->budgets + (s)->count; b++)
 
-static decimal held_in(const struct budget_model *m, uint32_t budget)
+static struct credit_model *credit_of(const struct spending *s, uint32_t budget)
 {
-    decimal held = 0;
-    for (uint32_t i = 0; i < m->requests_cap; i++) {
-        const struct model_amount *hold = &m->requests[i].in[budget].hold;
-        if (hold->end_ms > m->budgets[budget].credit.now_ms) held += hold->amount;
-    }
-    return held;
-}
-
-static decimal available_in(const struct budget_model *m, uint32_t budget)
-{
-    return credit_model_left(&m->budgets[budget].credit) - held_in(m, budget);
+    return &s->model->budgets[budget].credit;
 }
 
 /* --- Steps with an id. Each returns whether its reply goes on with the available amounts. --- */
@@ -62,54 +58,85 @@ static bool succeed(struct spending *s, enum budget_state state)
 
 static bool fail(struct spending *s, const char *code)
 {
-    buffer_text(s->reply, code);
+    buffer_printf(s->reply, "%s ", code);
     return false;
 }
 
-static bool has_other_amount(const struct spending *s, const struct model_amount *earlier)
+/* A resend may leave out the meters. */
+static bool differs_from(const struct spending *s, const struct model_amount *earlier)
 {
-    return earlier->exists && earlier->amount != s->step->amount;
+    const struct budget_step_sent *step = s->step;
+    const bool has_other_meters = step->meters_count != earlier->meters_count || step->metered != earlier->metered;
+    return earlier->exists && (earlier->amount != step->amount || (step->meters_count > 0 && has_other_meters));
 }
 
 static struct model_amount amount_of(const struct spending *s)
 {
-    return (struct model_amount){ true, s->step->amount, s->now_ms, s->step->ttl_ms ? s->now_ms + s->step->ttl_ms : 0 };
+    const struct budget_step_sent *step = s->step;
+    return (struct model_amount){
+        true, step->amount, s->now_ms, step->ttl_ms ? s->now_ms + step->ttl_ms : 0, step->meters_count, step->metered
+    };
 }
 
 static bool is_held(const struct spending *s)
 {
-    return s->request->in[s->budgets[0]].hold.end_ms > s->now_ms;
+    return credit_model_find_hold(credit_of(s, s->budgets[0]), s->step->request) != NULL;
 }
 
-static bool is_refused(struct spending *s)
+static bool refuse(struct spending *s, enum budget_state state, uint32_t budget, decimal amount)
+{
+    (void)succeed(s, state);
+    add_available(s, budget, amount);
+    s->model->tally->checks[CHECK_BUDGET_BUSY] += state == BUDGET_IS_BUSY;
+    return false;
+}
+
+static bool admit(struct spending *s)
 {
     const struct budget_step_sent *step = s->step;
-    const struct budget_model before = *s->model;
     FOR_EACH_BUDGET(s, b)
     {
-        struct model_budget *budget = &s->model->budgets[*b];
-        if (step->cap > 0) {
-            credit_model_purchase(&budget->credit, step->cap - budget->cap);
-            budget->cap = step->cap;
-            budget->exists = true;
-        }
-        const decimal available = available_in(s->model, *b) - (step->cap > 0 || step->amount == 0 ? 0 : budget->cap);
-        if (available >= step->amount || is_held(s)) continue;
-        *s->model = before;
-        (void)succeed(s, BUDGET_IS_REFUSED);
-        add_available(s, *b, available);
-        return true;
+        const decimal offer = credit_model_offer(credit_of(s, *b), step->amount, step->cap);
+        if (offer < step->amount) return refuse(s, BUDGET_IS_REFUSED, *b, offer);
     }
-    return false;
+    const int64_t wait_ms = usage_model_wait_ms(&s->model->usage, step, s->now_ms);
+    if (wait_ms > 0 && !s->request->reserved.exists) {
+        (void)succeed(s, BUDGET_IS_LIMITED);
+        reply_add_amount(s->reply, "wait_ms", DECIMAL_ONE * wait_ms);
+        s->model->tally->checks[CHECK_BUDGET_LIMITED]++;
+        return false;
+    }
+    FOR_EACH_BUDGET(s, b)
+    {
+        const uint32_t holds = credit_of(s, *b)->holds_count;
+        if (step->max_holds > 0 && holds >= step->max_holds) return refuse(s, BUDGET_IS_BUSY, *b, DECIMAL_ONE * holds);
+    }
+    FOR_EACH_BUDGET(s, b) credit_model_admit(credit_of(s, *b), step->amount, step->cap);
+    return true;
+}
+
+/* When the step first takes effect. */
+static void count_usage(struct spending *s)
+{
+    const struct budget_step_sent *step = s->step;
+    usage_model_count(&s->model->usage, step, s->now_ms);
+    s->model->tally->checks[CHECK_BUDGET_METERED] += step->meters_count > 0;
+    for (uint32_t i = 0; step->action != BUDGET_RESERVE && i < MODEL_BUDGETS; i++) {
+        const decimal missing = (i < s->count ? step->amount : 0) - (i < step->meters_count ? step->metered : 0);
+        s->model->budgets[step->budgets[i]].unmetered += step->action == BUDGET_REFUND ? -missing : missing;
+    }
+}
+
+static void note_resend(const struct spending *s)
+{
+    s->model->tally->checks[CHECK_BUDGET_RESENT] += usage_model_wait_ms(&s->model->usage, s->step, s->now_ms) > 0;
 }
 
 static bool hold(struct spending *s)
 {
     FOR_EACH_BUDGET(s, b)
     {
-        struct model_amount *h = &s->request->in[*b].hold;
-        h->amount = s->request->reserved.amount;
-        if (h->end_ms < s->now_ms + s->step->ttl_ms) h->end_ms = s->now_ms + s->step->ttl_ms;
+        credit_model_hold(credit_of(s, *b), s->step->request, s->request->reserved.amount, s->now_ms + s->step->ttl_ms);
         s->model->budgets[*b].exists = true;
     }
     return succeed(s, BUDGET_IS_HELD);
@@ -128,9 +155,17 @@ static bool report_end(struct spending *s)
 static bool reserve(struct spending *s)
 {
     struct model_request *q = s->request;
-    if (has_other_amount(s, &q->reserved)) return fail(s, "IDREUSED");
+    if (differs_from(s, &q->reserved)) return fail(s, "IDREUSED");
     if (has_ended(q)) return report_end(s);
-    if (is_refused(s)) return false;
+    if (!is_held(s) && !admit(s)) return false;
+    FOR_EACH_BUDGET(s, b)
+    {
+        if (is_held(s) && s->step->cap.is_given) credit_model_resend_cap(credit_of(s, *b), s->step->cap.amount);
+    }
+    if (q->reserved.exists)
+        note_resend(s);
+    else
+        count_usage(s);
     q->reserved = amount_of(s);
     q->count = s->count;
     memcpy(q->budgets, s->budgets, s->count * sizeof *q->budgets);
@@ -145,7 +180,7 @@ static bool renew(struct spending *s)
 static bool release(struct spending *s)
 {
     s->request->is_released = true;
-    FOR_EACH_BUDGET(s, b) s->request->in[*b].hold.end_ms = 0;
+    FOR_EACH_BUDGET(s, b) credit_model_settle(credit_of(s, *b), s->step->request, 0);
     return report_end(s);
 }
 
@@ -154,28 +189,30 @@ static bool settle(struct spending *s)
 {
     struct model_request *q = s->request;
     const bool is_charge = s->step->action == BUDGET_CHARGE;
-    if (has_other_amount(s, &q->cost)) return fail(s, "IDREUSED");
-    if (is_charge && !q->cost.exists && is_refused(s)) return false;
+    const enum budget_state state = is_charge ? BUDGET_IS_CHARGED : BUDGET_IS_SETTLED;
+    if (differs_from(s, &q->cost)) return fail(s, "IDREUSED");
+    if (is_charge && q->cost.exists) note_resend(s);
+    if (q->cost.exists) return succeed(s, state);
+    if (is_charge && !admit(s)) return false;
     FOR_EACH_BUDGET(s, b)
     {
-        if (q->cost.exists) continue;
-        credit_model_pay(&s->model->budgets[*b].credit, s->step->amount);
+        credit_model_settle(credit_of(s, *b), s->step->request, s->step->amount);
         s->model->budgets[*b].exists = true;
-        q->in[*b].hold.end_ms = 0;
     }
+    count_usage(s);
     q->cost = amount_of(s);
-    return succeed(s, is_charge ? BUDGET_IS_CHARGED : BUDGET_IS_SETTLED);
+    return succeed(s, state);
 }
 
 static bool topup(struct spending *s)
 {
     const struct model_amount earlier = s->request->in[s->budgets[0]].topup, credit = amount_of(s);
-    if (has_other_amount(s, &earlier)) return fail(s, "IDREUSED");
+    if (differs_from(s, &earlier)) return fail(s, "IDREUSED");
     FOR_EACH_BUDGET(s, b)
     {
         struct model_budget *budget = &s->model->budgets[*b];
         if (earlier.exists) continue;
-        if (credit.end_ms > 0) credit_model_grant(&budget->credit, credit.amount, credit.end_ms);
+        if (credit.end_ms > 0) credit_model_grant(&budget->credit, s->step->request, credit.amount, credit.end_ms);
         if (credit.end_ms == 0) credit_model_purchase(&budget->credit, credit.amount);
         s->request->in[*b].topup = credit;
         budget->exists = true;
@@ -183,11 +220,27 @@ static bool topup(struct spending *s)
     return succeed(s, BUDGET_IS_CREDITED);
 }
 
+static bool revoke_topup(struct spending *s)
+{
+    struct model_request *q = s->request;
+    const struct model_amount credit = q->in[s->budgets[0]].topup;
+    if (!credit.exists) return fail(s, budget_state_name(BUDGET_IS_ABSENT));
+    FOR_EACH_BUDGET(s, b)
+    {
+        if (q->in[*b].revoked.exists) continue;
+        const decimal taken = credit.end_ms > 0 ? credit_model_revoke_grant(credit_of(s, *b), s->step->request)
+                                                : credit_model_revoke_purchase(credit_of(s, *b), credit.amount);
+        q->in[*b].revoked = (struct model_amount){ true, -taken, .at_ms = s->now_ms };
+        s->model->tally->checks[CHECK_BUDGET_REVOKED] += taken > 0;
+    }
+    return succeed(s, BUDGET_IS_REVOKED);
+}
+
 static bool refund(struct spending *s)
 {
     struct model_request *q = s->request;
     const struct model_amount earlier = q->in[s->budgets[0]].refund;
-    if (has_other_amount(s, &earlier)) return fail(s, "IDREUSED");
+    if (differs_from(s, &earlier)) return fail(s, "IDREUSED");
     if (earlier.exists) return succeed(s, BUDGET_IS_REFUNDED);
     if ((q->reserved.exists || has_ended(q)) && s->step->amount > q->cost.amount) return fail(s, "ERR");
     FOR_EACH_BUDGET(s, b)
@@ -200,14 +253,29 @@ static bool refund(struct spending *s)
         s->model->budgets[*b].exists = true;
         q->in[*b].refund = amount_of(s);
     }
+    count_usage(s);
     return succeed(s, BUDGET_IS_REFUNDED);
+}
+
+/* A resend does not open its meters, so one of the wrong type only makes them differ from the first attempt's. */
+static bool is_valid(struct spending *s)
+{
+    const struct budget_step_sent *step = s->step;
+    const struct model_request *q = s->request;
+    const bool is_resent = step->action == BUDGET_REFUND ? q->in[s->budgets[0]].refund.exists : q->cost.exists;
+    if (!step->limit_flaw && !step->meter_flaw) return true;
+    if (step->meter_flaw == FLAW_TYPE && is_resent) return fail(s, "IDREUSED");
+    if (step->limit_flaw) buffer_printf(s->reply, "limits[%u] ", step->limits_count);
+    if (step->meter_flaw) buffer_printf(s->reply, "meters[%u] ", step->meters_count);
+    s->model->tally->checks[CHECK_BUDGET_INVALID]++;
+    return false;
 }
 
 static void spend(struct budget_model *m, const struct budget_step_sent *step, int64_t now_ms, struct buffer *reply)
 {
     static bool (*const handlers[])(struct spending *) = {
         [BUDGET_RESERVE] = reserve, [BUDGET_RENEW] = renew, [BUDGET_RELEASE] = release, [BUDGET_SETTLE] = settle,
-        [BUDGET_CHARGE] = settle,   [BUDGET_TOPUP] = topup, [BUDGET_REFUND] = refund,
+        [BUDGET_CHARGE] = settle,   [BUDGET_TOPUP] = topup, [BUDGET_REFUND] = refund,   [BUDGET_REVOKE] = revoke_topup,
     };
     m->requests = sim_grow(m->requests, &m->requests_cap, step->request, sizeof *m->requests);
     struct model_request *q = &m->requests[step->request];
@@ -217,33 +285,43 @@ static void spend(struct budget_model *m, const struct budget_step_sent *step, i
         s.budgets = q->budgets;
         s.count = q->count;
     }
-    if (!handlers[step->action](&s)) return;
-    for (uint32_t i = 0; i < step->count; i++) add_available(&s, step->budgets[i], available_in(m, step->budgets[i]));
+    if (!is_valid(&s) || !handlers[step->action](&s)) return;
+    for (uint32_t i = 0; i < step->count; i++)
+        add_available(&s, step->budgets[i], credit_model_available(credit_of(&s, step->budgets[i])));
 }
 
 /* --- Reading and deleting --- */
 
-static void report_budget(const struct budget_model *m, uint32_t budget, struct buffer *reply)
+static void report_plan(const char *prefix, const struct model_plan *plan, struct buffer *reply)
+{
+    buffer_text(reply, prefix);
+    reply_add_amount(reply, "allowance", plan->amount);
+    buffer_printf(reply, "%speriod=%s %stz=UTC %sstart=%lld ", prefix, plan_period_name(plan), prefix, prefix,
+                  (long long)plan->start_ms);
+}
+
+static void report_budget(const struct budget_model *m, uint32_t budget, struct model_cap cap, struct buffer *reply)
 {
     const struct credit_model *credit = &m->budgets[budget].credit;
     buffer_printf(reply, "name=" BUDGET_NAME_FORMAT " ", budget);
     reply_add_amount(reply, "spent", credit->spent);
-    reply_add_amount(reply, "held", held_in(m, budget));
-    reply_add_amount(reply, "available", available_in(m, budget));
-    reply_add_amount(reply, "cap", m->budgets[budget].cap);
+    reply_add_amount(reply, "held", credit_model_held(credit));
+    reply_add_amount(reply, "available",
+                     cap.is_given ? credit_model_available_with(credit, cap.amount) : credit_model_available(credit));
+    reply_add_amount(reply, "cap", cap.is_given ? cap.amount : credit->cap);
     if (credit->plan.period_ms > 0) {
-        reply_add_amount(reply, "allowance", credit->plan.amount);
-        buffer_printf(reply, "period=%s tz=UTC start=%lld ", plan_period_name(&credit->plan),
-                      (long long)credit->plan.start_ms);
+        report_plan("", &credit->plan, reply);
         reply_add_amount(reply, "allowance_left", credit_model_grants_left(credit, true, NULL));
         reply_add_amount(reply, "period_spent", credit->period.spent);
         reply_add_time(reply, "period_start", credit->period.start_ms);
         reply_add_time(reply, "period_end", credit->period.end_ms);
     }
+    if (credit->next_plan.period_ms > 0) report_plan("next_", &credit->next_plan, reply);
     int64_t end_ms;
     const decimal expiring = credit_model_grants_left(credit, false, &end_ms);
     if (expiring > 0) reply_add_amount(reply, "expiring", expiring);
     reply_add_time(reply, "expires_at", end_ms);
+    if (credit->carries_count > 0) reply_add_amount(reply, "carried", credit_model_carried(credit));
     buffer_u8(reply, '\n');
 }
 
@@ -259,9 +337,11 @@ static void report_item(const char *type, uint32_t request, const struct model_a
 static void report_history(const struct budget_model *m, uint32_t budget, struct buffer *reply)
 {
     const struct credit_model *credit = &m->budgets[budget].credit;
+    for (const struct model_hold *h = credit->holds; h < credit->holds + credit->holds_count; h++)
+        report_item("hold", h->id, &(struct model_amount){ .amount = h->amount, .end_ms = h->end_ms }, reply);
     for (uint32_t i = 0; i < m->requests_cap; i++) {
         const struct model_request *q = &m->requests[i];
-        if (q->in[budget].hold.end_ms > credit->now_ms) report_item("hold", i, &q->in[budget].hold, reply);
+        if (q->in[budget].revoked.exists) report_item("revoke", i, &q->in[budget].revoked, reply);
         if (q->in[budget].topup.exists) report_item("topup", i, &q->in[budget].topup, reply);
         if (q->in[budget].refund.exists) report_item("refund", i, &q->in[budget].refund, reply);
     }
@@ -277,7 +357,7 @@ static void report_history(const struct budget_model *m, uint32_t budget, struct
 
 static void delete_budget(struct budget_model *m, uint32_t budget)
 {
-    m->budgets[budget] = (struct model_budget){ 0 };
+    m->budgets[budget] = (struct model_budget){ .unmetered = -m->usage.meters[budget].total };
     for (struct model_request *q = m->requests; q && q < m->requests + m->requests_cap; q++) {
         memset(&q->in[budget], 0, sizeof q->in[budget]);
         if (q->budgets[0] != budget) continue;
@@ -286,22 +366,34 @@ static void delete_budget(struct budget_model *m, uint32_t budget)
     }
 }
 
+static void check_budget(struct budget_model *m, uint32_t budget)
+{
+    struct model_budget *b = &m->budgets[budget];
+    uint64_t *checks = m->tally->checks;
+    REQUIRE(m->usage.meters[budget].total + b->unmetered == b->credit.spent);
+    checks[CHECK_BUDGET_CARRIED] += b->credit.events.carried_costs;
+    checks[CHECK_BUDGET_CROWDED] += b->credit.events.crowded_carries;
+    checks[CHECK_BUDGET_LOWERED] += b->credit.events.lowerings;
+    checks[CHECK_BUDGET_SCHEDULED] += b->credit.events.plan_starts;
+    checks[CHECK_BUDGET_CANCELLED] += b->credit.events.cancellations;
+    checks[CHECK_BUDGET_CAP] += b->credit.events.kept_caps;
+    b->credit.events = (struct model_events){ 0 };
+}
+
 char *budget_model_apply(struct budget_model *m, const struct budget_step_sent *step, int64_t now_ms)
 {
     struct buffer reply = { 0 };
     const uint32_t first = step->budgets[0];
     for (uint32_t i = 0; i < MODEL_BUDGETS; i++) {
         credit_model_advance(&m->budgets[i].credit, now_ms);
-        if (step->action == BUDGET_LIST && m->budgets[i].exists) report_budget(m, i, &reply);
+        if (step->action == BUDGET_LIST && m->budgets[i].exists) report_budget(m, i, step->cap, &reply);
     }
     if (step->request > 0) spend(m, step, now_ms, &reply);
-    const struct model_plan *old = &m->budgets[first].credit.plan, *plan = &step->plan;
-    if (step->action == BUDGET_SET &&
-        (plan->amount != old->amount || plan->start_ms != old->start_ms || plan->period_ms != old->period_ms)) {
+    if (step->action == BUDGET_SET) {
         credit_model_set_plan(&m->budgets[first].credit, step->plan);
         m->budgets[first].exists = true;
     }
-    if (step->action == BUDGET_SET || step->action == BUDGET_GET) report_budget(m, first, &reply);
+    if (step->action == BUDGET_SET || step->action == BUDGET_GET) report_budget(m, first, step->cap, &reply);
     if (step->action == BUDGET_HISTORY) report_history(m, first, &reply);
     if (step->action == BUDGET_DELETE) {
         const bool has_existed = m->budgets[first].exists;
@@ -309,10 +401,30 @@ char *budget_model_apply(struct budget_model *m, const struct budget_step_sent *
         if (!has_existed) return NULL; /* it may have remembered a release */
         buffer_text(&reply, "deleted ");
     }
+    for (uint32_t i = 0; i < MODEL_BUDGETS; i++) check_budget(m, i);
+    if (step->reads_usage) usage_model_report(&m->usage, step, now_ms, &reply);
     return reply_finish(&reply);
+}
+
+void budget_model_check(struct budget_model *m, struct sim *s, uint32_t node, const struct budget_step_sent *step,
+                        int64_t now_ms, const char *reply)
+{
+    const char *name = budget_steps[step->action].name;
+    char *expected = budget_model_apply(m, step, now_ms);
+    if (m->tally->prints_trace)
+        printf("budget step at %lld: %s " REQUEST_ID_FORMAT " %s, cap %s, ttl %lld: %s\n", (long long)now_ms, name,
+               step->request, word_of_amount(step->amount).text, word_of_amount(step->cap.amount).text,
+               (long long)step->ttl_ms, reply);
+    if (expected && strcmp(expected, reply) != 0) {
+        fprintf(stderr, "expected: %s\nreturned: %s\n", expected, reply);
+        oracle_fail(s, node, "BUDGET", "the reply to %s at %lld is not the reference's", name, (long long)now_ms);
+    }
+    free(expected);
+    m->tally->checks[CHECK_BUDGET]++;
 }
 
 void budget_model_release(struct budget_model *m)
 {
+    usage_model_release(&m->usage);
     free(m->requests);
 }

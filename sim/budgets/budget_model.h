@@ -6,21 +6,27 @@
 #ifndef QUIPU_SIM_BUDGETS_BUDGET_MODEL_H
 #define QUIPU_SIM_BUDGETS_BUDGET_MODEL_H
 
-#include "sim/budgets/budget_step.h"
+#include "sim/budgets/usage_model.h"
+#include "sim/report.h"
 
-/* Starts as zeroes. */
+/* Starts as zeroes, except for the tally. */
 struct budget_model {
+    struct tally *tally; /* counts the cases that the steps have reached */
     struct model_budget {
         bool exists;
-        decimal cap;
+        decimal unmetered; /* `spent` less the meter: from deletions, and steps that gave the meter another amount */
         struct credit_model credit;
     } budgets[MODEL_BUDGETS];
+    struct usage_model usage;
     struct model_request *requests; /* by number */
     uint32_t requests_cap;
 };
 
 /* Returns the reply, as budget_step_run does, or NULL if the reference allows several. */
 char *budget_model_apply(struct budget_model *m, const struct budget_step_sent *step, int64_t now_ms);
+/* Applies a step that has run on this node, and ends the run unless it had the expected reply. */
+void budget_model_check(struct budget_model *m, struct sim *s, uint32_t node, const struct budget_step_sent *step,
+                        int64_t now_ms, const char *reply);
 void budget_model_release(struct budget_model *m);
 
 #endif

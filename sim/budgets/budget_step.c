@@ -3,11 +3,19 @@
 
 #include "command/budget/words.h"
 #include "command/meter/calendar.h"
+#include "sim/world/world.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
 #define WORD_BYTES 48u
+#define LIMIT_NAME_FORMAT STRICT_KEY_PREFIX "limit%u"
+#define METER_NAME_FORMAT STRICT_KEY_PREFIX "meter%u"
+#define COUNTER_NAME STRICT_KEY_PREFIX "counter"
+#define METER_RETENTION_MS (7 * DAY_MS)
+
+const struct limit_request step_limits[STEP_LIMITS] = { { .limit = 4, .window_ms = 400 },
+                                                        { .limit = 10, .window_ms = HOUR_MS } };
 
 const char *plan_period_name(const struct model_plan *plan)
 {
@@ -60,9 +68,70 @@ static void add_result(struct buffer *reply, const struct budget_call *call)
     }
     if (call->step->result != RESULT_STATE) return;
     buffer_printf(reply, "%s ", budget_state_name(call->state));
+    if (call->state == BUDGET_IS_LIMITED)
+        reply_add_amount(reply, "wait_ms", DECIMAL_ONE * call->batch.items[call->batch.decisive].result.reset_ms);
+    if (call->state == BUDGET_IS_BUSY) {
+        const struct named_budget *busy = &call->budgets[call->refused_by];
+        reply_add_amount(reply, (const char *)busy->name.ptr, DECIMAL_ONE * busy->open_holds);
+    }
+    if (call->state == BUDGET_IS_LIMITED || call->state == BUDGET_IS_BUSY || call->state == BUDGET_IS_ABSENT) return;
     for (uint32_t i = 0; i < call->count && call->step->names == NAMES_SEVERAL; i++) {
         if (call->state == BUDGET_IS_REFUSED && i != call->refused_by) continue;
         reply_add_amount(reply, (const char *)call->budgets[i].name.ptr, call->budgets[i].available);
+    }
+}
+
+/* An error in a limit or a meter is reported as the name of that part. False if the node refuses writes. */
+static bool add_error(struct buffer *reply, const struct budget_call *call, enum err err)
+{
+    if (err != ERR_INVALID && err != ERR_WRONG_TYPE) return false;
+    const struct bytes detail = bytes_of_text(call->detail);
+    if (bytes_starts_with(detail, "limits[") || bytes_starts_with(detail, "meters["))
+        buffer_printf(reply, "%.*s ", (int)strcspn(call->detail, " "), call->detail);
+    else
+        buffer_text(reply, call->refusal == REFUSAL_ID_REUSED ? "IDREUSED " : "ERR ");
+    return true;
+}
+
+/* --- Reading limits and meters --- */
+
+/* Returns the total up to the current minute. */
+static decimal read_meter(struct keyspace *k, uint32_t budget, uint64_t now_ms, decimal *ret_in_minute)
+{
+    static const struct meter_times retention = { { METER_RETENTION_MS, METER_RETENTION_MS, METER_RETENTION_MS } };
+    const uint64_t minute_ms = now_ms - now_ms % MINUTE_MS;
+    const uint64_t bounds_ms[] = { minute_ms - DAY_MS, minute_ms, minute_ms + MINUTE_MS };
+    char name[WORD_BYTES];
+    decimal sums[2];
+    struct usage usage;
+    snprintf(name, sizeof name, METER_NAME_FORMAT, budget);
+    const struct key_ref key = { .name = bytes_of_text(name), .hash = keyspace_hash_key(k, bytes_of_text(name)) };
+    REQUIRE(keyspace_meter_usage(k, &key, &retention, &(struct usage_query){ bounds_ms, sums, 2, false }, &usage) ==
+            ERR_OK);
+    *ret_in_minute = sums[1];
+    return usage.total;
+}
+
+decimal budget_meter_total(struct sim *s, uint32_t node, uint32_t budget)
+{
+    return read_meter(node_keyspace(sim_node(s, node)), budget, sim_true_ms(s) + HOUR_MS, &(decimal){ 0 });
+}
+
+static void add_usage(struct command_context *c, const struct budget_step_sent *step, struct buffer *reply)
+{
+    struct keyspace *k = c->service->keyspace;
+    for (uint32_t i = 0; i < STEP_LIMITS; i++) {
+        char name[WORD_BYTES];
+        snprintf(name, sizeof name, LIMIT_NAME_FORMAT, step_limit_key(step, i));
+        struct limit_batch batch = { .count = 1,
+                                     .items = { { .key.name = bytes_of_text(name), .request = step_limits[i] } } };
+        REQUIRE(command_limit(c, &batch) == ERR_OK);
+        reply_add_amount(reply, "used", DECIMAL_ONE * batch.items[0].result.used);
+    }
+    for (uint32_t i = 0; i < MODEL_BUDGETS; i++) {
+        decimal in_minute;
+        reply_add_amount(reply, "meter", read_meter(k, i, keyspace_clock_ms(k), &in_minute));
+        reply_add_amount(reply, "minute", in_minute);
     }
 }
 
@@ -70,7 +139,11 @@ static void add_result(struct buffer *reply, const struct budget_call *call)
 
 struct words {
     char arguments[ARGUMENT_COUNT][WORD_BYTES], names[MODEL_BUDGETS][WORD_BYTES];
-    struct sum_text cap;
+    struct sum_text cap, metered;
+    char max_holds[WORD_BYTES], meters[MODEL_BUDGETS][WORD_BYTES], flawed_name[WORD_BYTES];
+    struct limit_words {
+        char name[WORD_BYTES], limit[WORD_BYTES], window[WORD_BYTES], cost[WORD_BYTES];
+    } limits[STEP_LIMITS];
 };
 
 static void write_words(const struct budget_step_sent *step, struct words *w)
@@ -84,7 +157,46 @@ static void write_words(const struct budget_step_sent *step, struct words *w)
     snprintf(w->arguments[ARGUMENT_MATCH], WORD_BYTES, STRICT_KEY_PREFIX "b[0-%u]", MODEL_BUDGETS - 1);
     snprintf(w->arguments[ARGUMENT_LIMIT], WORD_BYTES, "%u", step->page_rows);
     for (uint32_t i = 0; i < step->count; i++) snprintf(w->names[i], WORD_BYTES, BUDGET_NAME_FORMAT, step->budgets[i]);
-    w->cap = word_of_amount(step->cap);
+    w->cap = word_of_amount(step->cap.amount);
+    w->metered = word_of_amount(step->metered);
+    snprintf(w->max_holds, WORD_BYTES, "%u", step->max_holds);
+}
+
+static void add_limit(struct budget_call *call, const char *name, const char *limit, const char *window,
+                      const char *cost)
+{
+    call->limits[call->limits_count].name = bytes_of_text(name);
+    call->limits[call->limits_count++].arguments =
+        (struct limit_arguments){ bytes_of_text(limit), bytes_of_text(window), bytes_of_text(cost) };
+}
+
+static void add_meter(struct budget_call *call, const char *name, const char *amount)
+{
+    call->meters[call->meters_count].name = bytes_of_text(name);
+    call->meters[call->meters_count++].text = bytes_of_text(amount);
+}
+
+static void add_parts(struct budget_call *call, const struct budget_step_sent *step, struct words *w)
+{
+    for (uint32_t i = 0; i < step->limits_count; i++) {
+        struct limit_words *l = &w->limits[i];
+        snprintf(l->name, WORD_BYTES, LIMIT_NAME_FORMAT, step_limit_key(step, i));
+        snprintf(l->limit, WORD_BYTES, "%lld", (long long)step_limits[i].limit);
+        snprintf(l->window, WORD_BYTES, "%lldms", (long long)step_limits[i].window_ms);
+        snprintf(l->cost, WORD_BYTES, "%lld", (long long)step->limit_costs[i]);
+        add_limit(call, l->name, l->limit, l->window, l->cost);
+    }
+    for (uint32_t i = 0; i < step->meters_count; i++) {
+        snprintf(w->meters[i], WORD_BYTES, METER_NAME_FORMAT,
+                 step->budgets[step->reverses_meters ? step->meters_count - 1 - i : i]);
+        add_meter(call, w->meters[i], w->metered.text);
+    }
+    const enum step_flaw flaw = step->limit_flaw ? step->limit_flaw : step->meter_flaw;
+    snprintf(w->flawed_name, WORD_BYTES, BUDGET_NAME_FORMAT "%s", step->budgets[0],
+             flaw == FLAW_OWN_KEY ? ":sums" : "-unused");
+    const char *name = flaw == FLAW_TYPE ? COUNTER_NAME : w->flawed_name;
+    if (step->limit_flaw) add_limit(call, name, "1", flaw == FLAW_ARGUMENT ? "0s" : "1s", "1");
+    if (step->meter_flaw) add_meter(call, name, flaw == FLAW_ARGUMENT ? "-1" : "1");
 }
 
 /* Replaces the cursor by that of the next page. */
@@ -97,29 +209,43 @@ static enum err run_page(struct command_context *c, const struct budget_step_sen
     }
     for (uint32_t i = 0; i < step->count; i++) {
         call.budgets[i].name = bytes_of_text(w->names[i]);
-        if (call.step->has_caps && step->cap > 0) call.budgets[i].cap = bytes_of_text(w->cap.text);
+        if (call.step->has_caps && step->cap.is_given) call.budgets[i].cap = bytes_of_text(w->cap.text);
+        if (call.step->has_max_holds && step->max_holds > 0) call.budgets[i].max_holds = bytes_of_text(w->max_holds);
     }
-    REQUIRE(budget_call_check(c, &call) == ERR_OK);
-    enum err err;
-    while ((err = budget_call_run(c, &call)) == ERR_PARTIAL) continue;
+    add_parts(&call, step, w);
+    enum err err = budget_call_check(c, &call);
+    if (err == ERR_OK) err = ERR_PARTIAL;
+    while (err == ERR_PARTIAL) err = budget_call_run(c, &call);
     if (err == ERR_OK) add_result(reply, &call);
-    if (err == ERR_INVALID) buffer_text(reply, call.refusal == REFUSAL_ID_REUSED ? "IDREUSED" : "ERR");
+    if (add_error(reply, &call, err)) err = ERR_OK;
     REQUIRE(call.cursor.len < WORD_BYTES);
     memset(w->arguments[ARGUMENT_CURSOR], 0, WORD_BYTES);
     if (call.cursor.len > 0) memcpy(w->arguments[ARGUMENT_CURSOR], call.cursor.ptr, call.cursor.len);
     budget_call_release(&call);
-    return err == ERR_INVALID ? ERR_OK : err;
+    return err;
+}
+
+void budget_step_send(struct sim_session *session, struct sim *s, uint32_t node, const struct budget_step_sent *step)
+{
+    if (!sim_session_is_open(session)) sim_session_open(session, s, node);
+    session->service.budget_id_retention_ms = BUDGET_RETENTION_MS_DEFAULT;
+    for (uint32_t i = 0; i < RESOLUTIONS; i++) session->service.meter_retention_ms[i] = METER_RETENTION_MS;
+    (void)sim_session_send(
+        session, (struct request_profile){ step->level, USES_ALL_VALUES, .writes = budget_steps[step->action].writes });
 }
 
 char *budget_step_run(struct command_context *c, const struct budget_step_sent *step)
 {
     struct words w = { 0 };
     struct buffer reply = { 0 };
-    enum err err;
+    enum err err = ERR_OK;
     write_words(step, &w);
-    do {
-        err = run_page(c, step, &w, &reply);
-    } while (err == ERR_OK && w.arguments[ARGUMENT_CURSOR][0]);
+    if (step->limit_flaw == FLAW_TYPE || step->meter_flaw == FLAW_TYPE)
+        err = command_apply(c, command_key(c, bytes_of_text(COUNTER_NAME)),
+                            &(struct change){ .kind = CHANGE_SET, .amount = 1 }, &(struct changed){ 0 });
+    if (err == ERR_OK) err = run_page(c, step, &w, &reply);
+    while (err == ERR_OK && w.arguments[ARGUMENT_CURSOR][0]) err = run_page(c, step, &w, &reply);
+    if (err == ERR_OK && step->reads_usage) add_usage(c, step, &reply);
     if (err == ERR_OK) return reply_finish(&reply);
     REQUIRE(err == ERR_FENCED || err == ERR_FULL || err == ERR_CLOSED || err == ERR_SKEWED);
     buffer_release(&reply);

@@ -4,12 +4,23 @@
 #define QUIPU_SIM_BUDGETS_BUDGET_STEP_H
 
 #include "command/budget/call.h"
+#include "command/limit.h"
+#include "node/meters.h"
 #include "sim/budgets/credit_model.h"
 #include "sim/oracle/registry.h"
+#include "sim/world/session.h"
 
 #define MODEL_BUDGETS 3u /* they are numbered from 0; minority.h has the others */
 #define BUDGET_NAME_FORMAT STRICT_KEY_PREFIX "b%u"
 #define REQUEST_ID_FORMAT "r%u"
+#define STEP_LIMITS 2u
+#define REQUESTS_PER_LIMIT 16u /* with consecutive numbers */
+
+/* The first has a window that passes during a run. */
+extern const struct limit_request step_limits[STEP_LIMITS];
+
+/* An invalid limit or meter, which follows the valid ones. */
+enum step_flaw { FLAW_NONE, FLAW_TYPE, FLAW_ARGUMENT, FLAW_OWN_KEY, FLAW_KINDS };
 
 struct budget_step_sent {
     enum budget_action action;
@@ -17,16 +28,35 @@ struct budget_step_sent {
     uint32_t request;                       /* the number in its id; 0: the step has none */
     uint32_t budgets[MODEL_BUDGETS], count; /* that it names */
     decimal amount;
-    decimal cap;            /* of each budget; 0: it passes none */
+    struct model_cap cap;   /* of each budget */
+    uint32_t max_holds;     /* of each budget; 0: none */
     int64_t ttl_ms;         /* 0: none */
     struct model_plan plan; /* of `set`: an hour, a day or a week */
     uint32_t page_rows;     /* of `list` and `history` */
+
+    uint32_t limits_count; /* of step_limits */
+    int64_t limit_costs[STEP_LIMITS];
+    uint32_t meters_count; /* each of that many `budgets` has a meter; it may exceed `count` */
+    decimal metered;       /* the amount for each */
+    bool reverses_meters;
+    enum step_flaw limit_flaw, meter_flaw; /* at most one of them */
+    bool reads_usage; /* the reply goes on with the request's limits and all meters, as they are after the step */
 };
 
+static inline uint32_t step_limit_key(const struct budget_step_sent *step, uint32_t limit)
+{
+    return step->request / REQUESTS_PER_LIMIT * STEP_LIMITS + limit;
+}
+
+/* Opens the session if necessary, and asks for the step's admission. */
+void budget_step_send(struct sim_session *session, struct sim *s, uint32_t node, const struct budget_step_sent *step);
 /* Runs an admitted step, with all its pages. Returns the reply, for free(), or NULL if the node refuses writes.
  *
  * A reply is an error's code; a state and the available amounts; or sorted lines of "field=value". */
 char *budget_step_run(struct command_context *c, const struct budget_step_sent *step);
+
+/* All that the budget's meter has recorded on this node. */
+decimal budget_meter_total(struct sim *s, uint32_t node, uint32_t budget);
 
 /* These build a reply. The last one releases the buffer. */
 void reply_add_amount(struct buffer *reply, const char *field, decimal amount);

@@ -1,19 +1,61 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/budgets/credit_model.h"
 
+#define CROWD 64u /* with more holds, a node caches their sum */
+
 static decimal least(decimal a, decimal b)
 {
     return a < b ? a : b;
 }
 
-static decimal left_of(const struct model_grant *g)
+static decimal most(decimal a, decimal b)
 {
-    return g->amount - least(g->paid, g->amount);
+    return a > b ? a : b;
 }
 
-static decimal purchased_left(const struct credit_model *m)
+/* --- Reading --- */
+
+/* m->count if there is none. */
+static uint32_t find_grant(const struct credit_model *m, uint32_t id)
 {
-    return m->purchased - m->paid_recently - m->paid_earlier;
+    uint32_t at = 0;
+    while (at < m->count && m->grants[at].id != id) at++;
+    return at;
+}
+
+const struct model_hold *credit_model_find_hold(const struct credit_model *m, uint32_t id)
+{
+    for (uint32_t i = 0; i < m->holds_count; i++) {
+        if (m->holds[i].id == id) return &m->holds[i];
+    }
+    return NULL;
+}
+
+static decimal held_up_to(const struct credit_model *m, uint32_t serial_max)
+{
+    decimal held = 0;
+    for (uint32_t i = 0; i < m->holds_count && m->holds[i].serial <= serial_max; i++) held += m->holds[i].amount;
+    return held;
+}
+
+decimal credit_model_held(const struct credit_model *m)
+{
+    return held_up_to(m, m->serial);
+}
+
+decimal credit_model_carried(const struct credit_model *m)
+{
+    decimal carried = 0;
+    for (uint32_t i = 0; i < m->carries_count; i++) carried += m->carries[i].amount;
+    return carried;
+}
+
+static decimal left_of(const struct credit_model *m, const struct model_grant *g)
+{
+    decimal left = g->amount - g->paid;
+    for (uint32_t i = 0; g->id == MODEL_ALLOWANCE && i < m->carries_count; i++)
+        left -= m->carries[i].is_in_allowance ? m->carries[i].amount : 0;
+    return most(left, 0);
 }
 
 decimal credit_model_grants_left(const struct credit_model *m, bool of_allowance, int64_t *ret_end_ms)
@@ -21,74 +63,209 @@ decimal credit_model_grants_left(const struct credit_model *m, bool of_allowance
     decimal left = 0;
     int64_t end_ms = 0;
     for (const struct model_grant *g = m->grants; g < m->grants + m->count; g++) {
-        if (g->is_allowance != of_allowance) continue;
-        if (left == 0 && left_of(g) > 0) end_ms = g->end_ms;
-        left += left_of(g);
+        if ((g->id == MODEL_ALLOWANCE) != of_allowance) continue;
+        if (left == 0 && left_of(m, g) > 0) end_ms = g->end_ms;
+        left += left_of(m, g);
     }
     if (ret_end_ms) *ret_end_ms = end_ms;
     return left;
 }
 
-decimal credit_model_left(const struct credit_model *m)
+static decimal all_grants_left(const struct credit_model *m)
 {
-    const decimal left =
-        purchased_left(m) + credit_model_grants_left(m, true, NULL) + credit_model_grants_left(m, false, NULL);
-    REQUIRE(m->granted == m->spent + left + m->lapsed);
-    return left;
+    return credit_model_grants_left(m, true, NULL) + credit_model_grants_left(m, false, NULL);
 }
 
-/* --- Costs and refunds --- */
+static decimal purchased_left(const struct credit_model *m)
+{
+    return m->purchased - m->paid_recently - m->paid_earlier;
+}
+
+static decimal debt_of(const struct credit_model *m)
+{
+    return most(-purchased_left(m) - m->cap, 0);
+}
+
+/* The credit that any request may use. */
+static decimal common_left(const struct credit_model *m)
+{
+    return purchased_left(m) + m->cap + all_grants_left(m);
+}
+
+decimal credit_model_available(const struct credit_model *m)
+{
+    const decimal carried = credit_model_carried(m), held = credit_model_held(m), left = common_left(m) + carried;
+    REQUIRE(m->granted == m->spent + left + m->lapsed); /* (1) */
+    REQUIRE(carried <= held && (debt_of(m) == 0 || all_grants_left(m) == 0));
+    return left - held;
+}
+
+static decimal effective_cap(const struct credit_model *m, decimal cap)
+{
+    return m->has_had_grant ? most(cap, least(m->cap, -purchased_left(m))) : cap;
+}
+
+decimal credit_model_available_with(const struct credit_model *m, decimal cap)
+{
+    return credit_model_available(m) - m->cap + effective_cap(m, cap);
+}
+
+/* Rule (3), for a change that began with this available amount. */
+static void require_holds_covered(const struct credit_model *m, decimal available_before)
+{
+    REQUIRE(credit_model_available(m) >= least(available_before, 0));
+}
+
+/* --- Paying --- */
 
 /* Returns what they cannot pay. */
 static decimal pay_from_grants(struct credit_model *m, decimal cost)
 {
     for (struct model_grant *g = m->grants; g < m->grants + m->count; g++) {
-        const decimal part = least(cost, left_of(g));
+        const decimal part = least(cost, left_of(m, g));
         g->paid += part;
         cost -= part;
     }
     return cost;
 }
 
-/* Lowers *paid by up to *amount, which keeps the rest. */
-static void give_back(decimal *paid, decimal *amount)
+/* Lowers *paid by up to *amount, which keeps the rest. Returns by how much. */
+static decimal give_back(decimal *paid, decimal *amount)
 {
-    const decimal part = least(*amount, *paid > 0 ? *paid : 0);
+    const decimal part = least(*amount, most(*paid, 0));
     *paid -= part;
     *amount -= part;
+    return part;
 }
 
 static void pay_debt(struct credit_model *m)
 {
-    const decimal debt = -least(purchased_left(m), 0);
+    const decimal debt = debt_of(m);
     decimal paid = debt - pay_from_grants(m, debt);
-    give_back(&m->paid_recently, &paid);
+    (void)give_back(&m->paid_recently, &paid);
     m->paid_earlier -= paid;
-}
-
-void credit_model_pay(struct credit_model *m, decimal cost)
-{
-    m->spent += cost;
-    m->period.spent += cost;
-    m->paid_recently += pay_from_grants(m, cost);
 }
 
 void credit_model_refund(struct credit_model *m, decimal amount)
 {
     m->spent -= amount;
     m->period.spent -= least(amount, m->period.spent);
-    give_back(&m->paid_recently, &amount);
+    (void)give_back(&m->paid_recently, &amount);
     for (uint32_t i = m->count; i-- > 0;) {
         struct model_grant *g = &m->grants[i];
-        m->lapsed += least(amount, g->paid - least(g->paid, g->amount)); /* paid before the allowance was lowered */
-        give_back(&g->paid, &amount);
+        const decimal left = left_of(m, g), part = give_back(&g->paid, &amount);
+        m->lapsed += left + part - left_of(m, g); /* paid before the allowance was lowered */
     }
-    give_back(&m->paid_earlier, &amount);
+    (void)give_back(&m->paid_earlier, &amount);
     m->lapsed += amount;
     pay_debt(m);
 }
 
-/* --- Credit --- */
+/* --- Holds --- */
+
+/* How much of this credit the open holds would keep if it ended. */
+static decimal needed_of(const struct credit_model *m, decimal credit)
+{
+    return least(credit, credit_model_held(m) - credit_model_carried(m));
+}
+
+/* The amount has just been counted as lapsed. */
+static void carry_over(struct credit_model *m, decimal amount, bool is_in_allowance)
+{
+    if (amount <= 0) return;
+    REQUIRE(m->carries_count < MODEL_CARRIES_MAX);
+    m->carries[m->carries_count++] = (struct model_carry){ amount, m->serial, is_in_allowance };
+    m->lapsed -= amount;
+    m->has_had_grant = true;
+    m->events.crowded_carries += m->holds_count > CROWD;
+    m->events.lowerings += is_in_allowance;
+}
+
+/* Carried credit that no hold needs any more lapses, or goes back to the allowance of which it is a part. */
+static void end_hold(struct credit_model *m, const struct model_hold *hold)
+{
+    const size_t at = (size_t)(hold - m->holds);
+    const decimal common = common_left(m);
+    decimal older = 0;
+    uint32_t kept = 0;
+    memmove(&m->holds[at], hold + 1, (--m->holds_count - at) * sizeof *hold);
+    for (uint32_t i = 0; i < m->carries_count; i++) {
+        struct model_carry c = m->carries[i];
+        c.amount = least(c.amount, held_up_to(m, c.serial_max) - older);
+        m->lapsed += m->carries[i].amount - c.amount;
+        older += c.amount;
+        if (c.amount > 0) m->carries[kept++] = c;
+    }
+    m->carries_count = kept;
+    REQUIRE(common_left(m) >= common); /* (2) */
+    m->lapsed -= common_left(m) - common;
+    pay_debt(m);
+}
+
+void credit_model_hold(struct credit_model *m, uint32_t id, decimal amount, int64_t end_ms)
+{
+    const struct model_hold *open = credit_model_find_hold(m, id);
+    REQUIRE(m->holds_count < MODEL_HOLDS_MAX);
+    if (!open) m->holds[m->holds_count++] = (struct model_hold){ id, ++m->serial, end_ms, amount };
+    if (open && open->end_ms < end_ms) m->holds[open - m->holds].end_ms = end_ms;
+}
+
+/* Returns what they have paid. */
+static decimal pay_from_carries(struct credit_model *m, const struct model_hold *hold, decimal cost)
+{
+    decimal rest = cost;
+    for (struct model_carry *c = m->carries; c < m->carries + m->carries_count; c++) {
+        const decimal part = hold->serial <= c->serial_max ? give_back(&c->amount, &rest) : 0;
+        if (c->is_in_allowance) m->grants[find_grant(m, MODEL_ALLOWANCE)].paid += part;
+    }
+    m->events.carried_costs += rest < cost;
+    return cost - rest;
+}
+
+void credit_model_settle(struct credit_model *m, uint32_t id, decimal cost)
+{
+    const struct model_hold *hold = credit_model_find_hold(m, id);
+    const bool is_within_hold = hold && cost <= hold->amount;
+    const decimal available = credit_model_available(m);
+    m->spent += cost;
+    m->period.spent += cost;
+    if (hold) cost -= pay_from_carries(m, hold, least(cost, hold->amount));
+    if (hold) end_hold(m, hold);
+    m->paid_recently += pay_from_grants(m, cost);
+    if (is_within_hold) REQUIRE(credit_model_available(m) >= available && (available < 0 || debt_of(m) == 0)); /* (3) */
+}
+
+/* --- Caps and admission --- */
+
+static void set_cap(struct credit_model *m, decimal cap)
+{
+    const decimal effective = effective_cap(m, cap), grants = all_grants_left(m);
+    m->granted += effective - m->cap;
+    m->cap = effective;
+    pay_debt(m);
+    REQUIRE(all_grants_left(m) == grants); /* (2) */
+}
+
+void credit_model_resend_cap(struct credit_model *m, decimal cap)
+{
+    set_cap(m, m->has_had_grant ? most(cap, m->cap) : cap);
+}
+
+decimal credit_model_offer(const struct credit_model *m, decimal amount, struct model_cap cap)
+{
+    return cap.is_given || amount > 0 ? credit_model_available_with(m, cap.amount) : credit_model_available(m);
+}
+
+void credit_model_admit(struct credit_model *m, decimal amount, struct model_cap cap)
+{
+    const decimal shown = credit_model_offer(m, amount, cap);
+    m->events.kept_caps += effective_cap(m, cap.amount) > cap.amount;
+    if (cap.is_given) set_cap(m, cap.amount);
+    const decimal available = credit_model_available(m);
+    REQUIRE(shown >= amount && (cap.is_given ? available == shown : available >= shown)); /* (4) */
+}
+
+/* --- Top-ups --- */
 
 void credit_model_purchase(struct credit_model *m, decimal amount)
 {
@@ -105,16 +282,27 @@ static void add_grant(struct credit_model *m, struct model_grant g)
     while (at < m->count && m->grants[at].end_ms <= g.end_ms) at++;
     memmove(&m->grants[at + 1], &m->grants[at], (m->count++ - at) * sizeof g);
     m->grants[at] = g;
-    m->granted += left_of(&g);
+    m->granted += left_of(m, &g);
+    m->has_had_grant = true;
     pay_debt(m);
 }
 
-static struct model_grant end_grant(struct credit_model *m, uint32_t at)
+/* Returns what was left of it. */
+static decimal remove_grant(struct credit_model *m, uint32_t at)
 {
-    const struct model_grant g = m->grants[at];
-    memmove(&m->grants[at], &m->grants[at + 1], (--m->count - at) * sizeof g);
-    m->lapsed += left_of(&g);
-    return g;
+    const decimal left = left_of(m, &m->grants[at]);
+    memmove(&m->grants[at], &m->grants[at + 1], (--m->count - at) * sizeof *m->grants);
+    m->lapsed += left;
+    return left;
+}
+
+static decimal end_grant(struct credit_model *m, uint32_t at)
+{
+    const decimal available = credit_model_available(m), common = common_left(m), left = remove_grant(m, at);
+    carry_over(m, needed_of(m, left), false);
+    REQUIRE(common_left(m) == common - left); /* (2) */
+    require_holds_covered(m, available);
+    return left;
 }
 
 static void note_beginning(struct credit_model *m)
@@ -123,49 +311,104 @@ static void note_beginning(struct credit_model *m)
     m->paid_recently = 0;
 }
 
-void credit_model_grant(struct credit_model *m, decimal amount, int64_t end_ms)
+void credit_model_grant(struct credit_model *m, uint32_t id, decimal amount, int64_t end_ms)
 {
     note_beginning(m);
-    add_grant(m, (struct model_grant){ end_ms, amount, 0, false });
+    add_grant(m, (struct model_grant){ end_ms, amount, 0, id });
 }
 
-/* Gives the current period the plan's amount and end. */
-static void apply_plan(struct credit_model *m, decimal paid)
+decimal credit_model_revoke_grant(struct credit_model *m, uint32_t id)
 {
-    const struct model_plan *plan = &m->plan;
+    const uint32_t at = find_grant(m, id);
+    return at < m->count ? end_grant(m, at) : 0;
+}
+
+decimal credit_model_revoke_purchase(struct credit_model *m, decimal amount)
+{
+    const decimal available = credit_model_available(m), grants = all_grants_left(m), debt = debt_of(m);
+    const decimal taken = most(least(amount, purchased_left(m)), 0);
+    m->purchased -= taken;
+    m->lapsed += taken;
+    carry_over(m, needed_of(m, least(taken, -credit_model_available(m))), false);
+    REQUIRE(all_grants_left(m) == grants && debt_of(m) == debt); /* (2) */
+    require_holds_covered(m, available);
+    return taken;
+}
+
+/* --- Plans --- */
+
+/* Gives the current period the plan's amount and end. `needed` is what the holds need of its previous amount. */
+static void apply_plan(struct credit_model *m, decimal paid, decimal needed)
+{
+    const struct model_plan *plan = &m->plan, *next = &m->next_plan;
     const bool has_started = m->now_ms >= plan->start_ms;
     const int64_t start_ms = m->now_ms - (m->now_ms - plan->start_ms) % plan->period_ms;
     if (has_started && m->period.start_ms == 0) m->period.start_ms = start_ms;
     m->period.end_ms = has_started ? start_ms + plan->period_ms : plan->start_ms;
+    if (next->period_ms > 0 && next->start_ms < m->period.end_ms) m->period.end_ms = next->start_ms;
     m->period.allowance = has_started ? plan->amount : 0;
-    add_grant(m, (struct model_grant){ m->period.end_ms, m->period.allowance, paid, true });
+    const struct model_grant g = { m->period.end_ms, m->period.allowance, paid, MODEL_ALLOWANCE };
+    if (left_of(m, &g) < needed) carry_over(m, needed, true);
+    add_grant(m, g);
 }
 
 static void begin_period(struct credit_model *m)
 {
     if (m->period.start_ms > 0 && m->period.spent > 0) m->past[m->past_count++ % MODEL_PERIODS_MAX] = m->period;
     m->period = (struct model_period){ 0 };
+    for (uint32_t i = 0; i < m->carries_count; i++) m->carries[i].is_in_allowance = false;
+    if (m->next_plan.period_ms > 0 && m->next_plan.start_ms == m->now_ms) {
+        m->plan = m->next_plan;
+        m->next_plan = (struct model_plan){ 0 };
+        m->events.plan_starts++;
+    }
     note_beginning(m);
-    apply_plan(m, 0);
+    apply_plan(m, 0, 0);
 }
 
 void credit_model_set_plan(struct credit_model *m, struct model_plan plan)
 {
-    uint32_t at = 0;
-    while (at < m->count && !m->grants[at].is_allowance) at++;
-    m->plan = plan;
-    if (at < m->count)
-        apply_plan(m, end_grant(m, at).paid);
-    else
+    const struct model_plan *latest = m->next_plan.period_ms > 0 ? &m->next_plan : &m->plan;
+    if (plan.amount == latest->amount && plan.start_ms == latest->start_ms && plan.period_ms == latest->period_ms)
+        return;
+    const decimal available = credit_model_available(m), common = common_left(m);
+    const uint32_t at = find_grant(m, MODEL_ALLOWANCE);
+    const bool is_scheduled = m->period.start_ms > 0 && plan.start_ms > m->now_ms;
+    const bool was_cut = m->next_plan.start_ms == m->period.end_ms;
+    m->events.cancellations += m->next_plan.period_ms > 0;
+    m->next_plan = (struct model_plan){ 0 };
+    *(is_scheduled ? &m->next_plan : &m->plan) = plan;
+    if (is_scheduled && !was_cut && plan.start_ms >= m->period.end_ms) return; /* the period stays as it is */
+    if (at < m->count) {
+        const decimal paid = m->grants[at].paid;
+        apply_plan(m, paid, needed_of(m, remove_grant(m, at)));
+    } else {
         begin_period(m);
+    }
+    if (plan.start_ms > m->now_ms) REQUIRE(common_left(m) == common); /* (2) */
+    require_holds_covered(m, available);
 }
 
+/* --- Time --- */
+
+/* A hold that expires at the end of a credit is no longer open then. */
 void credit_model_advance(struct credit_model *m, int64_t now_ms)
 {
     REQUIRE(now_ms >= m->now_ms);
-    while (m->count > 0 && m->grants[0].end_ms <= now_ms) {
-        m->now_ms = m->grants[0].end_ms;
-        if (end_grant(m, 0).is_allowance) begin_period(m);
+    for (;;) {
+        const int64_t grant_end_ms = m->count > 0 ? m->grants[0].end_ms : INT64_MAX;
+        const struct model_hold *first = NULL;
+        for (const struct model_hold *h = m->holds; h < m->holds + m->holds_count; h++) {
+            if (h->end_ms <= grant_end_ms && (!first || h->end_ms < first->end_ms)) first = h;
+        }
+        m->now_ms = first ? first->end_ms : grant_end_ms;
+        if (m->now_ms > now_ms) break;
+        const bool ends_period = !first && m->grants[0].id == MODEL_ALLOWANCE;
+        if (first)
+            credit_model_settle(m, first->id, 0);
+        else
+            (void)end_grant(m, 0);
+        if (ends_period) begin_period(m);
     }
     m->now_ms = now_ms;
 }

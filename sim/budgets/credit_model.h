@@ -1,7 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* credit_model: "Which credit pays" of docs/reference/budgets.md, for the simulator and the unit test of credits.h.
- * Each cost is paid at once, and each period begins and ends, also one without a step. All periods of a plan are
- * equally long. */
+/* credit_model: one budget's credit and holds as docs/reference/budgets.md describes them, for the simulator and the
+ * unit test of credits.h. Each cost is paid at once, each hold expires at its time, and each period begins and ends,
+ * also one without a step. All periods of a plan are equally long. The model asserts these rules:
+ *
+ *  (1) Credit is conserved: granted = spent + left + lapsed.
+ *  (2) Credit that was granted lasts until its end. Scheduling a plan, passing a lower cap, revoking another top-up and
+ *      the end of a hold take none of it.
+ *  (3) A cost within its hold never makes a debt: it does not lower the available amount, and no end of credit,
+ *      revocation or change of plan turns that amount negative.
+ *  (4) A step is admitted exactly if a read with its cap shows enough. */
 #ifndef QUIPU_SIM_BUDGETS_CREDIT_MODEL_H
 #define QUIPU_SIM_BUDGETS_CREDIT_MODEL_H
 
@@ -9,17 +16,33 @@
 
 #define MODEL_GRANTS_MAX 64u
 #define MODEL_PERIODS_MAX 100u
+#define MODEL_CARRIES_MAX 256u
+#define MODEL_HOLDS_MAX 4096u
+#define MODEL_ALLOWANCE 0u /* as the id of a grant */
 
 /* The current period's allowance, or a top-up with a TTL. */
 struct model_grant {
     int64_t end_ms;
     decimal amount, paid;
-    bool is_allowance;
+    uint32_t id;
+};
+
+struct model_hold {
+    uint32_t id, serial; /* serial: counts the holds in the order in which they began */
+    int64_t end_ms;
+    decimal amount;
+};
+
+/* Credit that has ended, and that the holds up to a serial number keep. */
+struct model_carry {
+    decimal amount;
+    uint32_t serial_max;
+    bool is_in_allowance; /* the allowance was lowered in the current period */
 };
 
 struct model_plan {
     decimal amount;
-    int64_t start_ms, period_ms; /* period_ms 0: there is no allowance */
+    int64_t start_ms, period_ms; /* period_ms 0: there is no such plan */
 };
 
 struct model_period {
@@ -27,29 +50,60 @@ struct model_period {
     decimal allowance, spent;
 };
 
+struct model_cap {
+    bool is_given;
+    decimal amount; /* 0 if it is not given */
+};
+
 /* Starts as zeroes. */
 struct credit_model {
     int64_t now_ms;
-    struct model_grant grants[MODEL_GRANTS_MAX]; /* in the order in which they pay */
-    uint32_t count;
-    decimal purchased, paid_recently, paid_earlier; /* what it has paid beyond its amount is the debt */
-    struct model_plan plan;
+    struct model_grant grants[MODEL_GRANTS_MAX];   /* in the order in which they pay */
+    struct model_carry carries[MODEL_CARRIES_MAX]; /* the oldest first */
+    struct model_hold holds[MODEL_HOLDS_MAX];      /* the open ones, the oldest first */
+    uint32_t count, carries_count, holds_count, serial;
+    decimal purchased, cap;              /* the lasting credit */
+    decimal paid_recently, paid_earlier; /* by lasting credit; what exceeds it is the debt */
+    bool has_had_grant;
+    struct model_plan plan, next_plan;
     struct model_period period, past[MODEL_PERIODS_MAX]; /* a ring of those that had spending */
     uint32_t past_count;
     decimal granted, spent, lapsed; /* since the beginning */
+    struct model_events {
+        uint32_t carried_costs, crowded_carries, lowerings, plan_starts, cancellations, kept_caps;
+    } events; /* how often the rare cases have occurred */
 };
 
 /* Call it before each of the others. Time does not go back. */
 void credit_model_advance(struct credit_model *m, int64_t now_ms);
-void credit_model_pay(struct credit_model *m, decimal cost);
+
+/* What a reservation or a charge of this amount may use. */
+decimal credit_model_offer(const struct credit_model *m, decimal amount, struct model_cap cap);
+/* Call it before the hold or the cost of a step for which the offer is enough. */
+void credit_model_admit(struct credit_model *m, decimal amount, struct model_cap cap);
+/* For a resent reservation whose hold is open. */
+void credit_model_resend_cap(struct credit_model *m, decimal cap);
+/* Adds the hold, or extends it. */
+void credit_model_hold(struct credit_model *m, uint32_t id, decimal amount, int64_t end_ms);
+/* Ends the hold with this id, if it is open, and pays the cost. A release has a cost of 0. */
+void credit_model_settle(struct credit_model *m, uint32_t id, decimal cost);
 void credit_model_refund(struct credit_model *m, decimal amount);
-/* A top-up without a TTL, or a change of the cap. It may be negative. */
+
+/* A top-up without a TTL. It may be negative. */
 void credit_model_purchase(struct credit_model *m, decimal amount);
-void credit_model_grant(struct credit_model *m, decimal amount, int64_t end_ms);
+void credit_model_grant(struct credit_model *m, uint32_t id, decimal amount, int64_t end_ms);
+/* These two return what they have taken, including what the holds keep of it. */
+decimal credit_model_revoke_purchase(struct credit_model *m, decimal amount);
+decimal credit_model_revoke_grant(struct credit_model *m, uint32_t id);
 void credit_model_set_plan(struct credit_model *m, struct model_plan plan);
 
-/* The credit that is left. Requires that credit is conserved: granted = spent + left + lapsed. */
-decimal credit_model_left(const struct credit_model *m);
+/* NULL unless it is open. */
+const struct model_hold *credit_model_find_hold(const struct credit_model *m, uint32_t id);
+decimal credit_model_held(const struct credit_model *m);
+decimal credit_model_carried(const struct credit_model *m);
+/* As a read shows it, without a cap and with one. */
+decimal credit_model_available(const struct credit_model *m);
+decimal credit_model_available_with(const struct credit_model *m, decimal cap);
 /* What is left of the allowance, or of the top-ups with a TTL. ret_end_ms, unless NULL, gets the first end of those
  * that have any left, or 0. */
 decimal credit_model_grants_left(const struct credit_model *m, bool of_allowance, int64_t *ret_end_ms);

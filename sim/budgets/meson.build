@@ -5,4 +5,6 @@ sim_sources += files(
   'budget_step.c',
   'credit_model.c',
   'minority.c',
+  'period_ends.c',
+  'usage_model.c',
 )

@@ -31,9 +31,11 @@ bool minority_draw(struct minority *m, struct sim *s, bool is_cut_off, struct bu
         .budgets = { budget_of(request), budget_of(request) + 1 },
         .count = 2,
         .amount = (decimal)DECIMAL_ONE << 3 * (request % DIGITS),
-        .cap = (decimal)DECIMAL_ONE << 3 * DIGITS,
+        .cap = { true, (decimal)DECIMAL_ONE << 3 * DIGITS },
         .ttl_ms = 1000,
+        .meters_count = !is_new,
     };
+    ret_step->metered = ret_step->amount;
     return true;
 }
 
@@ -62,13 +64,16 @@ void minority_check(const struct minority *m, struct sim *s)
         for (uint32_t node = 0; node < s->options.nodes;) {
             const uint32_t first = times_counted(s, node, budget_of(i), i);
             const uint32_t second = times_counted(s, node, budget_of(i) + 1, i);
-            if (first == second && first >= q->is_acknowledged && first <= (q->settlements > 0))
+            const uint32_t metered =
+                (uint32_t)(budget_meter_total(s, node, budget_of(i)) / DECIMAL_ONE >> 3 * (i % DIGITS) & 7);
+            if (first == second && first == metered && first >= q->is_acknowledged && first <= (q->settlements > 0))
                 node++;
             else if (s->now_ms < deadline_ms)
                 sim_run_ms(s, 500);
             else
-                oracle_fail(s, node, "BUDGET_MINORITY", "request %u counts %u and %u times in its budgets", i + 1,
-                            first, second);
+                oracle_fail(s, node, "BUDGET_MINORITY",
+                            "request %u counts %u and %u times in its budgets, and %u in its meter", i + 1, first,
+                            second, metered);
         }
         s->tally->checks[CHECK_BUDGET_MINORITY] += q->settlements > 1;
     }

@@ -2,7 +2,7 @@
 /* minority: requests that are reserved under `strict`, and settled at any level on any nodes, such as one without a
  * majority. Their steps are in no order, so only the final sums are checked.
  *
- * Each request names two budgets, and its cost is an octal digit of its own in both. */
+ * Each request names two budgets and a meter, and its cost is an octal digit of its own in all three. */
 #ifndef QUIPU_SIM_BUDGETS_MINORITY_H
 #define QUIPU_SIM_BUDGETS_MINORITY_H
 

@@ -63,7 +63,7 @@ static struct meter_event draw_attempt(struct billing *b, uint32_t number)
     e->at_ms = e->at_ms - e->at_ms % MINUTE_MS + draw(b, MINUTE_MS);
     const bool is_dated = shares_id || (remembered && number / 2 % 3 == 1 && draw(b, 2) == 0);
     return (struct meter_event){
-        billing_amount(number), e->at_ms, true, remembered, { .low = shares_id ? 0 : number + 1 }, is_dated
+        billing_amount(number), e->at_ms, true, remembered, { .low = shares_id ? 0 : number + 1 }, .is_dated = is_dated
     };
 }
 

@@ -7,6 +7,7 @@
 #include "sim/application/listings.h"
 #include "sim/application/stalled_disk.h"
 #include "sim/application/transfers.h"
+#include "sim/budgets/period_ends.h"
 #include "sim/bulk/events.h"
 #include "sim/exact/exact.h"
 #include "sim/limits/limits.h"
@@ -270,6 +271,7 @@ static const struct scenario scenarios[] = {
     { "SIM-83", "a listing has each name once, although its pages go to any node", scenario_listings },
     { "SIM-90", "budgets follow the reference and conserve credit, under all faults", scenario_budgets },
     { "SIM-90b", "... and count a cost once that is also settled without a majority", scenario_budgets_with_minority },
+    { "SIM-90c", "... also across the end of its credit, while a member is down", scenario_period_ends },
     { "SIM-91", "rate limits admit and count what an application expects, at every level", scenario_limits },
 };
 _Static_assert(sizeof scenarios / sizeof *scenarios <= SCENARIOS_MAX, "SCENARIOS_MAX is too small");

@@ -9,7 +9,7 @@ quick_scenarios = [
   'SIM-83', # cursors
   'SIM-66', # whole transactions
   'SIM-43', 'SIM-43c', 'SIM-43j', 'SIM-43m', 'SIM-43o', 'SIM-43p', 'SIM-43q', # strict consistency
-  'SIM-90', 'SIM-90b', # budgets
+  'SIM-90', 'SIM-90b', 'SIM-90c', # budgets
   'SIM-91', # rate limits
 ]
 
