@@ -3,8 +3,12 @@
 #include "test/unit/testing.h"
 
 #include "base/random.h"
+#include "command/budget/call.h"
 #include "command/budget/credits.h"
+#include "command/budget/words.h"
 #include "command/meter/calendar.h"
+#include "crdt/replicas.h"
+#include "keyspace/replica.h"
 #include "node/meters.h"
 #include "sim/budgets/credit_model.h"
 
@@ -108,6 +112,28 @@ static void test_a_month_that_lacks_the_day_renews_on_its_last(void **state)
     assert_periods(cases, sizeof cases / sizeof *cases);
 }
 
+static void test_quarters_and_years(void **state)
+{
+    (void)state;
+    static const struct period_case cases[] = {
+        { PERIOD_QUARTER, &utc, "", "2027-01-01", "2027-04-01" },
+        { PERIOD_QUARTER, &utc, "", "2027-10-01", "2028-01-01" },
+        { PERIOD_QUARTER, &berlin, "", "2026-12-31T23:00", "2027-03-31T22:00" },
+        { PERIOD_QUARTER, &utc, "2027-08-31", NULL, "2027-08-31" },
+        { PERIOD_QUARTER, &utc, "2027-08-31", "2027-08-31", "2027-11-30" },
+        { PERIOD_QUARTER, &utc, "2027-08-31", "2027-11-30", "2028-02-29" },
+        { PERIOD_QUARTER, &utc, "2027-08-31", "2028-02-29", "2028-05-31" },
+        { PERIOD_YEAR, &utc, "", "2028-01-01", "2029-01-01" },
+        { PERIOD_YEAR, &india, "", "2026-12-31T18:30", "2027-12-31T18:30" },
+        { PERIOD_YEAR, &utc, "2024-02-29", "2024-02-29", "2025-02-28" },
+        { PERIOD_YEAR, &utc, "2024-02-29", "2027-02-28", "2028-02-29" },
+        { PERIOD_YEAR, &utc, "2024-02-29", "2099-02-28", "2100-02-28" },
+        /* Summer time has begun by that day in 2027, but not in 2030. */
+        { PERIOD_YEAR, &berlin, "2027-03-30", "2029-03-29T22:00", "2030-03-29T23:00" },
+    };
+    assert_periods(cases, sizeof cases / sizeof *cases);
+}
+
 static void test_periods_keep_their_local_time_when_the_clocks_change(void **state)
 {
     (void)state;
@@ -157,7 +183,6 @@ struct budget {
     decimal spent, lasting;
     int64_t grants;
     struct jump_origin origin;
-    struct past_period past; /* the latest that a stored change has returned */
 };
 
 struct credit_change {
@@ -177,7 +202,7 @@ static struct credits apply(struct budget *b, struct credit_change c)
     credits_divide(&t, b->spent, b->lasting);
     t.origin = b->origin;
     const bool has_ended = !credits_are_in_period(&t, c.now_ms) || (t.count > 0 && t.grants[0].end_ms <= c.now_ms);
-    const struct past_period past = credits_advance(&t, c.now_ms, &utc, b->lasting);
+    (void)credits_advance(&t, c.now_ms, &utc, b->lasting);
     b->spent += c.kind == COST ? c.amount : c.kind == REFUND ? -c.amount : 0;
     if (c.kind == PURCHASE) b->lasting += c.amount;
     if (c.kind == GRANT) assert_true(credits_make_room(&t));
@@ -185,7 +210,6 @@ static struct credits apply(struct budget *b, struct credit_change c)
     if (c.kind == PLAN) assert_ok(credits_set_allowance(&t, &a, c.now_ms, &utc));
     credits_divide(&t, b->spent, b->lasting);
     if (c.kind == READ || (c.kind == COST && !has_ended)) return t;
-    if (past.end_ms > 0) b->past = past;
     b->origin = t.origin;
     buffer_clear(&b->stored);
     credits_encode(&t, &b->stored);
@@ -208,7 +232,7 @@ static void assert_story(const struct story_row *rows, size_t count)
         struct credits t = apply(&b, (struct credit_change){ r->kind, EPOCH_MS + r->minute * HOUR / 60, r->amount,
                                                              EPOCH_MS + r->time * HOUR / 60 });
         const int balance = (int)credits_balance(&t, b.lasting);
-        const int left = credits_current_period(&t) ? (int)grant_left(credits_current_period(&t)) : 0;
+        const int left = credits_current_period(&t) ? (int)grant_left(&t, credits_current_period(&t)) : 0;
         if (balance != r->balance || left != r->allowance_left)
             fail_msg("row %d leaves %d, with %d of the allowance", (int)(r - rows), balance, left);
         credits_release(&t);
@@ -231,8 +255,7 @@ STORY(test_the_credit_that_ends_soonest_pays_first,
       { 0, GRANT, 5, 122, 10, 30 }, { 1, COST, 6, 116, 9, 0 }, { 30, READ, 0, 116, 9, 0 }, { 31, COST, 11, 105, 0, 0 },
       { 60, COST, 1, 114, 10, 0 }, { 90, READ, 0, 110, 10, 0 })
 
-/* A hold is no part of the credits, so one that crosses a boundary is a cost at the time of its settlement. */
-STORY(test_a_cost_is_paid_by_the_credit_at_its_settlement,
+STORY(test_a_cost_without_a_hold_is_paid_by_the_credit_at_its_settlement,
       { 0, PLAN, 10, 10, 10, 0 }, { 0, GRANT, 5, 15, 10, 60 }, { 59, COST, 2, 13, 8, 0 }, { 60, COST, 8, 2, 2, 0 },
       { 120, READ, 0, 10, 10, 0 })
 
@@ -284,10 +307,18 @@ STORY(test_an_allowance_that_was_set_and_spent_a_year_ahead_renews,
       { 120, READ, 0, 10, 10, 0 })
 /* clang-format on */
 
+/* Short near both ends of the period. */
+static int64_t pause_ms(const struct credits *t, int64_t now_ms)
+{
+    const bool is_far =
+        now_ms > t->period_start_ms + 8 * HOUR && now_ms < credits_current_period(t)->end_ms - 32 * HOUR;
+    return is_far ? 24 * HOUR : HOUR / 12;
+}
+
 static void test_a_zone_that_moves_gives_one_allowance_for_each_period(void **state)
 {
     (void)state;
-    static const int64_t hours[PERIOD_COUNT] = { 0, 1, 24, 168, 730 };
+    static const int64_t hours[PERIOD_COUNT] = { 0, 1, 24, 168, 730, 2190, 8760 };
     for (enum budget_period period = PERIOD_HOUR; period < PERIOD_COUNT; period++) {
         for (int32_t shift_s = -3 * 3600; shift_s <= 3 * 3600; shift_s += 900) {
             const struct time_zone moved = { .standard_s = shift_s };
@@ -295,7 +326,7 @@ static void test_a_zone_that_moves_gives_one_allowance_for_each_period(void **st
             struct credits t = { 0 };
             assert_ok(credits_set_allowance(&t, &a, EPOCH_MS, &utc));
             const int64_t end_ms = credits_current_period(&t)->end_ms + hours[period] * HOUR * 5 / 2;
-            for (int64_t now_ms = EPOCH_MS; now_ms <= end_ms; now_ms += HOUR / 12) {
+            for (int64_t now_ms = EPOCH_MS; now_ms <= end_ms; now_ms += pause_ms(&t, now_ms)) {
                 (void)credits_advance(&t, now_ms, &moved, 0);
                 assert_ok(credits_set_allowance(&t, &a, now_ms, &moved));
                 credits_divide(&t, t.spent + credits_balance(&t, 0), 0);
@@ -308,69 +339,223 @@ static void test_a_zone_that_moves_gives_one_allowance_for_each_period(void **st
 
 /* --- Against the model --- */
 
-/* Times are on a coarse grid, so that changes often meet the end of a credit. */
-static struct credit_change draw_change(struct random *random, const struct credit_model *m)
+#define TRIAL_STEPS 100u
+#define TICK_MS (HOUR / 6) /* times are on a coarse grid, so that steps and holds often meet the end of a credit */
+
+struct trial_step {
+    enum budget_action action;
+    uint32_t id;
+    decimal amount;
+    int64_t ttl_ms;
+    struct model_cap cap;
+    struct model_plan plan;
+};
+
+/* Steps run on a keyspace, since a budget finds its holds there. Unlike in the simulator, whole periods pass. */
+struct trial {
+    uint64_t seed;
+    struct random random;
+    struct command_context context;
+    struct credit_model model;
+    struct trial_step open[TRIAL_STEPS]; /* reservations that are not settled, and top-ups that are not revoked */
+    uint32_t steps, open_count;
+};
+
+static uint32_t draw(struct trial *t, uint32_t bound)
 {
-    static const enum credit_event kinds[] = { READ, COST, COST, COST, COST, REFUND, REFUND, PURCHASE, GRANT, PLAN };
-    const int64_t tick_ms = HOUR / 6;
-    struct credit_change c = { kinds[random_below(random, sizeof kinds / sizeof *kinds)], m->now_ms,
-                               .amount = random_below(random, 4u << random_below(random, 5)) };
-    c.now_ms += tick_ms * (int64_t)random_below(random, random_below(random, 16) == 0 ? 40 : 2);
-    if (c.kind == REFUND && c.amount > m->spent) c.amount = m->spent;
-    if (c.kind == PURCHASE && random_below(random, 3) == 0) c.amount = -c.amount;
-    c.time_ms = c.now_ms + tick_ms * (1 + (int64_t)random_below(random, 12));
-    if (c.kind == PLAN) c.time_ms -= HOUR * (int64_t)random_below(random, 9);
-    return c;
+    return (uint32_t)random_below(&t->random, bound);
 }
 
-static void apply_to_model(struct credit_model *m, struct credit_change c)
+static struct model_cap draw_cap(struct trial *t)
 {
-    credit_model_advance(m, c.now_ms);
-    if (c.kind == COST) credit_model_pay(m, c.amount);
-    if (c.kind == REFUND) credit_model_refund(m, c.amount);
-    if (c.kind == PURCHASE) credit_model_purchase(m, c.amount);
-    if (c.kind == GRANT) credit_model_grant(m, c.amount, c.time_ms);
-    if (c.kind == PLAN) credit_model_set_plan(m, (struct model_plan){ c.amount, c.time_ms, HOUR });
+    const bool is_given = t->seed % 3 == 0 && draw(t, 2) == 0;
+    return (struct model_cap){ is_given, is_given ? draw(t, 60) : 0 };
 }
 
-static void assert_as_model(const struct budget *b, const struct credits *t, const struct credit_model *m)
+/* With an even seed, nothing may overdraw the budget. */
+static bool may_overdraw(const struct trial *t)
 {
-    assert_int_equal(credits_balance(t, b->lasting), credit_model_left(m));
-    assert_int_equal(t->count, m->count);
-    for (uint32_t i = 0; i < t->count; i++) {
-        assert_int_equal(t->grants[i].end_ms, m->grants[i].end_ms);
-        assert_int_equal(t->grants[i].amount, m->grants[i].amount);
-        assert_int_equal(t->grants[i].used, m->grants[i].paid);
+    return t->seed % 2 == 1;
+}
+
+/* Repeats, settles or revokes one of the latest open steps. */
+static struct trial_step draw_sequel(struct trial *t, decimal cost)
+{
+    struct trial_step *open = &t->open[t->open_count - 1 - draw(t, (uint32_t)lesser(t->open_count, 5))], s = *open;
+    if (s.action == BUDGET_RESERVE && draw(t, 4) == 0) return s;
+    *open = t->open[--t->open_count];
+    const decimal held = credit_model_find_hold(&t->model, s.id) ? s.amount : 0;
+    if (s.action == BUDGET_RESERVE) s.amount = may_overdraw(t) || cost < held ? cost : held;
+    s.action = s.action == BUDGET_RESERVE ? BUDGET_SETTLE : BUDGET_REVOKE;
+    return s;
+}
+
+static struct trial_step draw_step(struct trial *t)
+{
+    static const enum budget_action actions[] = { BUDGET_GET,    BUDGET_RESERVE, BUDGET_RESERVE, BUDGET_RESERVE,
+                                                  BUDGET_CHARGE, BUDGET_REFUND,  BUDGET_TOPUP,   BUDGET_TOPUP,
+                                                  BUDGET_SET,    BUDGET_SET };
+    struct trial_step s = { actions[draw(t, sizeof actions / sizeof *actions)], .id = ++t->steps };
+    s.amount = draw(t, 4u << draw(t, 5));
+    if (t->open_count > 0 && draw(t, 4) == 0) return draw_sequel(t, s.amount);
+    s.cap = draw_cap(t);
+    if (s.action == BUDGET_RESERVE || draw(t, 3) > 0) s.ttl_ms = TICK_MS * (1 + draw(t, 8u << draw(t, 4)));
+    if (s.action == BUDGET_REFUND && s.amount > t->model.spent) s.amount = t->model.spent;
+    if (s.action == BUDGET_TOPUP && s.ttl_ms == 0 && may_overdraw(t) && draw(t, 3) == 0) s.amount = -s.amount;
+    s.plan = (struct model_plan){ s.amount, .period_ms = draw(t, 8) == 0 ? 24 * HOUR : HOUR };
+    s.plan.start_ms = t->model.now_ms + TICK_MS * (20 - (int64_t)draw(t, 50));
+    if (s.action == BUDGET_RESERVE || s.action == BUDGET_TOPUP) t->open[t->open_count++] = s;
+    return s;
+}
+
+/* False if the step is refused. */
+static bool apply_to_model(struct credit_model *m, const struct trial_step *s)
+{
+    if (s->action == BUDGET_RESERVE && credit_model_find_hold(m, s->id)) {
+        if (s->cap.is_given) credit_model_resend_cap(m, s->cap.amount);
+    } else if (s->action == BUDGET_RESERVE || s->action == BUDGET_CHARGE) {
+        if (credit_model_offer(m, s->amount, s->cap) < s->amount) return false;
+        credit_model_admit(m, s->amount, s->cap);
     }
-    if (m->plan.period_ms == 0) return;
-    assert_int_equal(t->period_start_ms, m->period.start_ms);
-    assert_int_equal(t->spent - t->period_base, m->period.spent);
+    if (s->action == BUDGET_RESERVE) credit_model_hold(m, s->id, s->amount, m->now_ms + s->ttl_ms);
+    if (s->action == BUDGET_CHARGE || s->action == BUDGET_SETTLE) credit_model_settle(m, s->id, s->amount);
+    if (s->action == BUDGET_REFUND) credit_model_refund(m, s->amount);
+    if (s->action == BUDGET_TOPUP && s->ttl_ms == 0) credit_model_purchase(m, s->amount);
+    if (s->action == BUDGET_TOPUP && s->ttl_ms > 0) credit_model_grant(m, s->id, s->amount, m->now_ms + s->ttl_ms);
+    if (s->action == BUDGET_REVOKE && s->ttl_ms == 0) (void)credit_model_revoke_purchase(m, s->amount);
+    if (s->action == BUDGET_REVOKE && s->ttl_ms > 0) (void)credit_model_revoke_grant(m, s->id);
+    if (s->action == BUDGET_SET) credit_model_set_plan(m, s->plan);
+    return true;
+}
+
+/* Release the call afterwards. */
+static void run_call(struct trial *t, const struct trial_step *s, struct budget_call *call)
+{
+    const struct sum_text cap = word_of_amount(s->cap.amount);
+    struct sum_text words[ARGUMENT_COUNT] = {
+        [ARGUMENT_ID] = word_of_amount(decimal_make(s->id, 0)),
+        [ARGUMENT_AMOUNT] = word_of_amount(s->amount),
+        [ARGUMENT_ALLOWANCE] = word_of_amount(s->amount),
+        [ARGUMENT_PERIOD] = { "day" },
+        [ARGUMENT_START] = word_of_amount(decimal_make(s->plan.start_ms, 0)),
+    };
+    if (s->plan.period_ms == HOUR) words[ARGUMENT_PERIOD] = (struct sum_text){ "hour" };
+    if (s->ttl_ms > 0) words[ARGUMENT_TTL] = word_of_amount(decimal_make(s->ttl_ms, 0));
+    *call = (struct budget_call){ .step = &budget_steps[s->action], .level = CONSISTENCY_STRICT, .count = 1 };
+    for (enum budget_argument i = 0; i < ARGUMENT_COUNT; i++) {
+        if (budget_step_takes(call->step, i) && words[i].text[0]) call->arguments[i] = bytes_of_text(words[i].text);
+    }
+    call->budgets[0].name = bytes_of_text("a");
+    if (call->step->has_caps && s->cap.is_given) call->budgets[0].cap = bytes_of_text(cap.text);
+    assert_ok(budget_call_check(&t->context, call));
+    assert_ok(budget_call_run(&t->context, call));
+}
+
+/* A missing field counts as 0. */
+static void assert_field(const struct trial *t, const struct budget_row *row, const char *name, const char *expected)
+{
+    struct bytes value = bytes_of_text("0");
+    for (uint32_t i = 0; i < row->count; i++) {
+        if (strcmp(row->fields[i].name, name) == 0) value = row->fields[i].value;
+    }
+    if (!bytes_equal(value, bytes_of_text(expected)))
+        fail_msg("seed %u, step %u: %s is %.*s, not %s", (unsigned)t->seed, t->steps, name, (int)value.len,
+                 (const char *)value.ptr, expected);
+}
+
+static void assert_read(struct trial *t, struct model_cap cap)
+{
+    const struct credit_model *m = &t->model;
+    const decimal available = cap.is_given ? credit_model_available_with(m, cap.amount) : credit_model_available(m);
+    struct budget_call call;
+    struct budget_row row;
+    run_call(t, &(struct trial_step){ BUDGET_GET, .cap = cap }, &call);
+    struct reader rows = reader_of(buffer_view(&call.rows));
+    assert_true(budget_row_next(&rows, &row));
+    assert_field(t, &row, "held", word_of_amount(credit_model_held(m)).text);
+    assert_field(t, &row, "carried", word_of_amount(credit_model_carried(m)).text);
+    assert_field(t, &row, "allowance_left", word_of_amount(credit_model_grants_left(m, true, NULL)).text);
+    assert_field(t, &row, "expiring", word_of_amount(credit_model_grants_left(m, false, NULL)).text);
+    assert_field(t, &row, "available", word_of_amount(available).text);
+    assert_field(t, &row, "next_allowance", word_of_amount(m->next_plan.amount).text);
+    if (m->period.start_ms > 0) assert_field(t, &row, "period_start", calendar_format(m->period.start_ms, 0).text);
+    if (m->period.end_ms > 0) assert_field(t, &row, "period_end", calendar_format(m->period.end_ms, 0).text);
+    if (m->period.end_ms > 0) assert_field(t, &row, "period_spent", word_of_amount(m->period.spent).text);
+    budget_call_release(&call);
+}
+
+static void assert_past_periods(struct trial *t)
+{
+    uint32_t left = t->model.past_count;
+    struct budget_call call;
+    run_call(t, &(struct trial_step){ .action = BUDGET_HISTORY }, &call);
+    struct reader rows = reader_of(buffer_view(&call.rows));
+    for (struct budget_row row; budget_row_next(&rows, &row);) {
+        if (!bytes_equal(row.fields[0].value, bytes_of_text("period"))) continue;
+        assert_true(left > 0);
+        const struct model_period *past = &t->model.past[--left];
+        assert_field(t, &row, "start", calendar_format(past->start_ms, 0).text);
+        assert_field(t, &row, "end", calendar_format(past->end_ms, 0).text);
+        assert_field(t, &row, "allowance", word_of_amount(past->allowance).text);
+        assert_field(t, &row, "spent", word_of_amount(past->spent).text);
+    }
+    assert_int_equal(left, 0);
+    budget_call_release(&call);
+}
+
+static void take_step(struct trial *t)
+{
+    struct credit_model *m = &t->model;
+    struct budget_call call;
+    credit_model_advance(m, m->now_ms + TICK_MS * draw(t, draw(t, 12) == 0 ? 40 : 2));
+    keyspace_set_clock(t->context.service->keyspace, (uint64_t)m->now_ms * 1000);
+    const struct trial_step s = draw_step(t);
+    const bool stays_covered = !may_overdraw(t) && m->has_had_grant && credit_model_available(m) >= 0;
+    assert_read(t, (struct model_cap){ true, s.cap.amount });
+    run_call(t, &s, &call);
+    assert_int_equal(call.state != BUDGET_IS_REFUSED, apply_to_model(m, &s));
+    budget_call_release(&call);
+    assert_read(t, (struct model_cap){ 0 });
+    assert_true(!stays_covered || credit_model_available(m) >= 0);
+}
+
+static void run_trial(struct trial *t)
+{
+    static const struct service_ops ops = { 0 };
+    static const struct peer_info peer = { .id = 1 };
+    static struct stats stats;
+    struct service service = { .ops = &ops, .stats = &stats, .budget_id_retention_ms = 10 * DAY_MS };
+    struct keyspace_options options = { .stripes = 16 };
+    struct replicas *replicas;
+    uint32_t own;
+    assert_ok(replicas_new(&replicas));
+    assert_ok(replicas_intern(replicas, &(struct id128){ { 1 } }, &own));
+    options.replicas = replicas;
+    assert_ok(keyspace_new(&options, &service.keyspace));
+    keyspace_set_own(service.keyspace, own);
+    t->context = (struct command_context){ .service = &service, .peer = &peer };
+    command_set_user(&t->context, &user_default);
+    random_init(&t->random, t->seed);
+    while (t->steps < TRIAL_STEPS) take_step(t);
+    assert_past_periods(t);
+    t->context = (struct command_context){ 0 };
+    keyspace_free(service.keyspace);
+    replicas_free(replicas);
 }
 
 static void test_late_division_equals_paying_each_cost_at_once(void **state)
 {
     (void)state;
+    static struct trial t;
     uint32_t periods = 0;
-    for (uint64_t seed = 1; seed <= 1000; seed++) {
-        struct random random;
-        struct budget b = { 0 };
-        struct credit_model m = { .now_ms = EPOCH_MS };
-        random_init(&random, seed);
-        for (uint32_t i = 0; i < 100; i++) {
-            const struct credit_change c = draw_change(&random, &m);
-            struct credits t = apply(&b, c);
-            apply_to_model(&m, c);
-            assert_as_model(&b, &t, &m);
-            credits_release(&t);
-            if (c.kind == READ || m.past_count == 0) continue;
-            const struct model_period *past = &m.past[m.past_count - 1];
-            assert_true(b.past.start_ms == past->start_ms && b.past.end_ms == past->end_ms &&
-                        b.past.allowance == past->allowance && b.past.spent == past->spent);
-        }
-        periods += m.past_count;
-        buffer_release(&b.stored);
+    for (uint64_t seed = 1; seed <= 200; seed++) {
+        t = (struct trial){ .seed = seed, .model = { .now_ms = EPOCH_MS, .events = t.model.events } };
+        run_trial(&t);
+        periods += t.model.past_count;
     }
-    assert_true(periods > 5000);
+    const struct model_events e = t.model.events;
+    assert_true(periods > 1000 && e.carried_costs > 200 && e.lowerings > 40);
+    assert_true(e.plan_starts > 200 && e.cancellations > 200 && e.kept_caps > 40);
 }
 
 int main(void)
@@ -378,10 +563,11 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_periods_without_a_start_follow_the_calendar),
         cmocka_unit_test(test_a_month_that_lacks_the_day_renews_on_its_last),
+        cmocka_unit_test(test_quarters_and_years),
         cmocka_unit_test(test_periods_keep_their_local_time_when_the_clocks_change),
         cmocka_unit_test(test_there_is_no_allowance_before_the_start),
         cmocka_unit_test(test_the_credit_that_ends_soonest_pays_first),
-        cmocka_unit_test(test_a_cost_is_paid_by_the_credit_at_its_settlement),
+        cmocka_unit_test(test_a_cost_without_a_hold_is_paid_by_the_credit_at_its_settlement),
         cmocka_unit_test(test_the_next_periods_pay_a_debt_once),
         cmocka_unit_test(test_a_topup_or_a_higher_allowance_pays_a_debt_once),
         cmocka_unit_test(test_a_lower_allowance_charges_no_other_credit),
