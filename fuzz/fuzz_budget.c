@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A budget's keys are ordinary keys, so a client can store anything in them. Each line of the input goes into one of
- * those places, or is an argument. Every step must then reply, and one that fails must leave the balance as it was. */
+ * those places, or is an argument. Every step must then reply, and one that fails must leave the balance, its limit
+ * and its meter as they were. */
 #include "command/budget/credits.h"
 #include "command/budget/record.h"
 #include "fuzz/harness.h"
@@ -8,7 +9,10 @@
 
 #include <stdio.h>
 
-/* A line starts with the letter of its place, and the rest of it is the command's last argument. */
+/* The record of the ended request `e`, and the mark of the hold `r`. Their names contain a hash. */
+static char ended_place[64], mark_place[64];
+
+/* A line starts with the byte of its place, from `a`, and the rest of it is the command's last argument. */
 static const char *const places[] = {
     "SET a:spent",
     "HSET a:sums version",
@@ -32,13 +36,44 @@ static const char *const places[] = {
     "QUIPU.BUDGET LIST LIMIT 1 CURSOR",
     "QUIPU.BUDGET SET a 5 month START",
     "QUIPU.BUDGET SET a 5 hour TZ",
+    ended_place,
+    "HSET a:sums carried",
+    "HSET a:sums origin",
+    "HSET a:sums topup~a:request:t",
+    "HSET a:sums revoke~a:request:t",
+    "HSET a:sums refund~a:request:r",
+    mark_place,
+    "QUIPU.BUDGET SET a 5 quarter START",
+    "QUIPU.BUDGET RESERVE a h 0 9 MAX_HOLDS",
+    "QUIPU.BUDGET SETTLE a s 1 LIMIT l 5 1s COST",
+    "QUIPU.BUDGET SETTLE a s 1 METER m",
+    "SET l",
+    "SET m",
 };
-#define PLACES (sizeof places / sizeof *places) /* the next letter is the record of the ended request `e` */
+#define PLACES (sizeof places / sizeof *places)
 
 static const char *const steps[] = {
-    "HISTORY a",    "LIST",        "RENEW a r 9",  "RESERVE a r 1 9 CAP 2", "RELEASE a r", "SETTLE a r 3",
-    "SETTLE a e 1", "RELEASE a e", "REFUND a r 1", "CHARGE a c 1 BUDGET b", "TOPUP a t 4", "TOPUP a x 2 TTL_MS 9",
-    "SET a 7 week", "HISTORY a",   "DELETE a",
+    "HISTORY a",
+    "LIST",
+    "RENEW a r 9",
+    "RESERVE a r 1 9 CAP 2 MAX_HOLDS 99 LIMIT l 5 1s",
+    "RESERVE a q 1 9",
+    "RELEASE a r",
+    "SETTLE a r 3 LIMIT l 5 1s METER m 3",
+    "SETTLE a e 1 METER m 1",
+    "RELEASE a e",
+    "REFUND a r 1 METER m 1",
+    "CHARGE a c 1 BUDGET b LIMIT l 5 1s METER m 1",
+    "TOPUP a t 4",
+    "TOPUP a x 2 TTL_MS 9",
+    "SET a 0 day",
+    "REVOKE a x",
+    "REVOKE a t",
+    "SET a 9 year START 2040-02-29",
+    "SETTLE a q 1",
+    "SET a 7 week",
+    "HISTORY a",
+    "DELETE a",
 };
 
 struct caller {
@@ -46,19 +81,21 @@ struct caller {
     struct outcome outcome;
 };
 
-/* Sends the words, and `last` unless its ptr is NULL. The reply is valid until the next call. */
+/* Sends the words, with a space for each ~, and `last` unless its ptr is NULL. The reply is valid until the next call.
+ */
 static struct bytes ask(struct caller *c, const char *words, struct bytes last)
 {
     struct buffer arguments = { 0 }, input = { 0 };
     uint32_t count = 0;
     for (struct bytes rest = bytes_of_text(words); rest.len > 0 || last.ptr; count++) {
         struct bytes word = last;
-        if (rest.len > 0)
+        const bool is_word = rest.len > 0;
+        if (is_word)
             word = word_take(&rest);
         else
             last.ptr = NULL;
         buffer_printf(&arguments, "$%zu\r\n", word.len);
-        buffer_bytes(&arguments, word);
+        for (size_t i = 0; i < word.len; i++) buffer_u8(&arguments, is_word && word.ptr[i] == '~' ? ' ' : word.ptr[i]);
         buffer_text(&arguments, "\r\n");
     }
     buffer_printf(&input, "*%u\r\n", count);
@@ -75,9 +112,16 @@ static struct bytes ask(struct caller *c, const char *words, struct bytes last)
 
 static struct bytes run_step(struct caller *c, const char *step)
 {
-    char words[64];
+    char words[96];
     snprintf(words, sizeof words, "QUIPU.BUDGET %s", step);
     return ask(c, words, bytes_of(NULL, 0));
+}
+
+static void read_state(struct caller *c, struct buffer *state)
+{
+    static const char *const reads[] = { "QUIPU.BUDGET INFO a", "HGETALL l", "QUIPU.USAGE m 2026-11-22 2026-11-25" };
+    buffer_clear(state);
+    for (size_t i = 0; i < sizeof reads / sizeof *reads; i++) buffer_bytes(state, ask(c, reads[i], bytes_of(NULL, 0)));
 }
 
 static void check_parsers(struct bytes text)
@@ -91,6 +135,14 @@ static void check_parsers(struct bytes text)
         REQUIRE(bytes_equal(buffer_view(&once), buffer_view(&twice)));
     }
     buffer_clear(&once);
+    buffer_clear(&twice);
+    if (carried_decode(text, &first.carried)) {
+        carried_encode(&first.carried, &once);
+        REQUIRE(carried_decode(buffer_view(&once), &second.carried));
+        carried_encode(&second.carried, &twice);
+        REQUIRE(bytes_equal(buffer_view(&once), buffer_view(&twice)));
+    }
+    buffer_clear(&once);
     (void)others_decode(text, &once);
     credits_release(&first);
     credits_release(&second);
@@ -100,17 +152,19 @@ static void check_parsers(struct bytes text)
 
 static void store_lines(struct caller *c, struct bytes input)
 {
-    char ended[64];
+    snprintf(mark_place, sizeof mark_place, "HSET a:sums mark~%lld",
+             (long long)request_key_hash(bytes_of_text("a:request:r")));
     REQUIRE(bytes_starts_with(run_step(c, "SETTLE a e 1"), "*1"));
     const struct bytes fields = ask(c, "HKEYS a:entries:ended:0", bytes_of(NULL, 0));
     REQUIRE(bytes_starts_with(fields, "*1\r\n$16\r\n"));
-    snprintf(ended, sizeof ended, "HSET a:entries:ended:0 %.16s", (const char *)fields.ptr + strlen("*1\r\n$16\r\n"));
+    snprintf(ended_place, sizeof ended_place, "HSET a:entries:ended:0 %.16s",
+             (const char *)fields.ptr + strlen("*1\r\n$16\r\n"));
     while (input.len > 1) {
-        const size_t place = (uint8_t)(input.ptr[0] - 'a') % (PLACES + 1);
+        const size_t place = (uint8_t)(input.ptr[0] - 'a') % PLACES;
         const uint8_t *end = memchr(input.ptr + 1, '\n', input.len - 1);
         const struct bytes text = bytes_of(input.ptr + 1, (end ? (size_t)(end - input.ptr) : input.len) - 1);
         check_parsers(fence_copy(1, text));
-        (void)ask(c, place < PLACES ? places[place] : ended, text);
+        (void)ask(c, places[place], text);
         input = bytes_after(input, 1 + text.len + (end != NULL));
     }
 }
@@ -119,19 +173,21 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct resp_fixture f;
     resp_fixture_init(&f);
+    for (uint32_t i = 0; i < RESOLUTIONS; i++) f.service.meter_retention_ms[i] = 7 * DAY_MS;
     struct caller c = { .session = resp_session_new(&f.service, &f.peer) };
-    struct buffer before = { 0 };
+    struct buffer before = { 0 }, after = { 0 };
     REQUIRE(c.session);
     store_lines(&c, bytes_of(data, size));
     for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
-        buffer_clear(&before);
-        buffer_bytes(&before, run_step(&c, "INFO a"));
-        if (bytes_starts_with(run_step(&c, steps[i]), "-"))
-            REQUIRE(bytes_equal(buffer_view(&before), run_step(&c, "INFO a")));
+        read_state(&c, &before);
+        if (!bytes_starts_with(run_step(&c, steps[i]), "-")) continue;
+        read_state(&c, &after);
+        REQUIRE(bytes_equal(buffer_view(&before), buffer_view(&after)));
     }
     REQUIRE(bytes_equal(ask(&c, "EXISTS a:spent a:entries a:sums", bytes_of(NULL, 0)), bytes_of_text(":0\r\n")));
     resp_session_free(c.session);
     buffer_release(&before);
+    buffer_release(&after);
     buffer_release(&c.outcome.out);
     resp_fixture_release(&f);
     return 0;
