@@ -2,12 +2,16 @@
 """Mutants of budgets (docs/reference/budgets.md). mutant_list.py describes the fields."""
 from mutant_list import Mutant
 
+CARRIED = "src/command/budget/carried.c"
+CARRIED_HOLDS = "src/command/budget/carried_holds.c"
 CREDITS = "src/command/budget/credits.c"
 LEDGER = "src/command/budget/ledger.c"
+PLAN = "src/command/budget/plan.c"
 RECORD = "src/command/budget/record.c"
 SPENDING = "src/command/budget/spending.c"
 SURVEY = "src/command/budget/survey.c"
 TERMS = "src/command/budget/terms.c"
+USAGE = "src/command/budget/usage.c"
 
 # name, rule, file, old text, new text
 ORDERED = tuple(Mutant(*fields, scenario="SIM-90") for fields in (
@@ -46,6 +50,30 @@ ORDERED = tuple(Mutant(*fields, scenario="SIM-90") for fields in (
      "if (has_others && was_reserved && step == RECORDED_RELEASE)", "if (has_others && !was_reserved && step > 1)"),
     ("budget_keeps_ended_requests", "a deletion forgets the budget's ids", SURVEY,
      "part < PARTS && is_whole; part++", "part < PART_ENDED && is_whole; part++"),
+    ("budget_limits_resend", "a limit neither counts nor refuses a resent reservation", SPENDING,
+     "record_exists(&s->record) ? USAGE_RESENT", "has_ended(s) ? USAGE_RESENT"),
+    ("budget_meters_limited_step", "a step that a limit refuses records nothing", USAGE,
+     "mode == USAGE_RESENT || call->batch.is_rejected", "mode == USAGE_RESENT"),
+    ("budget_busy_uses_limits", "a step that max_holds refuses counts in no limit", SPENDING,
+     " || call->state == BUDGET_IS_BUSY;", ";"),
+    ("budget_expired_hold_is_busy", "a hold that has expired frees its place", SPENDING,
+     "ledger_open_holds(&s->ledgers[i])", "s->ledgers[i].holds_count"),
+    ("budget_checks_first_meter", "a step checks all meters before it writes", USAGE,
+     "check_meter(r, i, mode);", "check_meter(r, 0, mode);"),
+    ("budget_refund_skips_meter", "a refund subtracts from its meters", USAGE,
+     "is_refund(call) ? -meter->amount : meter->amount", "is_refund(call) ? 0 : meter->amount"),
+    ("budget_cancelled_cut_stays", "replacing a scheduled plan restores the period's end", CREDITS,
+     "current && current->end_ms == t->cut_ms", "current && current->end_ms > t->cut_ms"),
+    ("budget_schedules_at_once", "a plan runs until the start of the next", PLAN,
+     "credits->period_start_ms > 0 && start_ms", "credits->period_start_ms < 0 && start_ms"),
+    ("budget_later_hold_is_carried", "only the holds that were open at its end use a credit", CARRIED,
+     "o->number > mark ? amount", "o->number >= mark ? amount"),
+    ("budget_lowering_uncovers", "open holds keep their part of an allowance that is lowered", CREDITS,
+     "carried_add(&t->carried, needed, true);", "carried_add(&t->carried, 0, true);"),
+    ("budget_revokes_spent_credit", "a revocation takes only what is left", LEDGER,
+     "topup.amount, l->topups - paid_by_lasting_credit(l)", "topup.amount, l->topups"),
+    ("budget_cap_takes_back", "a lower cap does not take back what the cap has paid", LEDGER,
+     "    cap = effective_cap(l, cap);\n", ""),
 ))
 
 MINORITY = tuple(Mutant(*fields, scenario="SIM-90b") for fields in (
@@ -54,6 +82,15 @@ MINORITY = tuple(Mutant(*fields, scenario="SIM-90b") for fields in (
      "struct request_id id = request_id_derive(request_id_of(request), 2 + r->call->level);"),
     ("budget_remembers_forever", "the keys of ended requests expire", RECORD,
      "? retention + open_ms : 0", "? 0 * open_ms : 0"),
+    ("budget_event_has_new_id", "a meter's event has the same id at every level", USAGE,
+     "event.id = request_id_of(request);", "event.id = request_id_derive(request_id_of(request), r->call->level);"),
 ))
 
-BUDGET_MUTANTS = ORDERED + MINORITY
+PERIOD_ENDS = tuple(Mutant(*fields, scenario="SIM-90c") for fields in (
+    ("budget_counts_duplicate", "a duplicate does not count while it awaits its correction", LEDGER,
+     "    command_read_corrected(r->context, key_of(l, PART_SPENT), &l->cost);\n", ""),
+    ("budget_carry_misses_settle", "carried credit pays for a hold that is settled below strict", CARRIED_HOLDS,
+     "    carried_forget_holds(&t->credits.carried);\n    tally_holds(t, DBL_MAX, 1);\n", ""),
+))
+
+BUDGET_MUTANTS = ORDERED + MINORITY + PERIOD_ENDS

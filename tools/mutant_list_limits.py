@@ -53,9 +53,9 @@ COUNTING = mutants_of(
 SEVERAL = mutants_of(
     LIMIT,
     ("limit_counts_in_some", "a call counts in all its limits or in none",
-     "!plan.is_rejected && item->request.cost", "item->result.is_allowed && item->request.cost"),
+     "!batch->is_rejected && item->request.cost", "item->result.is_allowed && item->request.cost"),
     ("limit_last_decides", "any of its limits rejects a call",
-     "plan->is_rejected |= ", "plan->is_rejected = "),
+     "batch->is_rejected |= ", "batch->is_rejected = "),
     ("limit_names_shortest_wait", "a rejection describes the limit with the longest wait",
      "a->result.reset_ms > b->result.reset_ms", "a->result.reset_ms < b->result.reset_ms"),
     ("limit_names_fewest_units", "an admission describes the limit with room for the fewest requests",
