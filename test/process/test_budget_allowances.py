@@ -47,6 +47,12 @@ PERIODS = [  # the time, the arguments, and the period in UTC
     ("2031-10-26T00:30", "hour", {"tz": "Europe/Berlin"}, "2031-10-26T00:00", "2031-10-26T01:00"),
     ("2031-10-26T01:30", "hour", {"tz": "Europe/Berlin"}, "2031-10-26T01:00", "2031-10-26T02:00"),
     ("2031-10-26T12:00", "day", {"tz": "Europe/Berlin"}, "2031-10-25T22:00", "2031-10-26T23:00"),
+    ("2031-11-20T00:00", "quarter", {}, "2031-10-01T00:00", "2032-01-01T00:00"),
+    ("2031-11-20T00:00", "quarter", {"tz": "Europe/Berlin"}, "2031-09-30T22:00", "2031-12-31T23:00"),
+    ("2031-11-20T00:00", "quarter", {"start": "2030-05-31"}, "2031-08-31T00:00", "2031-11-30T00:00"),
+    ("2031-11-20T00:00", "year", {}, "2031-01-01T00:00", "2032-01-01T00:00"),
+    ("2031-11-20T00:00", "year", {"start": "2028-02-29"}, "2031-02-28T00:00", "2032-02-29T00:00"),
+    ("2031-12-31T12:00", "year", {"tz": "Pacific/Auckland"}, "2031-12-31T11:00", "2032-12-31T11:00"),
     ("2032-02-10T00:00", "month", {"start": "2030-10-31"}, "2032-01-31T00:00", "2032-02-29T00:00")]
 
 
@@ -109,7 +115,7 @@ def test_a_change_applies_at_once_and_keeps_the_spending(api, clock):  # noqa: F
 def test_bad_arguments_are_explained_and_change_nothing(node, api):
     for operands, options, message in [
             ((-1, "day"), {}, "allowance must not be negative"), (("1e15", "day"), {}, r"below 10\^15"),
-            ((1, "year"), {}, "hour, day, week or month"), ((1, "-"), {}, "hour, day, week or month"),
+            *(((1, period), {}, "hour, day, week, month, quarter or year") for period in ("decade", "-")),
             *(((1, "day"), {"tz": zone}, "zone") for zone in ("Mars/Olympus", "", "-", "a b", "z" * 70, "+25:00")),
             *(((1, "day"), {"start": time}, "start") for time in ("soon", "", "2031-02-30", 1_800_000_000, -1))]:
         with fails(f"^ERR .*{message}"):
@@ -162,9 +168,9 @@ def test_a_hold_outlasts_its_period(api, clock):  # noqa: F811
     assert api.reserve("a", "job", 7, DAY, budgets=[{"name": "b"}]) == "held"
     assert api.fields("a", *PERIOD) == (10, 0, 3)
     clock.advance(HOUR)
-    assert (api.balance("a"), api.balance("b")) == ((0, 7, 3), (0, 7, -7))
+    assert (api.balance("a"), api.balance("b")) == ((0, 7, 10), (0, 7, 0))
     assert api.renew("a", "job", DAY) == "held" and api.settle("a", "job", 6) == "settled"
-    assert (api.fields("a", *PERIOD), api.balance("b")) == ((4, 6, 4), (6, 0, -6))
+    assert (api.fields("a", *PERIOD), api.balance("b")) == ((10, 6, 10), (6, 0, 0))
 
 
 @pytest.mark.parametrize("next_credit", ["topup", "expiring top-up", "higher allowance", "period"])

@@ -105,6 +105,43 @@ def test_an_allowance_renews_as_before_once_the_clock_is_corrected(host, wrong, 
     assert [host.spend_all(f"2031-01-15T{time}") for time in ("12:30", "13:00", "13:30", "14:00")] == [left, 10, 0, 10]
 
 
+def test_a_scheduled_plan_starts_in_its_own_zone_after_restarts(host):
+    host.api.set("a", 4, "day", tz="-05:00")
+    host.api.set("a", 9, "month", tz=ZONE, start="2031-01-17")
+    times = "01-15T12:20", "01-16T04:50", "01-16T05:10", "01-16T22:50", "01-16T23:10", "02-16T22:50", "02-16T23:10"
+    assert [host.spend_all(f"2031-{time}") for time in times] == [4, 0, 4, 0, 9, 0, 9]
+
+
+@pytest.mark.parametrize("wrong", [AHEAD, BEHIND])
+@pytest.mark.parametrize("cost, state, left", [(99, "refused", 5), (2, "charged", 3)])
+def test_a_scheduled_plan_starts_on_time_once_the_clock_is_corrected(host, wrong, cost, state, left):
+    host.api.set("a", 10, "hour")
+    assert host.api.charge("a", "before", 5) == "charged"
+    host.api.set("a", 13, "hour", start="2031-01-15T14:00:00Z")
+    assert host.restart_at(wrong).charge("a", "during", cost) == state
+    assert [host.spend_all(f"2031-01-15T{time}") for time in ("12:30", "13:10", "14:10", "14:30")] == [left, 10, 13, 0]
+
+
+def test_a_step_back_over_the_start_of_a_scheduled_plan_gives_no_second_allowance(host):
+    host.api.set("a", 10, "hour")
+    host.api.set("a", 13, "hour", start="2031-01-15T13:00:00Z")
+    times = "12:30", "13:01", "12:58", "13:05", "14:05"
+    assert [host.spend_all(f"2031-01-15T{time}") for time in times] == [10, 13, 0, 0, 13]
+
+
+def test_a_node_that_lacks_the_zone_of_a_scheduled_plan_serves_until_its_start(host):
+    host.api.set("a", 10, "hour")
+    host.api.set("a", 13, "day", tz=ZONE, start="2031-01-16")
+    host.zone.unlink()
+    assert host.restart_at("2031-01-15T22:10").reserve("a", "job", 4, DAY) == "held"
+    api = host.restart_at("2031-01-15T23:10")
+    with fails(f"^NOREPLICAS .*{ZONE}"):
+        api.charge("a", "fee", 1)
+    assert api.settle("a", "job", 4) == "settled"
+    host.install_zone("Etc/GMT-1")
+    assert api.balance("a") == (4, 0, 13)
+
+
 def test_requests_are_forgotten_on_time_after_a_clock_was_ahead(host):
     host.restart_at(AHEAD).settle("a", "ahead", 1)
     api = host.restart_at("2031-01-15T12:20")

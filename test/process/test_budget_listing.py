@@ -233,7 +233,7 @@ def test_changes_of_an_allowance_and_deletions_are_logged(node, api):
     for allowance in 10, 10, 20:
         api.set("a", allowance, "day")
     with fails("period"):
-        api.set("a", 30, "year")
+        api.set("a", 30, "decade")
     api.topup("a", "pay", 1, ttl_ms=MINUTE)
     assert [api.delete("a"), api.delete("a")] == ["deleted", "absent"]
     node.stop()

@@ -3,13 +3,13 @@
 import pytest
 
 from cluster import wait_digests, wait_mesh
-from support.budgets import DAY, FLAGS, HOUR, HttpBudgets, RespBudgets, fails, start
-from support.budgets import protocol  # noqa: F401 (fixture)
+from support.budgets import (DAY, FLAGS, HOUR, HttpBudgets, Resending, RespBudgets, fails, limit, meter, metered, start,
+                             used, wait_equal)
+from support.budgets import clock, protocol  # noqa: F401 (fixtures)
 from support.hosts import isolated, partitioned, start_hosts  # noqa: F401 (fixture)
 from support.levels import wait_strict
-from support.voters import start_regions_on_hosts, wait_voters
+from support.voters import EAST, WEST, list_each_other, start_regions_on_hosts, start_together, wait_voters
 from test_partition import network  # noqa: F401 (fixture)
-from waiting import eventually
 
 LOCAL = {"consistency": "local"}
 FAR = {"start": "2020-01-01"}
@@ -21,10 +21,7 @@ def heal(nodes):
 
 
 def wait_balance(apis, name, expected, **options):
-    def agree():
-        assert [api.balance(name, **options) for api in apis] == [expected] * len(apis), name
-        return True
-    eventually(agree, 20)
+    wait_equal(lambda: [api.balance(name, **options) for api in apis], [expected] * len(apis))
 
 
 @pytest.mark.parametrize("level", ["local", "fresh", "exact"])
@@ -68,6 +65,69 @@ def test_costs_on_both_sides_of_a_partition_count_once(start_hosts):  # noqa: F8
     assert [majority.settle("a", id, cost) for id, cost in (("unseen", 8), ("disputed", 4))] == ["settled"] * 2
     wait_balance([majority, minority], "a", (15, 0, 85))
     wait_balance([majority, minority], "b", (15, 0, 135))
+
+
+def test_meters_agree_with_costs_on_both_sides_of_a_partition(start_hosts, protocol):  # noqa: F811
+    nodes = wait_voters(wait_strict(start_hosts(3, *FLAGS, "--peer-timeout-ms", 1000)))
+    majority, minority = apis = [Resending(protocol(node)) for node in nodes[::2]]
+
+    def settle(api, id, cost, **options):
+        parts = {"limits": [limit("rate")], "meters": [meter("cost", cost), meter("jobs")]}
+        assert api.settle("a", id, cost, **parts, **options) == "settled"
+    majority.topup("a", "trial", 100, ttl_ms=DAY)
+    costs = {"early": 1, "strict": 2, "local": 4, "once": 8}
+    for id in costs:
+        majority.reserve("a", id, 10, HOUR)
+    settle(majority, "early", 1)
+    wait_digests(nodes)
+    with isolated(nodes[2], nodes):
+        for level in "strict", "local":
+            settle(majority, level, costs[level], consistency=level)
+        for id, cost in [*costs.items()] * 2:
+            settle(minority, id, cost, **LOCAL)
+    heal(wait_strict(nodes))
+    for id, cost in costs.items():
+        settle(majority, id, cost)
+    wait_balance(apis, "a", (15, 0, 85))
+    for node in nodes:  # a limit has no ids, so it counts both copies
+        wait_equal(lambda: (metered(node, "cost"), metered(node, "jobs"), used(node, "rate")), (15, 4, 6))
+
+
+@pytest.mark.parametrize("early", [0, 2], ids=["all return late", "one returns late"])
+def test_a_charge_in_both_regions_counts_once_if_it_is_corrected_in_the_next_period(cluster, clock,  # noqa: F811
+                                                                                    early):
+    *east, west = nodes = list_each_other([cluster.new(*FLAGS, *region, environment=clock.environment)
+                                           for region in (EAST, EAST, EAST, WEST)])
+    wait_mesh(start_together(nodes))
+    wait_voters([west])
+    api = Resending(RespBudgets(wait_voters(east)[0]))
+
+    def charge(id, amount):
+        return api.charge("a", id, amount, meters=[meter("cost", amount)])
+    api.set("a", 100, "hour")
+    api.topup("a", "bought", 100)
+    wait_digests(nodes)
+    west.stop()
+    assert charge("resent", 80) == "charged"
+    east[0].redis().set("after the charge", 1)
+    wait_digests(east)
+    for node in east:
+        node.kill()
+    api = Resending(HttpBudgets(west.start()))
+    assert api.available("a") == 200 and charge("resent", 80) == "charged"
+    if start_together(east[:early]):
+        wait_equal(lambda: west.redis().exists("after the charge"), 1)
+        heal([*east[:early], west])
+    assert charge("first period", 30) == "charged" and api.balance("a") == (110, 0, 90)
+    clock.advance(HOUR)
+    assert charge("second period", 70) == "charged" and api.balance("a") == (180, 0, 120)
+    start_together(east[early:])
+    heal(nodes)
+    wait_equal(lambda: [metered(node, "cost") for node in nodes], [180] * 4)
+    wait_balance([Resending(RespBudgets(node)) for node in nodes], "a", (180, 0, 120))
+    assert api.fields("a", "allowance_left", "period_spent") == (30, 70)
+    assert [row["spent"] for row in api.history("a") if row["type"] == "period"] == ["110"]
+    assert [charge("rest", amount) for amount in (121, 120)] == ["refused", "charged"]
 
 
 def test_two_regions_that_change_a_budget_lose_no_credit(start_hosts):  # noqa: F811

@@ -194,6 +194,18 @@ def test_bad_http_requests_are_explained(node):
     assert node.redis().dbsize() == 0
 
 
+@pytest.mark.parametrize("method, body, available", [("PUT", {"allowance": 7, "period": "day"}, "7"),
+                                                     ("DELETE", None, "0")])
+def test_preconditions_ask_whether_the_budget_exists(node, method, body, available):
+    for name, header, statuses in [("old", "If-None-Match", (412, 412)), ("old", "If-Match", (200, 200)),
+                                   ("new", "If-Match", (412, 404)), ("new", "If-None-Match", (200, 404))]:
+        node.http("PUT", "/v1/budgets/old", {"allowance": 1, "period": "day"})
+        node.redis().set("new", 1)  # a counter of that name is not the budget
+        before, status = node.digest(), statuses[method == "DELETE"]
+        assert node.http(method, f"/v1/budgets/{name}", body, {header: "*"}).status == status, (name, header)
+        assert balance(node.http, name)[2] == available if status == 200 else node.digest() == before
+
+
 # --- Both protocols
 
 def test_a_request_cannot_be_refunded_more_than_it_was_charged(node, protocol):  # noqa: F811
@@ -228,7 +240,8 @@ def test_a_prefix_covers_the_budget_of_its_name_and_no_other(cluster, protocol):
     reader, writer, anyone = (protocol(node, login) for login in logins)
     reads = ("info",), ("history",)
     writes = [("set", 9, "day"), ("topup", "pay", 1), ("reserve", "job", 1, MINUTE), ("renew", "job", MINUTE),
-              ("settle", "job", 1), ("release", "job"), ("refund", "job", 1), ("charge", "fee", 1), ("delete",)]
+              ("settle", "job", 1), ("release", "job"), ("refund", "job", 1), ("charge", "fee", 1), ("revoke", "pay"),
+              ("delete",)]
     for name in "acm", "acme2", "acme:ann":
         anyone.topup(name, "pay", 5)
     for step, *operands in writes:

@@ -11,12 +11,15 @@ import redis
 
 from cluster import PRELOAD, Cluster
 from support.levels import TOLERANT, connect, wait_strict
+from support.limit_clients import YEAR
+from support.meters import usage
 from support.voters import wait_voters
+from waiting import eventually
 
 MINUTE, HOUR, DAY = 60_000, 3_600_000, 86_400_000
 OPERANDS = {"charge": ("id", "amount"), "reserve": ("id", "amount", "ttl_ms"), "renew": ("id", "ttl_ms"),
             "release": ("id",), "settle": ("id", "amount"), "topup": ("id", "amount"), "refund": ("id", "amount"),
-            "set": ("allowance", "period")}
+            "revoke": ("id",), "set": ("allowance", "period")}
 FLAGS = (*Cluster.QUICK, *TOLERANT, "--peer-timeout-ms", 3000)
 
 
@@ -25,7 +28,9 @@ class Failure(Exception):
 
 
 class Budgets:
-    """`api.reserve("a", "job", 1, MINUTE, cap=5, budgets=[{"name": "b"}])` returns the state, also `refused`."""
+    """`api.reserve("a", "job", 1, MINUTE, cap=5, budgets=[{"name": "b"}])` returns the state, also of a refusal.
+
+    The options are the fields of the HTTP body. `reply` is the whole reply to the latest call."""
 
     def __getattr__(self, step):
         if step not in (*OPERANDS, "info", "delete"):
@@ -51,11 +56,13 @@ class Budgets:
 
 
 class RespBudgets(Budgets):
-    def __init__(self, node, login=None):
+    def __init__(self, node, login=None, db=0):
         self.connection = node.redis(decode_responses=True, socket_timeout=30).connection_pool.get_connection("AUTH")
         self.connection._parser.parse_error = Failure  # redis-py would drop some codes
         if login:
             self.send("AUTH", *login)
+        if db:
+            self.send("SELECT", db)
 
     def send(self, *words):
         self.connection.send_command(*words)
@@ -64,10 +71,12 @@ class RespBudgets(Budgets):
             raise reply
         return reply
 
-    def call(self, step, name, *operands, budgets=(), **options):
-        pairs = [*options.items(), *(("budget" if key == "name" else key, value)
-                                     for budget in budgets for key, value in budget.items())]
-        reply = self.send("QUIPU.BUDGET", step, *[name] * (name is not None), *operands, *itertools.chain(*pairs))
+    def call(self, step, name, *operands, budgets=(), limits=(), meters=(), **options):
+        words = list(itertools.chain(*options.items()))
+        for keyword, parts in ("budget", budgets), ("limit", limits), ("meter", meters):
+            for field, value in itertools.chain(*(part.items() for part in parts)):
+                words += {"name": [keyword], "limit": [], "window": [], "amount": []}.get(field, [field]) + [value]
+        self.reply = reply = self.send("QUIPU.BUDGET", step, *[name] * (name is not None), *operands, *words)
         if step in ("list", "history"):
             return reply[0], [dict(zip(row[::2], row[1::2])) for row in reply[1]]
         return dict(zip(reply[::2], reply[1::2])) if step in ("info", "set") else reply[0]
@@ -76,8 +85,8 @@ class RespBudgets(Budgets):
 class HttpBudgets(Budgets):
     CODES = {400: "ERR", 403: "NOPERM", 409: "ERR", 422: "IDREUSED", 424: "UNCONFIRMED", 503: "NOREPLICAS", 507: "OOM"}
 
-    def __init__(self, node, login=None):
-        self.http = node.new_http(30)
+    def __init__(self, node, login=None, db=0):
+        self.http, self.query = node.new_http(30), {"db": db} if db else {}
         if login:
             self.http.headers = {"Authorization": f"Bearer {login[1]}"}
 
@@ -89,8 +98,10 @@ class HttpBudgets(Budgets):
             query = {key: options.pop(key) for key in ["consistency"] if key in options}
             body = dict(zip(OPERANDS[step], operands), **options)
         method = {"set": "PUT", "delete": "DELETE"}.get(step, "POST" if body else "GET")
-        answer = self.http(method, f"{path}?{urlencode(query, quote_via=quote)}", body)
+        self.answer = answer = self.http(method, f"{path}?{urlencode(query | self.query, quote_via=quote)}", body)
         self.reply = reply = answer.json
+        if answer.status == 429:
+            return {"rate-limited": "limited", "too-many-holds": "busy"}[reply["type"].split("urn:quipu:problem:")[1]]
         if "state" in reply or answer.status in (402, 404):
             return {402: "refused", 404: "absent"}.get(answer.status) or reply["state"]
         if answer.status != 200:
@@ -100,9 +111,65 @@ class HttpBudgets(Budgets):
         return reply
 
 
-@pytest.fixture(params=[RespBudgets, HttpBudgets], ids=["resp", "http"])
+class Resending(Budgets):
+    """Resends a step while the region is between two majorities."""
+
+    def __init__(self, api):
+        self.api = api
+
+    def call(self, *words, **options):
+        def attempt():
+            try:
+                return self.api.call(*words, **options)
+            except Failure as error:
+                if not str(error).startswith(("NOREPLICAS", "UNCONFIRMED")):
+                    raise
+        return eventually(attempt, 30)
+
+
+PROTOCOLS = RespBudgets, HttpBudgets
+
+
+@pytest.fixture(params=PROTOCOLS, ids=["resp", "http"])
 def protocol(request):
     return request.param
+
+
+def limit(name, units=100, window=YEAR, **options):
+    return {"name": name, "limit": units, "window": window, **options}
+
+
+def meter(name, amount=1):
+    return {"name": name, "amount": amount}
+
+
+def used(node, name, db=0):
+    """The units that are in use, of a limit with the default window."""
+    answer = node.http.get(f"/v1/limits/{quote(name)}?limit=1000000&window={YEAR}&cost=0&db={db}&consistency=local")
+    assert answer.status == 200, answer
+    return 1_000_000 - answer.json["remaining"]
+
+
+def metered(node, name, db=0):
+    today = node.redis().time()[0] * 1000 // DAY * DAY
+    return float(usage(node, quote(name), today - 60 * DAY, today + 2 * DAY, step="none", db=db)["total_string"])
+
+
+def keyspace(node):
+    """The digest covers the values in all databases, but no TTLs."""
+    client = node.redis()
+    keys, pipeline = client.keys(), client.pipeline(transaction=False)
+    for key in keys:
+        pipeline.pexpiretime(key)
+    return node.digest(), dict(zip(keys, pipeline.execute()))
+
+
+def wait_equal(read, expected):
+    def is_equal():
+        found = read()
+        assert found == expected, f"{found} is not {expected}"
+        return True
+    eventually(is_equal, 30)
 
 
 def read_pages(apis, step, name, **options):
