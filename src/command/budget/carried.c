@@ -77,7 +77,7 @@ decimal carried_divide(struct carried *c, decimal cost, decimal *allowance_used)
         o->held_before = o->held = amount_within(o->held, c->held);
         o->amount = amount_within(o->amount - part, o->held - earlier);
         earlier += o->amount;
-        if (o->amount > 0) first[kept++] = *o;
+        if (o->amount > 0) *item_at(c, kept++) = *o;
     }
     c->items.len = kept * sizeof(struct carry_over);
     return paid;

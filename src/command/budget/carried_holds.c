@@ -3,6 +3,8 @@
 
 #include <float.h>
 
+#define MANY_HOLDS 1024u /* if more have expired, reading the open ones may be faster */
+
 static struct bytes mark_field(struct bytes request, struct key_room *room)
 {
     char digits[INT128_TEXT_BYTES];
@@ -44,17 +46,28 @@ static void tally_holds(struct terms *t, double until_ms, int sign)
     run_visit(t->run, run_key(t->run, t->name, PART_ENTRIES), &range, tally_hold, &(struct tally){ t, sign });
 }
 
-void carried_holds_expire(struct terms *t, int64_t until_ms)
+static void recount_holds(struct terms *t)
 {
-    if (until_ms > t->credits.carried.counted_ms) tally_holds(t, (double)until_ms, -1);
-    t->credits.carried.counted_ms = until_ms;
+    carried_forget_holds(&t->credits.carried);
+    tally_holds(t, DBL_MAX, 1);
+}
+
+void carried_holds_expire(struct terms *t, int64_t until_ms, decimal lasting)
+{
+    struct carried *c = &t->credits.carried;
+    const struct key entries = run_key(t->run, t->name, PART_ENTRIES);
+    const uint32_t expired = run_count_scores(t->run, entries, (double)c->counted_ms + 1, (double)until_ms, NULL);
+    const bool recounts =
+        expired > MANY_HOLDS && expired > run_count_scores(t->run, entries, (double)until_ms + 1, DBL_MAX, NULL);
+    if (expired > 0 && !recounts) tally_holds(t, (double)until_ms, -1);
+    c->counted_ms = until_ms;
+    if (recounts) recount_holds(t);
+    credits_divide(&t->credits, t->credits.spent, lasting);
 }
 
 void carried_holds_verify(struct terms *t, decimal held)
 {
-    if (t->credits.carried.held == held) return;
-    carried_forget_holds(&t->credits.carried);
-    tally_holds(t, DBL_MAX, 1);
+    if (t->credits.carried.held != held) recount_holds(t);
     t->credits.carried.held = held; /* even if a client has written a malformed hold */
 }
 
@@ -74,4 +87,17 @@ void carried_holds_end(struct terms *t, struct bytes request, decimal amount)
     const int64_t mark = read_mark(t, request);
     carried_count(&t->credits.carried, mark, -amount);
     if (mark != 0) run_delete_field(t->run, run_key(t->run, t->name, PART_SUMS), mark_field(request, &room));
+}
+
+static void unmark_hold(void *terms, struct scored_member member)
+{
+    (void)word_take(&member.name);
+    carried_holds_end(terms, member.name, 0);
+}
+
+void carried_holds_sweep(struct terms *t, uint32_t count)
+{
+    const struct sorted_range range = { RANGE_BY_RANK, .high.rank = (int64_t)count - 1 };
+    if (t->credits.carried.last_number > 0)
+        run_visit(t->run, run_key(t->run, t->name, PART_ENTRIES), &range, unmark_hold, t);
 }

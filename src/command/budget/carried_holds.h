@@ -10,8 +10,8 @@
 
 #include "command/budget/terms.h"
 
-/* Takes out the holds that have expired by this time. */
-void carried_holds_expire(struct terms *t, int64_t until_ms);
+/* Takes out the holds that have expired by this time, and lets their credit lapse. */
+void carried_holds_expire(struct terms *t, int64_t until_ms, decimal lasting);
 /* The script and steps below `strict` end holds without storing the sums. So this counts all holds again unless they
  * add up to `held`. */
 void carried_holds_verify(struct terms *t, decimal held);
@@ -19,5 +19,7 @@ void carried_holds_verify(struct terms *t, decimal held);
 void carried_holds_begin(struct terms *t, struct bytes request, decimal amount);
 /* For each hold that is removed. The amount is 0 if it has expired. */
 void carried_holds_end(struct terms *t, struct bytes request, decimal amount);
+/* Before the first `count` holds are removed, which have expired. */
+void carried_holds_sweep(struct terms *t, uint32_t count);
 
 #endif

@@ -192,23 +192,18 @@ static void move_period_end(struct credits *t, int64_t end_ms)
 
 void credits_cut_period(struct credits *t, int64_t cut_ms)
 {
+    if (t->uncut_end_ms > 0) move_period_end(t, t->uncut_end_ms);
     const struct grant *current = credits_current_period(t);
+    const bool is_cut = current && t->period_start_ms < cut_ms && cut_ms < current->end_ms;
     t->cut_ms = cut_ms;
-    if (current && t->period_start_ms < cut_ms && cut_ms < current->end_ms) move_period_end(t, cut_ms);
-}
-
-void credits_restore_period(struct credits *t, int64_t now_ms, const struct time_zone *zone)
-{
-    const struct grant *current = credits_current_period(t);
-    if (current && current->end_ms == t->cut_ms)
-        move_period_end(
-            t, period_at(&t->allowance, zone, now_ms > t->period_start_ms ? now_ms : t->period_start_ms).end_ms);
-    t->cut_ms = 0;
+    t->uncut_end_ms = is_cut ? current->end_ms : 0;
+    if (is_cut) move_period_end(t, cut_ms);
 }
 
 static void insert_period(struct credits *t, struct span_ms period, decimal used)
 {
     insert_grant(t, (struct grant){ period.end_ms, period.start_ms > 0 ? t->allowance.amount : 0, used, 0 });
+    t->uncut_end_ms = 0;
     credits_cut_period(t, t->cut_ms);
 }
 
@@ -253,6 +248,7 @@ struct past_period credits_advance(struct credits *t, int64_t now_ms, const stru
     static const int64_t shifts_ms[PERIOD_COUNT] = {
         0, HOUR_MS / 2, DAY_MS / 2, 26 * HOUR_MS, 26 * HOUR_MS, 26 * HOUR_MS, 26 * HOUR_MS
     };
+    REQUIRE(t->cut_ms == 0 || now_ms < t->cut_ms);
     for (struct past_period past = follow_jump(t, now_ms, zone);;) {
         while (t->count > 0 && t->grants[0].id != 0 && t->grants[0].end_ms <= now_ms) {
             carried_add(&t->carried, grant_left(t, t->grants), false);
@@ -364,7 +360,7 @@ void credits_encode(const struct credits *t, struct buffer *out)
     allowance_encode(&t->allowance, out);
     for (uint32_t i = 0; i < t->count; i++) {
         word_add_integer(out, t->grants[i].id);
-        word_add_integer(out, t->grants[i].end_ms);
+        word_add_integer(out, t->grants[i].id == 0 && t->uncut_end_ms > 0 ? t->uncut_end_ms : t->grants[i].end_ms);
         word_add_amount(out, t->grants[i].amount);
         word_add_amount(out, t->grants[i].used);
     }

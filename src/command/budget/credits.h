@@ -80,7 +80,8 @@ struct credits {
     /* Not encoded with the above, since release 0.7.0 accepts no further words. */
     struct jump_origin origin;
     struct carried carried;
-    int64_t cut_ms; /* the period that contains this time ends there; 0: there is none */
+    int64_t cut_ms;       /* the period that contains this time ends there; 0: there is none */
+    int64_t uncut_end_ms; /* of the current period, which is encoded with this end; 0: it is not cut */
 };
 
 struct past_period {
@@ -105,9 +106,8 @@ MUST_USE enum err credits_add_grant(struct credits *t, struct grant g);
 bool credits_have_grant(const struct credits *t, int64_t id);
 /* Ends the grant, if there is one, and returns what was left of it. An empty grant with its id remains. */
 decimal credits_revoke_grant(struct credits *t, int64_t id);
-/* These set and clear cut_ms. The zone is that of the allowance. */
+/* Replaces cut_ms, and undoes the former cut. The time must not advance to a cut. */
 void credits_cut_period(struct credits *t, int64_t cut_ms);
-void credits_restore_period(struct credits *t, int64_t now_ms, const struct time_zone *zone);
 /* The current period keeps its spending, and ends as the new allowance says. ERR_NOMEM. */
 MUST_USE enum err credits_set_allowance(struct credits *t, const struct allowance *a, int64_t now_ms,
                                         const struct time_zone *zone);

@@ -11,7 +11,7 @@
 #define CACHE_MS_PER_HOLD 10   /* the cached sum expires, in case it was built halfway through a merge */
 #define SWEEP_HOLDS_MAX 1024u  /* in one step */
 
-enum { SUM_VERSION, SUM_CACHE, SUM_CREDITS, SUM_CAP, SUM_TERMS, SUMS };
+enum { SUM_VERSION, SUM_CACHE, SUM_CREDITS, SUM_CAP, SUM_CAP_PAID, SUM_TERMS, SUMS };
 
 /* Valid until the next call. */
 static struct key key_of(struct ledger *l, enum budget_part part)
@@ -55,10 +55,16 @@ static void assert_invariants(const struct ledger *l)
     for (uint32_t i = 1; i < credits->count; i++) REQUIRE(credits->grants[i - 1].end_ms <= credits->grants[i].end_ms);
 }
 
+/* Top-ups pay before the cap, but only for the costs that follow them. */
+static decimal paid_by_cap(const struct ledger *l)
+{
+    const decimal paid = paid_by_lasting_credit(l), earlier = amount_within(l->cap_paid, paid);
+    return amount_within(paid - l->topups > earlier ? paid - l->topups : earlier, l->cap);
+}
+
 static decimal effective_cap(const struct ledger *l, decimal cap)
 {
-    const decimal paid = amount_within(paid_by_lasting_credit(l) - l->topups, l->cap);
-    return l->terms.exist && paid > cap ? paid : cap;
+    return l->terms.exist && paid_by_cap(l) > cap ? paid_by_cap(l) : cap;
 }
 
 decimal ledger_available(const struct ledger *l, decimal cap)
@@ -194,17 +200,12 @@ void ledger_end_hold(struct ledger *l, struct hold hold)
     l->has_new_entries = true;
 }
 
-static void forget_hold(struct ledger *l, const struct credit *hold)
-{
-    carried_holds_end(&l->terms, hold->request, 0);
-}
-
 static void sweep_holds(struct ledger *l)
 {
     const uint32_t count = (uint32_t)lesser(l->ended_count, SWEEP_HOLDS_MAX);
     if (count == 0) return;
     if (l->has_holds_sum) l->holds_sum -= sum_holds(l, 0, count);
-    if (l->terms.credits.carried.last_number > 0) (void)sum_entries((struct summing){ l, forget_hold, 0 }, 0, count);
+    carried_holds_sweep(&l->terms, count);
     run_remove_first(l->run, key_of(l, PART_ENTRIES), count);
     l->holds_count -= count;
     l->has_new_entries = true;
@@ -331,10 +332,19 @@ static void count_credit(struct ledger *l, const struct credit *credit)
     l->has_new_credit_sums = true;
 }
 
+/* Two regions that revoke one top-up may take different amounts. Only that which is stored with the id counts. */
+static bool is_second_revocation(struct ledger *l, const struct credit *entry)
+{
+    struct credit topup, revocation;
+    return entry->amount < 0 && ledger_find_credit(l, "revoke", entry->request, &revocation) &&
+           revocation.amount != entry->amount && ledger_find_credit(l, "topup", entry->request, &topup) &&
+           topup.amount != entry->amount;
+}
+
 /* The script of release 0.5.0 does not store the ids of its top-ups. */
 static void recount_credit(struct ledger *l, const struct credit *credit)
 {
-    count_credit(l, credit);
+    if (!is_second_revocation(l, credit)) count_credit(l, credit);
     if (l->run->writes && !ledger_find_credit(l, credit->kind, credit->request, &(struct credit){ 0 }))
         store_credit_id(l, credit, false);
 }
@@ -352,8 +362,17 @@ static void load_credits(struct ledger *l, struct bytes sums)
     }
 }
 
+static void store_cap_paid(struct ledger *l, decimal paid)
+{
+    if (paid == l->cap_paid) return;
+    l->cap_paid = paid;
+    word_add_amount(run_text(l->run), paid);
+    write_sum(l, "cap_paid");
+}
+
 void ledger_add_credit(struct ledger *l, const struct credit *credit)
 {
+    const decimal cap_paid = paid_by_cap(l);
     if (credit->end_ms == 0) {
         const struct bytes entry =
             name_entry(l, strcmp(credit->kind, "refund") == 0 ? "+" : "", credit->amount, credit->request);
@@ -365,6 +384,7 @@ void ledger_add_credit(struct ledger *l, const struct credit *credit)
     store_credit_id(l, credit, true);
     terms_add_credit(&l->terms, credit);
     ledger_divide(l);
+    store_cap_paid(l, amount_within(cap_paid, paid_by_lasting_credit(l)));
     l->has_new_entries = true;
 }
 
@@ -373,8 +393,9 @@ void ledger_revoke(struct ledger *l, struct credit topup)
 {
     struct credits *credits = &l->terms.credits;
     if (ledger_find_credit(l, "revoke", topup.request, &(struct credit){ 0 })) return;
-    const decimal left = topup.end_ms > 0 ? credits_revoke_grant(credits, request_key_hash(topup.request))
-                                          : amount_within(topup.amount, l->topups - paid_by_lasting_credit(l));
+    const decimal left = topup.end_ms > 0
+                             ? credits_revoke_grant(credits, request_key_hash(topup.request))
+                             : amount_within(topup.amount, l->topups + paid_by_cap(l) - paid_by_lasting_credit(l));
     ledger_add_credit(l, &(struct credit){ "revoke", topup.request, -left, .end_ms = topup.end_ms });
     if (topup.end_ms == 0) carried_add(&credits->carried, amount_within(left, -ledger_available(l, l->cap)), false);
 }
@@ -411,7 +432,8 @@ static void check_history(struct ledger *l)
 void ledger_open(struct ledger *l, struct budget_run *r, struct bytes name)
 {
     *l = (struct ledger){ .run = r, .name = name, .terms = { .run = r, .name = name } };
-    struct field sums[SUMS] = { FIELD("version"), FIELD("cache"), FIELD("credits"), FIELD("cap"), FIELD("terms") };
+    struct field sums[SUMS] = { FIELD("version"), FIELD("cache"),    FIELD("credits"),
+                                FIELD("cap"),     FIELD("cap_paid"), FIELD("terms") };
     struct buffer text = { 0 };
     int64_t version = 0, entries = 0;
     load_cost(l);
@@ -421,6 +443,7 @@ void ledger_open(struct ledger *l, struct budget_run *r, struct bytes name)
         run_refuse_stored(l->run, l->name, PART_SUMS, sums[SUM_VERSION].text, "a version");
     if (sums[SUM_CAP].text.ptr && decimal_parse(sums[SUM_CAP].text, &l->cap) != ERR_OK)
         run_refuse_stored(l->run, l->name, PART_SUMS, sums[SUM_CAP].text, "an amount");
+    if (!word_take_amount(&sums[SUM_CAP_PAID].text, &l->cap_paid)) l->cap_paid = 0;
     l->credits_count = run_count_scores(r, key_of(l, PART_ENTRIES), INFINITY, INFINITY, &entries);
     l->holds_count = (uint32_t)entries - l->credits_count;
     if (r->writes) check_history(l);

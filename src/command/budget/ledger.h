@@ -3,7 +3,8 @@
  * rules in that script's header. Private to this folder.
  *
  *  (1) `held` is the sum of the holds that have not expired. Opening a ledger reads only as many holds as have
- *      expired since the last write, or as are still open if those are fewer.
+ *      expired since the last write, or as are still open if those are fewer. It reads all if a stored sum is
+ *      outdated.
  *  (2) terms.credits has divided all of `cost - refunds`, and has no grant that has ended, unless the node lacks
  *      the zone. After a change of the holds or the cost, that takes ledger_divide.
  *  (3) The holds that terms.credits has counted add up to `held`, and the credit carried for them is not more.
@@ -23,6 +24,7 @@ struct ledger {
     /* Private to ledger.c. */
     uint32_t credits_count, holds_count, ended_count; /* of the entries; those that have ended are among the holds */
     decimal holds_sum;                                /* of all holds, if has_holds_sum */
+    decimal cap_paid;                                 /* what the cap had paid at the latest top-up or refund */
     int64_t summed_ms;
     bool has_holds_sum, is_cache_current;
     bool has_new_entries, has_new_credit_sums, has_new_cap;

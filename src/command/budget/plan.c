@@ -19,14 +19,16 @@ static bool load_zone(struct budget_run *r, const char *name, bool is_stored, st
     return run_refuse(r, REFUSAL_NO_ZONE, "this node's tzdata lacks the budget's time zone %s; use another node", name);
 }
 
-static void apply_allowance(struct terms *t, const struct allowance *a)
+/* False if the node lacks the zone. */
+static bool apply_allowance(struct terms *t, const struct allowance *a)
 {
     struct buffer file = { 0 };
     struct time_zone zone;
-    if (load_zone(t->run, a->zone, true, &file, &zone))
-        (void)run_note(t->run, credits_set_allowance(&t->credits, a, t->run->now_ms, &zone));
+    const bool has_zone = load_zone(t->run, a->zone, true, &file, &zone);
+    if (has_zone) (void)run_note(t->run, credits_set_allowance(&t->credits, a, t->run->now_ms, &zone));
     buffer_release(&file);
     t->have_changed = true;
+    return has_zone;
 }
 
 static void set_stage(struct terms *t, enum plan_stage stage)
@@ -44,11 +46,12 @@ void plan_load(struct terms *t, struct bytes field)
     if (!allowance_decode(&field, &a) || a.period == PERIOD_NONE) return;
     const struct grant *period = credits_current_period(&t->credits);
     if (period && period->end_ms <= t->run->now_ms) t->credits.allowance = a; /* for the renewal */
-    if (!allowance_equal(&a, &t->credits.allowance)) apply_allowance(t, &a);
+    if (!allowance_equal(&a, &t->credits.allowance)) (void)apply_allowance(t, &a);
     const bool is_scheduled = bytes_equal(word_take(&field), bytes_of_text(stage_names[PLAN_SCHEDULED]));
     if (word_take_time(&field, &t->plan.switch_ms) && allowance_decode(&field, &t->plan.other) &&
         t->plan.other.period != PERIOD_NONE && credits_current_period(&t->credits))
         set_stage(t, is_scheduled ? PLAN_SCHEDULED : PLAN_SWITCHED);
+    t->plan.stored_stage = t->plan.stage;
 }
 
 void plan_store(struct terms *t)
@@ -61,7 +64,7 @@ void plan_store(struct terms *t)
         allowance_encode(&t->plan.other, text);
     }
     run_write_field(t->run, run_key(t->run, t->name, PART_SUMS), bytes_of_text("allowance"), 0);
-    t->plan.has_switched = false;
+    t->plan.stored_stage = t->plan.stage;
 }
 
 /* --- Advancing --- */
@@ -84,13 +87,13 @@ static bool advance_to(struct terms *t, int64_t ms, decimal lasting)
     return has_zone;
 }
 
-/* In either direction. */
+/* In either direction. A period that was cut keeps that end. */
 static void switch_allowance(struct terms *t)
 {
     const struct allowance former = t->credits.allowance;
     t->credits.allowance = t->plan.other;
+    t->credits.uncut_end_ms = 0;
     t->plan.other = former;
-    t->plan.has_switched = !t->plan.has_switched;
     t->have_changed = true;
     set_stage(t, t->plan.stage == PLAN_SCHEDULED ? PLAN_SWITCHED : PLAN_SCHEDULED);
 }
@@ -99,11 +102,13 @@ static void switch_allowance(struct terms *t)
 static void advance_over_switch(struct terms *t, decimal lasting)
 {
     struct credits *credits = &t->credits;
-    const struct jump_origin stored = credits->origin, left = credits_jump_origin(credits);
-    if (!advance_to(t, t->plan.switch_ms - 1, lasting)) return;
-    credits->origin = stored;
+    const int64_t now_ms = t->run->now_ms;
+    const struct jump_origin left = credits_jump_origin(credits);
+    const bool returns = credits->origin.start_ms >= t->plan.switch_ms && now_ms >= credits->origin.start_ms &&
+                         now_ms < credits->origin.end_ms;
+    if (!returns && !advance_to(t, t->plan.switch_ms - 1, lasting)) return;
     switch_allowance(t);
-    if (!advance_to(t, t->run->now_ms, lasting) || credits->period_start_ms <= left.end_ms) return;
+    if (!advance_to(t, now_ms, lasting) || credits->period_start_ms <= left.end_ms) return;
     credits->origin = left;
     t->has_jumped = true;
 }
@@ -112,11 +117,10 @@ static void advance_over_switch(struct terms *t, decimal lasting)
 static void switch_late(struct terms *t, decimal lasting)
 {
     const struct allowance former = t->credits.allowance;
-    if (!advance_to(t, t->run->now_ms, lasting)) return;
-    apply_allowance(t, &t->plan.other);
-    if (allowance_equal(&former, &t->credits.allowance)) return; /* the node lacks the zone */
-    t->credits.allowance = former;
-    switch_allowance(t);
+    credits_cut_period(&t->credits, 0);
+    if (!advance_to(t, t->run->now_ms, lasting) || !apply_allowance(t, &t->plan.other)) return;
+    t->plan.other = former;
+    t->plan.stage = PLAN_SWITCHED;
 }
 
 void plan_advance(struct terms *t, decimal lasting)
@@ -145,12 +149,10 @@ void plan_set(struct terms *t, const struct allowance *a)
     struct credits *credits = &t->credits;
     struct buffer file = { 0 };
     struct time_zone zone;
-    if (t->plan.stage == PLAN_SCHEDULED && load_zone(r, credits->allowance.zone, true, &file, &zone))
-        credits_restore_period(credits, r->now_ms, &zone);
-    buffer_release(&file);
+    credits_cut_period(credits, 0);
     if (load_zone(r, a->zone, strcmp(a->zone, credits->allowance.zone) == 0, &file, &zone)) {
         const int64_t start_ms = allowance_start_ms(a, &zone);
-        t->plan = (struct plan){ PLAN_STEADY, start_ms, .other = *a };
+        t->plan = (struct plan){ .switch_ms = start_ms, .other = *a };
         if (credits->period_start_ms > 0 && start_ms > r->now_ms && start_ms > credits->period_start_ms)
             set_stage(t, PLAN_SCHEDULED);
         else

@@ -145,11 +145,10 @@ static void count_holds(struct terms *t, decimal lasting, decimal held)
 {
     struct grant *period = credits_current_period(&t->credits);
     if (period && period->end_ms <= t->run->now_ms) {
-        carried_holds_expire(t, period->end_ms);
-        credits_divide(&t->credits, t->credits.spent, lasting);
+        carried_holds_expire(t, period->end_ms, lasting);
         period->used += carried_detach(&t->credits.carried);
     }
-    carried_holds_expire(t, t->run->now_ms);
+    carried_holds_expire(t, t->run->now_ms, lasting);
     carried_holds_verify(t, held);
 }
 
@@ -184,7 +183,7 @@ void terms_close(struct terms *t)
         if (t->has_jumped) run_write_field(r, run_key(r, t->name, PART_SUMS), bytes_of_text("origin"), 0);
         carried_encode(&t->credits.carried, run_text(r));
         if (stores_carried) run_write_field(r, run_key(r, t->name, PART_SUMS), bytes_of_text("carried"), 0);
-        if (t->plan.has_switched) plan_store(t);
+        if (t->plan.stage != t->plan.stored_stage) plan_store(t);
         if (t->past.end_ms > 0) store_past_period(t);
     }
     credits_release(&t->credits);

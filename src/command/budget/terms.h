@@ -25,17 +25,16 @@ enum plan_stage { PLAN_STEADY, PLAN_SCHEDULED, PLAN_SWITCHED };
 
 /* See plan.h. */
 struct plan {
-    enum plan_stage stage;
+    enum plan_stage stage, stored_stage;
     int64_t switch_ms;
     struct allowance other; /* the next or the previous one */
-    bool has_switched;      /* since it was stored */
 };
 
 struct terms {
     struct budget_run *run;
     struct bytes name;
     struct credits credits; /* the caller divides them after each change */
-    bool exist;             /* the budget has had an allowance or an expiring top-up */
+    bool exist;             /* the budget has had an allowance, an expiring top-up or carried credit */
     bool have_changed;      /* otherwise than by a cost */
     bool has_jumped;        /* credits.origin has changed */
     bool had_carry_overs;   /* when it was loaded */

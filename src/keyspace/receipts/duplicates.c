@@ -342,21 +342,34 @@ bool duplicate_pass_step(struct keyspace *k, struct duplicate_pass *pass, uint32
     return true;
 }
 
+/* Removes the suspects that have been corrected, so that later reads are fast. */
+static decimal uncorrected_excess(const struct open_key *o, struct buffer *list)
+{
+    struct suspect *suspects = (void *)list->ptr;
+    decimal excess = 0;
+    size_t kept = 0;
+    for (size_t i = 0; i < list->len / sizeof *suspects; i++) {
+        struct examination e = { o->k->receipts, &(struct duplicate_pass){ 0 }, .key = o };
+        const uint32_t ref = suspect_receipt(e.r, &suspects[i]);
+        sum_excess(&e, ref);
+        if (e.is_closed || (e.excess == 0 && e.has_corrections)) continue;
+        if (e.excess != 0) excess += e.excess + e.pending;
+        suspects[kept++] = suspects[i];
+    }
+    list->len = kept * sizeof *suspects;
+    return excess;
+}
+
 void keyspace_read_corrected(struct keyspace *k, const struct key_ref *key, struct bytes stored, decimal *value)
 {
     struct receipts *r = k->receipts;
     struct open_key o = key_lock(k, key);
     const struct counter_name name = { keyspace_hash(k, stored), stored };
-    decimal excess = 0;
     spinlock_take(&r->lock);
-    const struct bytes list = receipts_suspects_of(r, receipts_find_counter(r, name));
-    for (size_t i = 0; i < list.len / sizeof(struct suspect); i++) {
-        struct examination e = { r, &(struct duplicate_pass){ 0 }, .key = &o };
-        sum_excess(&e, suspect_receipt(r, (const struct suspect *)(const void *)list.ptr + i));
-        if (!e.is_closed && e.excess != 0) excess += e.excess + e.pending;
-    }
+    struct buffer *suspects = receipts_suspects_of(r, receipts_find_counter(r, name));
+    const decimal excess = suspects ? uncorrected_excess(&o, suspects) : 0;
     spinlock_give(&r->lock);
-    const uint32_t cell = list.len > 0 ? table_find(o.s, name.hash, stored) : 0;
+    const uint32_t cell = suspects ? table_find(o.s, name.hash, stored) : 0;
     if (cell > 0) { /* a correction may have come after the caller's read */
         struct read_result reading;
         stripe_read(k, o.s, cell, o.by, &reading);

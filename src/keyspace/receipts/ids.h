@@ -29,7 +29,7 @@ struct request_id request_id_derive(struct request_id id, uint64_t number);
 bool keyspace_has_id(struct keyspace *k, uint64_t hash, struct bytes name, struct request_id id);
 
 /* If the counter has had duplicates, replaces *value by the number that it will hold once they are corrected. `stored`
- * is its stored name. Takes time in proportion to their number. */
+ * is its stored name. Takes time in proportion to those that wait. */
 void keyspace_read_corrected(struct keyspace *k, const struct key_ref *key, struct bytes stored, decimal *value);
 
 struct id_stats {

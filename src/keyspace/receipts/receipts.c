@@ -586,9 +586,9 @@ static enum err log_unreserve(struct receipts *r, struct receipt_log *log, uint3
     return ERR_NOMEM;
 }
 
-struct bytes receipts_suspects_of(struct receipts *r, uint32_t counter)
+struct buffer *receipts_suspects_of(struct receipts *r, uint32_t counter)
 {
-    if (counter == 0 || counter_at(r, counter)->suspects == 0) return (struct bytes){ 0 };
+    if (counter == 0 || counter_at(r, counter)->suspects == 0) return NULL;
     struct buffer *list = handle_item(&r->counter_suspects, counter_at(r, counter)->suspects);
     struct suspect *suspects = (void *)list->ptr;
     size_t kept = 0;
@@ -596,7 +596,7 @@ struct bytes receipts_suspects_of(struct receipts *r, uint32_t counter)
         if (log_find(r, suspects[i].log, suspects[i].position) > 0) suspects[kept++] = suspects[i];
     }
     list->len = kept * sizeof *suspects;
-    return buffer_view(list);
+    return list;
 }
 
 static enum err add_counter_suspect(struct receipts *r, uint32_t counter, const struct suspect *suspect)
@@ -610,7 +610,7 @@ static enum err add_counter_suspect(struct receipts *r, uint32_t counter, const 
     }
     struct buffer *list = handle_item(&r->counter_suspects, c->suspects);
     const bool is_full = list->cap - list->len < sizeof *suspect;
-    if (!is_full || buffer_reserve(list, receipts_suspects_of(r, counter).len + sizeof *suspect))
+    if (!is_full || buffer_reserve(list, receipts_suspects_of(r, counter)->len + sizeof *suspect))
         buffer_bytes(list, bytes_of(suspect, sizeof *suspect));
     return buffer_end(list);
 }

@@ -197,8 +197,9 @@ uint32_t receipt_trailer(const struct receipts *r, uint32_t ref);               
 
 /* The request_ids that may have a duplicate in a meter's scope. Valid until the store changes. */
 struct bytes receipts_contested(struct receipts *r, uint32_t scope);
-/* The struct suspects of any other counter, whose receipts have not been dropped. Valid as long. */
-struct bytes receipts_suspects_of(struct receipts *r, uint32_t counter);
+/* The struct suspects of any other counter, whose receipts have not been dropped. The caller may remove some. NULL
+ * if there has been none. */
+struct buffer *receipts_suspects_of(struct receipts *r, uint32_t counter);
 
 /* These three also need the lock of the counter's stripe. */
 MUST_USE enum err receipts_add_pending(struct receipts *r, struct counter_name name, const struct receipt_data *data,
