@@ -203,7 +203,8 @@ void ledger_end_hold(struct ledger *l, struct hold hold)
 static void sweep_holds(struct ledger *l)
 {
     const uint32_t count = (uint32_t)lesser(l->ended_count, SWEEP_HOLDS_MAX);
-    if (count == 0) return;
+    /* Only a strict step can store that their carried credit has lapsed. */
+    if (count == 0 || (l->terms.had_carry_overs && l->run->call->level != CONSISTENCY_STRICT)) return;
     if (l->has_holds_sum) l->holds_sum -= sum_holds(l, 0, count);
     carried_holds_sweep(&l->terms, count);
     run_remove_first(l->run, key_of(l, PART_ENTRIES), count);
@@ -388,14 +389,19 @@ void ledger_add_credit(struct ledger *l, const struct credit *credit)
     l->has_new_entries = true;
 }
 
-/* Lasting top-ups are one sum, so what is left of that counts as this one's. */
+/* The oldest lasting top-up pays first, so what is left belongs to the latest ones. */
+static decimal left_of_lasting_topup(struct ledger *l, const struct credit *topup)
+{
+    const decimal left = l->topups + paid_by_cap(l) - paid_by_lasting_credit(l);
+    return amount_within(topup->amount, left - terms_sum_later_topups(&l->terms, topup));
+}
+
 void ledger_revoke(struct ledger *l, struct credit topup)
 {
     struct credits *credits = &l->terms.credits;
     if (ledger_find_credit(l, "revoke", topup.request, &(struct credit){ 0 })) return;
-    const decimal left = topup.end_ms > 0
-                             ? credits_revoke_grant(credits, request_key_hash(topup.request))
-                             : amount_within(topup.amount, l->topups + paid_by_cap(l) - paid_by_lasting_credit(l));
+    const decimal left = topup.end_ms > 0 ? credits_revoke_grant(credits, request_key_hash(topup.request))
+                                          : left_of_lasting_topup(l, &topup);
     ledger_add_credit(l, &(struct credit){ "revoke", topup.request, -left, .end_ms = topup.end_ms });
     if (topup.end_ms == 0) carried_add(&credits->carried, amount_within(left, -ledger_available(l, l->cap)), false);
 }

@@ -5,6 +5,7 @@
 #include "command/budget/plan.h"
 
 #include <math.h>
+#include <stdlib.h>
 
 #define PAST_PERIODS_MAX 100u
 #define PERIOD_SCORE_OFFSET 1e15 /* a past period's score is its end minus this, which is below all credits */
@@ -58,6 +59,42 @@ static void store_past_period(struct terms *t)
     const struct key history = run_key(r, t->name, PART_HISTORY);
     const uint32_t count = run_count_scores(r, history, -INFINITY, 0, NULL);
     if (count > PAST_PERIODS_MAX) run_remove_first(r, history, count - PAST_PERIODS_MAX);
+}
+
+static void add_later_topup(void *later, struct scored_member member)
+{
+    struct credit credit;
+    if (history_parse_credit(member.name, &credit) && credit.end_ms == 0 && strcmp(credit.kind, "refund") != 0)
+        buffer_bytes(later, bytes_of(&credit, sizeof credit));
+}
+
+static int compare_hashes(const void *a, const void *b)
+{
+    const struct credit *first = a, *second = b;
+    return (first->hash > second->hash) - (first->hash < second->hash);
+}
+
+/* A revoked top-up has two members with one hash. One of the script has none, and counts as the oldest. */
+decimal terms_sum_later_topups(struct terms *t, const struct credit *topup)
+{
+    struct budget_run *r = t->run;
+    const struct key history = run_key(r, t->name, PART_HISTORY);
+    history_name_credit(run_text(r), topup);
+    const struct scored_member own = run_find_member(r, history, buffer_view(&r->text));
+    const struct sorted_range range = { RANGE_BY_SCORE, .low.score = own.exists ? own.score + 1 : 1,
+                                        .high.score = INFINITY };
+    struct buffer later = { 0 };
+    run_visit(r, history, &range, add_later_topup, &later);
+    struct credit *items = (void *)later.ptr;
+    const size_t count = run_note(r, buffer_end(&later)) ? later.len / sizeof *items : 0;
+    decimal sum = 0;
+    if (count > 0) qsort(items, count, sizeof *items, compare_hashes);
+    for (size_t i = 0, end = 0; i < count; i = end) {
+        while (end < count && items[end].hash == items[i].hash) end++;
+        if (end == i + 1 && items[i].amount > 0) sum += items[i].amount;
+    }
+    buffer_release(&later);
+    return sum;
 }
 
 /* --- Expiring top-ups --- */

@@ -48,6 +48,8 @@ void terms_close(struct terms *t);
 
 /* For a new credit of any kind. A revocation has an end_ms if its top-up has. */
 void terms_add_credit(struct terms *t, const struct credit *credit);
+/* Of the lasting top-ups that are later than this one, positive and not revoked. It reads the later history. */
+decimal terms_sum_later_topups(struct terms *t, const struct credit *topup);
 
 /* A credit's member of the history, whose score is its time. Parsing it gives the bare id as the request. */
 void history_name_credit(struct buffer *out, const struct credit *credit);
