@@ -8,6 +8,7 @@ import subprocess
 import pytest
 
 from cluster import QUIPU, clean_environment
+from releases import release
 from support.budgets import DAY, HOUR, MINUTE, HttpBudgets, RespBudgets, fails, run_many, start
 from support.budgets import clock  # noqa: F401 (fixture)
 from support.levels import wait_strict
@@ -181,3 +182,19 @@ def test_a_node_that_lacks_the_zone_counts_costs_and_warns(host):
     assert host.node.log_lines(f"cannot load the time zone {ZONE}")
     host.install_zone("Etc/GMT-1")
     assert host.check().returncode == 0 and api.balance("a") == (3, 0, 10)
+
+
+def test_a_step_back_over_a_change_of_plan_grants_the_new_allowance_once(host):
+    host.api.set("a", 3, "hour")
+    host.api.set("a", 10, "month", start="2031-01-15T15:00:00Z")
+    assert [host.spend_all(f"2031-01-15T{time}") for time in ("15:10", "13:50", "15:20")] == [10, 3, 0]
+
+
+def test_the_previous_release_does_not_renew_at_a_scheduled_change(host):
+    host.api.set("a", 5, "month")
+    host.api.set("a", 10, "month", start="2031-01-20")
+    host.api.charge("a", "all", 5)
+    current, host.node.program = host.node.program, release("0.7.0")
+    assert [host.spend_all(time) for time in ("2031-01-21T00:00", "2031-06-21T00:00")] == [0, 5]
+    host.node.program = current
+    assert host.restart_at("2031-01-22T00:00").fields("a", "allowance") == (10,)

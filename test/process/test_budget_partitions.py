@@ -136,9 +136,15 @@ def test_two_regions_that_change_a_budget_lose_no_credit(start_hosts):  # noqa: 
     first, second = apis = RespBudgets(east), HttpBudgets(west)
     first.set("changed", 10, "month", **FAR)
     first.topup("shared", "old", 1, ttl_ms=DAY)
+    first.topup("revoked", "bought", 100)
+    first.topup("revoked", "pack", 7, ttl_ms=DAY)
     wait_balance(apis, "shared", (0, 0, 1))
     wait_digests([east, west])
     with partitioned([east], [west]):
+        first.revoke("revoked", "pack")
+        first.revoke("revoked", "bought")
+        second.charge("revoked", "fee", 17)
+        second.revoke("revoked", "bought")
         for name in "new", "changed":
             first.set(name, 20, "month", **FAR)
             first.charge(name, "east", 1)
@@ -154,7 +160,7 @@ def test_two_regions_that_change_a_budget_lose_no_credit(start_hosts):  # noqa: 
             api.topup(user, "welcome", 5, ttl_ms=DAY, budgets=[{"name": "team"}])
     heal([east, west])
     expected = {"new": (3, 0, 22), "changed": (3, 0, 22), "shared": (4, 6, 2121), "later": (0, 0, 20),
-                "team": (0, 0, 10)}
+                "team": (0, 0, 10), "revoked": (17, 0, 0)}
     for writer in apis:  # a write stores what reads have restored
         for name, balance in expected.items():
             wait_balance(apis, name, balance)

@@ -153,6 +153,35 @@ STORIES = {
         reserve x 5 {DAY} cap=10
         reserve y 20 {DAY} cap=30
         reserve x 5 {DAY} cap=10 -> 5 cap=30""",
+    "a purchase does not pay for what the cap has paid": """
+        charge x 80 cap=100
+        topup early 20
+        set 10 month
+        topup late 30
+        charge y 55 -> 25
+        refund x 80
+        charge z 5 cap=0 -> 55""",
+    "a purchase after a cap is revoked whole": """
+        charge x 80 cap=100
+        topup bought 50
+        revoke bought -> 20""",
+    "a chargeback leaves later purchases alone": """
+        topup first 100
+        at 01-16T00:00
+        topup second 100
+        at 01-17T00:00
+        topup third 100
+        charge x 70
+        revoke second -> 130
+        revoke first -> 100""",
+    "the credit of an expired hold pays no cost below strict": f"""
+        set 100 month
+        topup trial 100 ttl_ms={DAY}
+        reserve abandoned 100 {HOUR}
+        revoke trial
+        reserve x 100 {DAY}
+        at 01-15T14:00 -> 0
+        settle x 100 consistency=exact -> 0""",
     "a pack is charged back": f"""
         topup bought 100
         topup pack 100 ttl_ms={DAY}
@@ -421,3 +450,12 @@ def test_deletion_forgets_the_pending_plan_the_carried_credit_and_the_revocation
         assert (api.revoke("a", id), api.topup("a", id, 5, **options)) == ("absent", "credited")
     clock.advance(DAY)
     assert api.balance("a") == (0, 0, 10)
+
+
+def test_a_malformed_expired_hold_does_not_fail_a_step_after_its_writes(cluster):
+    api = RespBudgets(start(cluster, 1)[0])
+    api.topup("a", "pack", 10, ttl_ms=DAY)
+    api.reserve("a", "x", 10, HOUR)
+    api.revoke("a", "pack")
+    api.send("ZADD", "a:entries", 1, "junk")
+    assert api.settle("a", "x", 10) == "settled" and api.balance("a") == (10, 0, 0)
