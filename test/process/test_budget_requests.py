@@ -353,3 +353,13 @@ def test_a_deleted_budget_forgets_the_parts_of_its_steps(node, api):
         check_all_count_once(node, api)
         assert api.delete("a") == "deleted"
         prepare(api)
+
+
+def test_settling_a_refused_request_returns_no_units_of_other_requests(cluster):
+    api = RespBudgets(start(cluster, 1)[0])
+    tokens = "LIMIT", "tokens", 100, "1h", "COST"
+    replies = [api.send("QUIPU.BUDGET", "RESERVE", "a", id, 0, HOUR, *tokens, 70)[0] for id in "xy"]
+    assert replies == ["held", "limited"]
+    for id, remaining in ("y", 30), ("x", 100):
+        assert api.send("QUIPU.BUDGET", "SETTLE", "a", id, 0, *tokens, -70) == ["settled"]
+        assert api.send("QUIPU.LIMIT", *tokens[1:], 0)[1] == remaining

@@ -145,7 +145,11 @@ void usage_check(struct budget_run *r, enum usage_mode mode)
         }
         blame_item(r, item);
     }
-    for (uint32_t i = 0; mode == USAGE_RESENT && i < call->batch.count; i++) call->batch.items[i].request.cost = 0;
+    for (uint32_t i = 0; i < call->batch.count; i++) {
+        int64_t *cost = &call->batch.items[i].request.cost;
+        /* Without a reservation, a negative cost would give back what other requests have used. */
+        if (mode == USAGE_RESENT || (mode == USAGE_NEW && *cost < 0)) *cost = 0;
+    }
     const enum err err = r->err == ERR_OK ? command_limit_pass(r->context, &call->batch, LIMIT_PASS_CHECK) : ERR_OK;
     if (err != ERR_OK) note_key_error(r, call->batch.decisive, err);
     for (uint32_t i = 0; mode != USAGE_RESENT && i < call->meters_count && r->err == ERR_OK; i++)

@@ -16,7 +16,7 @@ lock_set usage_locks(const struct budget_run *r);
 enum usage_mode {
     USAGE_RESENT, /* nothing counts */
     USAGE_NEW,
-    USAGE_GRANTED, /* new, and it may exceed the limits on memory */
+    USAGE_GRANTED, /* new, and it settles a reservation, so it may exceed the limits on memory */
 };
 /* Call it before the step's first write. It sets the call's batch.is_rejected. */
 void usage_check(struct budget_run *r, enum usage_mode mode);
