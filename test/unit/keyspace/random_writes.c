@@ -179,7 +179,7 @@ static enum err write_meter(struct write *w)
 {
     const uint32_t number = below(w, IDS), kind = below(w, 8);
     const uint64_t at_ms = RANDOM_WRITES_FROM_MS - 25 * MINUTE_MS * number;
-    const struct meter_event event = { DECIMAL_ONE * 3 / 2, at_ms, kind > 2, kind > 4, { number, kind > 4 }, false };
+    const struct meter_event event = { DECIMAL_ONE * 3 / 2, at_ms, kind > 2, kind > 4, .id = { number, kind > 4 } };
     struct recorded recorded = { 0 };
     const enum err err = kind == 0 ? keyspace_meter_set(w->k, &w->key, &retention, bucket_at(RESOLUTION_HOUR, at_ms),
                                                         DECIMAL_ONE, &recorded)
