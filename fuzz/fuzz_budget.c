@@ -49,6 +49,7 @@ static const char *const places[] = {
     "QUIPU.BUDGET SETTLE a s 1 METER m",
     "SET l",
     "SET m",
+    "HSET a:sums cap_paid",
 };
 #define PLACES (sizeof places / sizeof *places)
 

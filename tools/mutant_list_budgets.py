@@ -63,7 +63,7 @@ ORDERED = tuple(Mutant(*fields, scenario="SIM-90") for fields in (
     ("budget_refund_skips_meter", "a refund subtracts from its meters", USAGE,
      "is_refund(call) ? -meter->amount : meter->amount", "is_refund(call) ? 0 : meter->amount"),
     ("budget_cancelled_cut_stays", "replacing a scheduled plan restores the period's end", CREDITS,
-     "current && current->end_ms == t->cut_ms", "current && current->end_ms > t->cut_ms"),
+     "    if (t->uncut_end_ms > 0) move_period_end(t, t->uncut_end_ms);\n", ""),
     ("budget_schedules_at_once", "a plan runs until the start of the next", PLAN,
      "credits->period_start_ms > 0 && start_ms", "credits->period_start_ms < 0 && start_ms"),
     ("budget_later_hold_is_carried", "only the holds that were open at its end use a credit", CARRIED,
@@ -71,7 +71,13 @@ ORDERED = tuple(Mutant(*fields, scenario="SIM-90") for fields in (
     ("budget_lowering_uncovers", "open holds keep their part of an allowance that is lowered", CREDITS,
      "carried_add(&t->carried, needed, true);", "carried_add(&t->carried, 0, true);"),
     ("budget_revokes_spent_credit", "a revocation takes only what is left", LEDGER,
-     "topup.amount, l->topups - paid_by_lasting_credit(l)", "topup.amount, l->topups"),
+     "l->topups + paid_by_cap(l) - paid_by_lasting_credit(l);", "l->topups;"),
+    ("budget_revokes_later_topup", "a revocation leaves later purchases alone", LEDGER,
+     "left - terms_sum_later_topups(&l->terms, topup)", "left"),
+    ("budget_topup_repays_cap", "a top-up does not pay for what the cap had paid before it", LEDGER,
+     "earlier = amount_within(l->cap_paid, paid)", "earlier = 0"),
+    ("budget_unreserved_gives_back", "only a request that was reserved gives a cost back to a limit", USAGE,
+     " || (mode == USAGE_NEW && *cost < 0)", ""),
     ("budget_cap_takes_back", "a lower cap does not take back what the cap has paid", LEDGER,
      "    cap = effective_cap(l, cap);\n", ""),
 ))
@@ -90,7 +96,7 @@ PERIOD_ENDS = tuple(Mutant(*fields, scenario="SIM-90c") for fields in (
     ("budget_counts_duplicate", "a duplicate does not count while it awaits its correction", LEDGER,
      "    command_read_corrected(r->context, key_of(l, PART_SPENT), &l->cost);\n", ""),
     ("budget_carry_misses_settle", "carried credit pays for a hold that is settled below strict", CARRIED_HOLDS,
-     "    carried_forget_holds(&t->credits.carried);\n    tally_holds(t, DBL_MAX, 1);\n", ""),
+     "    if (t->credits.carried.held != held) recount_holds(t);\n", ""),
 ))
 
 BUDGET_MUTANTS = ORDERED + MINORITY + PERIOD_ENDS

@@ -119,7 +119,7 @@ static bool admit(struct spending *s)
 static void count_usage(struct spending *s)
 {
     const struct budget_step_sent *step = s->step;
-    usage_model_count(&s->model->usage, step, s->now_ms);
+    usage_model_count(&s->model->usage, step, s->request->reserved.exists, s->now_ms);
     s->model->tally->checks[CHECK_BUDGET_METERED] += step->meters_count > 0;
     for (uint32_t i = 0; step->action != BUDGET_RESERVE && i < MODEL_BUDGETS; i++) {
         const decimal missing = (i < s->count ? step->amount : 0) - (i < step->meters_count ? step->metered : 0);
@@ -213,7 +213,7 @@ static bool topup(struct spending *s)
         struct model_budget *budget = &s->model->budgets[*b];
         if (earlier.exists) continue;
         if (credit.end_ms > 0) credit_model_grant(&budget->credit, s->step->request, credit.amount, credit.end_ms);
-        if (credit.end_ms == 0) credit_model_purchase(&budget->credit, credit.amount);
+        if (credit.end_ms == 0) credit_model_purchase(&budget->credit, s->step->request, credit.amount);
         s->request->in[*b].topup = credit;
         budget->exists = true;
     }
@@ -223,13 +223,11 @@ static bool topup(struct spending *s)
 static bool revoke_topup(struct spending *s)
 {
     struct model_request *q = s->request;
-    const struct model_amount credit = q->in[s->budgets[0]].topup;
-    if (!credit.exists) return fail(s, budget_state_name(BUDGET_IS_ABSENT));
+    if (!q->in[s->budgets[0]].topup.exists) return fail(s, budget_state_name(BUDGET_IS_ABSENT));
     FOR_EACH_BUDGET(s, b)
     {
         if (q->in[*b].revoked.exists) continue;
-        const decimal taken = credit.end_ms > 0 ? credit_model_revoke_grant(credit_of(s, *b), s->step->request)
-                                                : credit_model_revoke_purchase(credit_of(s, *b), credit.amount);
+        const decimal taken = credit_model_revoke(credit_of(s, *b), s->step->request);
         q->in[*b].revoked = (struct model_amount){ true, -taken, .at_ms = s->now_ms };
         s->model->tally->checks[CHECK_BUDGET_REVOKED] += taken > 0;
     }

@@ -100,9 +100,21 @@ decimal credit_model_available(const struct credit_model *m)
     return left - held;
 }
 
+/* Top-ups pay before the cap, but not for what it had paid before them. */
+static decimal paid_by_cap(const struct credit_model *m)
+{
+    const decimal earlier = least(m->cap_paid, m->paid_recently + m->paid_earlier);
+    return most(least(m->cap, most(earlier, -purchased_left(m))), 0);
+}
+
+static void keep_cap_paid(struct credit_model *m, decimal paid_before)
+{
+    m->cap_paid = least(paid_before, m->paid_recently + m->paid_earlier);
+}
+
 static decimal effective_cap(const struct credit_model *m, decimal cap)
 {
-    return m->has_had_grant ? most(cap, least(m->cap, -purchased_left(m))) : cap;
+    return m->has_had_grant ? most(cap, paid_by_cap(m)) : cap;
 }
 
 decimal credit_model_available_with(const struct credit_model *m, decimal cap)
@@ -148,6 +160,7 @@ static void pay_debt(struct credit_model *m)
 
 void credit_model_refund(struct credit_model *m, decimal amount)
 {
+    const decimal cap_paid = paid_by_cap(m);
     m->spent -= amount;
     m->period.spent -= least(amount, m->period.spent);
     (void)give_back(&m->paid_recently, &amount);
@@ -159,6 +172,7 @@ void credit_model_refund(struct credit_model *m, decimal amount)
     (void)give_back(&m->paid_earlier, &amount);
     m->lapsed += amount;
     pay_debt(m);
+    keep_cap_paid(m, cap_paid);
 }
 
 /* --- Holds --- */
@@ -267,19 +281,24 @@ void credit_model_admit(struct credit_model *m, decimal amount, struct model_cap
 
 /* --- Top-ups --- */
 
-void credit_model_purchase(struct credit_model *m, decimal amount)
+void credit_model_purchase(struct credit_model *m, uint32_t id, decimal amount)
 {
+    const decimal cap_paid = paid_by_cap(m);
+    REQUIRE(m->purchases_count < MODEL_PURCHASES_MAX);
+    if (amount > 0) m->purchases[m->purchases_count++] = (struct model_purchase){ id, m->now_ms, amount };
     m->granted += amount;
     m->purchased += amount;
     pay_debt(m);
+    keep_cap_paid(m, cap_paid);
 }
 
-/* Of two that end together, the older one pays first. */
+/* Of two that end together, the older one pays first, unless it is a period that was cut. */
 static void add_grant(struct credit_model *m, struct model_grant g)
 {
     uint32_t at = 0;
     REQUIRE(m->count < MODEL_GRANTS_MAX);
     while (at < m->count && m->grants[at].end_ms <= g.end_ms) at++;
+    if (g.id != MODEL_ALLOWANCE && m->is_cut && g.end_ms == m->period.end_ms) at = find_grant(m, MODEL_ALLOWANCE);
     memmove(&m->grants[at + 1], &m->grants[at], (m->count++ - at) * sizeof g);
     m->grants[at] = g;
     m->granted += left_of(m, &g);
@@ -313,25 +332,38 @@ static void note_beginning(struct credit_model *m)
 
 void credit_model_grant(struct credit_model *m, uint32_t id, decimal amount, int64_t end_ms)
 {
+    const decimal cap_paid = paid_by_cap(m);
     note_beginning(m);
     add_grant(m, (struct model_grant){ end_ms, amount, 0, id });
+    keep_cap_paid(m, cap_paid);
 }
 
-decimal credit_model_revoke_grant(struct credit_model *m, uint32_t id)
+/* The oldest purchase pays first. */
+static decimal revoke_purchase(struct credit_model *m, struct model_purchase *p)
 {
-    const uint32_t at = find_grant(m, id);
-    return at < m->count ? end_grant(m, at) : 0;
-}
-
-decimal credit_model_revoke_purchase(struct credit_model *m, decimal amount)
-{
+    decimal left = purchased_left(m) + paid_by_cap(m);
+    for (uint32_t i = 0; i < m->purchases_count; i++)
+        left -= m->purchases[i].at_ms > p->at_ms ? m->purchases[i].amount : 0;
     const decimal available = credit_model_available(m), grants = all_grants_left(m), debt = debt_of(m);
-    const decimal taken = most(least(amount, purchased_left(m)), 0);
+    const decimal taken = most(least(p->amount, left), 0);
+    p->amount = 0;
     m->purchased -= taken;
     m->lapsed += taken;
     carry_over(m, needed_of(m, least(taken, -credit_model_available(m))), false);
     REQUIRE(all_grants_left(m) == grants && debt_of(m) == debt); /* (2) */
     require_holds_covered(m, available);
+    return taken;
+}
+
+decimal credit_model_revoke(struct credit_model *m, uint32_t id)
+{
+    const decimal cap_paid = paid_by_cap(m);
+    const uint32_t at = find_grant(m, id);
+    decimal taken = at < m->count ? end_grant(m, at) : 0;
+    for (uint32_t i = 0; i < m->purchases_count; i++) {
+        if (m->purchases[i].id == id) taken = revoke_purchase(m, &m->purchases[i]);
+    }
+    keep_cap_paid(m, cap_paid);
     return taken;
 }
 
@@ -345,7 +377,8 @@ static void apply_plan(struct credit_model *m, decimal paid, decimal needed)
     const int64_t start_ms = m->now_ms - (m->now_ms - plan->start_ms) % plan->period_ms;
     if (has_started && m->period.start_ms == 0) m->period.start_ms = start_ms;
     m->period.end_ms = has_started ? start_ms + plan->period_ms : plan->start_ms;
-    if (next->period_ms > 0 && next->start_ms < m->period.end_ms) m->period.end_ms = next->start_ms;
+    m->is_cut = next->period_ms > 0 && next->start_ms < m->period.end_ms;
+    if (m->is_cut) m->period.end_ms = next->start_ms;
     m->period.allowance = has_started ? plan->amount : 0;
     const struct model_grant g = { m->period.end_ms, m->period.allowance, paid, MODEL_ALLOWANCE };
     if (left_of(m, &g) < needed) carry_over(m, needed, true);
@@ -374,11 +407,10 @@ void credit_model_set_plan(struct credit_model *m, struct model_plan plan)
     const decimal available = credit_model_available(m), common = common_left(m);
     const uint32_t at = find_grant(m, MODEL_ALLOWANCE);
     const bool is_scheduled = m->period.start_ms > 0 && plan.start_ms > m->now_ms;
-    const bool was_cut = m->next_plan.start_ms == m->period.end_ms;
     m->events.cancellations += m->next_plan.period_ms > 0;
     m->next_plan = (struct model_plan){ 0 };
     *(is_scheduled ? &m->next_plan : &m->plan) = plan;
-    if (is_scheduled && !was_cut && plan.start_ms >= m->period.end_ms) return; /* the period stays as it is */
+    if (is_scheduled && !m->is_cut && plan.start_ms >= m->period.end_ms) return; /* the period stays as it is */
     if (at < m->count) {
         const decimal paid = m->grants[at].paid;
         apply_plan(m, paid, needed_of(m, remove_grant(m, at)));

@@ -18,6 +18,7 @@
 #define MODEL_PERIODS_MAX 100u
 #define MODEL_CARRIES_MAX 256u
 #define MODEL_HOLDS_MAX 4096u
+#define MODEL_PURCHASES_MAX 1024u
 #define MODEL_ALLOWANCE 0u /* as the id of a grant */
 
 /* The current period's allowance, or a top-up with a TTL. */
@@ -25,6 +26,13 @@ struct model_grant {
     int64_t end_ms;
     decimal amount, paid;
     uint32_t id;
+};
+
+/* A positive top-up without a TTL. */
+struct model_purchase {
+    uint32_t id;
+    int64_t at_ms;
+    decimal amount; /* 0 once it is revoked */
 };
 
 struct model_hold {
@@ -61,10 +69,13 @@ struct credit_model {
     struct model_grant grants[MODEL_GRANTS_MAX];   /* in the order in which they pay */
     struct model_carry carries[MODEL_CARRIES_MAX]; /* the oldest first */
     struct model_hold holds[MODEL_HOLDS_MAX];      /* the open ones, the oldest first */
-    uint32_t count, carries_count, holds_count, serial;
+    struct model_purchase purchases[MODEL_PURCHASES_MAX];
+    uint32_t count, purchases_count, carries_count, holds_count, serial;
     decimal purchased, cap;              /* the lasting credit */
     decimal paid_recently, paid_earlier; /* by lasting credit; what exceeds it is the debt */
+    decimal cap_paid;                    /* at the latest top-up, refund or revocation */
     bool has_had_grant;
+    bool is_cut; /* the next plan ends the current period early */
     struct model_plan plan, next_plan;
     struct model_period period, past[MODEL_PERIODS_MAX]; /* a ring of those that had spending */
     uint32_t past_count;
@@ -90,11 +101,10 @@ void credit_model_settle(struct credit_model *m, uint32_t id, decimal cost);
 void credit_model_refund(struct credit_model *m, decimal amount);
 
 /* A top-up without a TTL. It may be negative. */
-void credit_model_purchase(struct credit_model *m, decimal amount);
+void credit_model_purchase(struct credit_model *m, uint32_t id, decimal amount);
 void credit_model_grant(struct credit_model *m, uint32_t id, decimal amount, int64_t end_ms);
-/* These two return what they have taken, including what the holds keep of it. */
-decimal credit_model_revoke_purchase(struct credit_model *m, decimal amount);
-decimal credit_model_revoke_grant(struct credit_model *m, uint32_t id);
+/* Returns what it has taken of the top-up, including what the holds keep. */
+decimal credit_model_revoke(struct credit_model *m, uint32_t id);
 void credit_model_set_plan(struct credit_model *m, struct model_plan plan);
 
 /* NULL unless it is open. */

@@ -84,15 +84,17 @@ static void check_reads(struct round *r)
     check(r, step_of(BUDGET_HISTORY, 0, 0));
 }
 
-/* New requests, and the settlements of other holds. */
+/* New requests, settlements of the other holds, and low allowances. */
 static void spend(struct round *r)
 {
-    static const enum budget_action actions[] = { BUDGET_SETTLE, BUDGET_CHARGE, BUDGET_RESERVE, BUDGET_REFUND };
+    static const enum budget_action actions[] = { BUDGET_SETTLE, BUDGET_CHARGE, BUDGET_RESERVE, BUDGET_REFUND,
+                                                  BUDGET_SET };
     struct sim *s = r->sim;
     for (uint32_t left = sim_random(s, 4); left > 0; left--) {
-        const enum budget_action action = actions[sim_random(s, 3)];
+        const enum budget_action action = actions[sim_random(s, 3 + sim_random(s, 1))];
         const uint32_t request = action == BUDGET_SETTLE ? FIRST_HOLD + 1 + sim_random(s, r->holds - 2) : ++r->requests;
-        struct budget_step_sent step = step_of(action, request, sim_random(s, 30));
+        struct budget_step_sent step = step_of(action, action == BUDGET_SET ? 0 : request, sim_random(s, 30));
+        step.plan = (struct model_plan){ step.amount, r->end_ms - (int64_t)DAY_MS, DAY_MS };
         step.ttl_ms = action == BUDGET_RESERVE ? (int64_t)HOUR_MS : 0;
         check(r, step);
     }

@@ -51,12 +51,14 @@ static decimal in_minute_of(const struct model_meter *meter, int64_t now_ms)
     return meter->minute == now_ms / (int64_t)MINUTE_MS ? meter->in_minute : 0;
 }
 
-void usage_model_count(struct usage_model *m, const struct budget_step_sent *step, int64_t now_ms)
+void usage_model_count(struct usage_model *m, const struct budget_step_sent *step, bool was_reserved, int64_t now_ms)
 {
     const decimal amount = step->action == BUDGET_REFUND ? -step->metered : step->metered;
-    for (uint32_t i = 0; i < step->limits_count; i++)
-        count_use(
-            m, (struct model_use){ step_limit_key(step, i), step->limit_costs[i], now_ms + step_limits[i].window_ms });
+    for (uint32_t i = 0; i < step->limits_count; i++) {
+        const struct model_use use = { step_limit_key(step, i), step->limit_costs[i],
+                                       now_ms + step_limits[i].window_ms };
+        if (use.cost > 0 || was_reserved) count_use(m, use);
+    }
     for (uint32_t i = 0; i < step->meters_count; i++) {
         struct model_meter *meter = &m->meters[step->budgets[i]];
         *meter = (struct model_meter){ meter->total + amount, in_minute_of(meter, now_ms) + amount,

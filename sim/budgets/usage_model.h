@@ -18,8 +18,8 @@ struct usage_model {
 
 /* How long the step must wait until all its limits allow it; 0 if they do now. */
 int64_t usage_model_wait_ms(const struct usage_model *m, const struct budget_step_sent *step, int64_t now_ms);
-/* Counts the step in its limits and meters. */
-void usage_model_count(struct usage_model *m, const struct budget_step_sent *step, int64_t now_ms);
+/* Counts the step in its limits and meters. Only a request that was reserved can give a cost back. */
+void usage_model_count(struct usage_model *m, const struct budget_step_sent *step, bool was_reserved, int64_t now_ms);
 /* Adds what budget_step_run reads after a step. */
 void usage_model_report(const struct usage_model *m, const struct budget_step_sent *step, int64_t now_ms,
                         struct buffer *reply);

@@ -420,10 +420,9 @@ static bool apply_to_model(struct credit_model *m, const struct trial_step *s)
     if (s->action == BUDGET_RESERVE) credit_model_hold(m, s->id, s->amount, m->now_ms + s->ttl_ms);
     if (s->action == BUDGET_CHARGE || s->action == BUDGET_SETTLE) credit_model_settle(m, s->id, s->amount);
     if (s->action == BUDGET_REFUND) credit_model_refund(m, s->amount);
-    if (s->action == BUDGET_TOPUP && s->ttl_ms == 0) credit_model_purchase(m, s->amount);
+    if (s->action == BUDGET_TOPUP && s->ttl_ms == 0) credit_model_purchase(m, s->id, s->amount);
     if (s->action == BUDGET_TOPUP && s->ttl_ms > 0) credit_model_grant(m, s->id, s->amount, m->now_ms + s->ttl_ms);
-    if (s->action == BUDGET_REVOKE && s->ttl_ms == 0) (void)credit_model_revoke_purchase(m, s->amount);
-    if (s->action == BUDGET_REVOKE && s->ttl_ms > 0) (void)credit_model_revoke_grant(m, s->id);
+    if (s->action == BUDGET_REVOKE) (void)credit_model_revoke(m, s->id);
     if (s->action == BUDGET_SET) credit_model_set_plan(m, s->plan);
     return true;
 }
