@@ -240,7 +240,8 @@ char *budget_step_run(struct command_context *c, const struct budget_step_sent *
     struct buffer reply = { 0 };
     enum err err = ERR_OK;
     write_words(step, &w);
-    if (step->limit_flaw == FLAW_TYPE || step->meter_flaw == FLAW_TYPE)
+    /* An invalid argument is also reported by a node that refuses writes, where the client could not log the step. */
+    if (step->limit_flaw || step->meter_flaw)
         err = command_apply(c, command_key(c, bytes_of_text(COUNTER_NAME)),
                             &(struct change){ .kind = CHANGE_SET, .amount = 1 }, &(struct changed){ 0 });
     if (err == ERR_OK) err = run_page(c, step, &w, &reply);
