@@ -240,27 +240,28 @@ static void test_login_needs_the_right_password(void **state)
     users_free(users);
 }
 
-/* The minimum CPU time over several tries. */
-static double seconds_to_refuse(const struct users *users, const char *name)
+/* Lowers *best to the CPU time of one try. */
+static void time_refusal(const struct users *users, const char *name, double *best)
 {
-    double best = 1000;
-    for (int i = 0; i < 7; i++) {
-        struct timespec from, to;
-        assert_int_equal(clock_gettime(CLOCK_THREAD_CPUTIME_ID, &from), 0);
-        assert_null(log_in(users, name, "wrong"));
-        assert_null(users_log_in_cached(users, bytes_of_text(name), bytes_of_text("wrong")));
-        assert_int_equal(clock_gettime(CLOCK_THREAD_CPUTIME_ID, &to), 0);
-        const double took = (double)(to.tv_sec - from.tv_sec) + (double)(to.tv_nsec - from.tv_nsec) / 1e9;
-        if (took < best) best = took;
-    }
-    return best;
+    struct timespec from, to;
+    assert_int_equal(clock_gettime(CLOCK_THREAD_CPUTIME_ID, &from), 0);
+    assert_null(log_in(users, name, "wrong"));
+    assert_null(users_log_in_cached(users, bytes_of_text(name), bytes_of_text("wrong")));
+    assert_int_equal(clock_gettime(CLOCK_THREAD_CPUTIME_ID, &to), 0);
+    const double took = (double)(to.tv_sec - from.tv_sec) + (double)(to.tv_nsec - from.tv_nsec) / 1e9;
+    if (took < *best) *best = took;
 }
 
+/* The tries alternate, so that a change in the machine's speed affects both names. */
 static void test_timing_does_not_reveal_user_names(void **state)
 {
     (void)state;
     struct users *users = parse(bytes_of_text(USERS_TEXT));
-    const double known = seconds_to_refuse(users, "eve"), unknown = seconds_to_refuse(users, "nobody");
+    double known = 1000, unknown = 1000;
+    for (int i = 0; i < 25; i++) {
+        time_refusal(users, "eve", &known);
+        time_refusal(users, "nobody", &unknown);
+    }
     if (known > 2 * unknown || unknown > 2 * known) fail_msg("%f s for eve, %f s for nobody", known, unknown);
     users_free(users);
 }
