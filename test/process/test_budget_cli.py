@@ -156,6 +156,7 @@ def test_limits_and_max_holds_refuse_like_a_lack_of_credit(node):
     limits = "--limit wide=100/1d --limit k=1,/v1=5/1d"
     assert budget(node, f"charge a 1 --id r {limits},5") == budget(node, f"charge a 1 --id r {limits},5") == "charged\n"
     assert "HTTP 429: the rate limit k=1,/v1 is reached; retry in " in budget(node, f"charge a 1 --id r2 {limits}", 1)
+    budget(node, "reserve a 0 --id back --ttl 1h")
     budget(node, f"settle a 0 --id back {limits},-1")
     assert budget(node, f"reserve a team 1 --id job --ttl 1h --max-holds 1,1 {limits}") == "held\n"
     for holds, name in (("1,", "a"), (",1", "team"), ("2,1", "team")):
