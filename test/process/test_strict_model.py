@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The model of the level strict satisfies its oracle, and needs each of its rules to do so."""
+"""The models of the level strict satisfy their oracles, and need each of their rules to do so."""
 import sys
 
 import pytest
@@ -8,6 +8,7 @@ from cluster import ROOT
 
 sys.path.append(str(ROOT / "test" / "model"))
 
+import forwarding  # noqa: E402
 import strict  # noqa: E402
 
 SEEDS = (304, 548, 2096, 3166, *range(300))  # the first have rare cases
@@ -24,3 +25,12 @@ def test_histories_satisfy_the_oracle():
 @pytest.mark.parametrize("mutation", strict.MUTATIONS)
 def test_oracle_notices_a_missing_rule(mutation):
     assert not is_right(mutation)
+
+
+def test_histories_with_forwarded_steps_satisfy_the_oracle():
+    assert [seed for seed in range(300) if forwarding.failure(seed)] == []
+
+
+@pytest.mark.parametrize(("mutation", "seed"), forwarding.MUTATIONS.items())
+def test_oracle_notices_a_weaker_rule_of_forwarding(mutation, seed):
+    assert forwarding.failure(seed, mutation)
