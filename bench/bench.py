@@ -59,7 +59,8 @@ def print_row(row: Workload, values: dict[str, list[list[float]]]) -> None:
     for unit, (ours, *others) in values.items():
         cells = [label, unit, summary(ours)]
         for theirs in others:
-            cells += [summary(theirs), f"{median(ours) / median(theirs):.2f}" if theirs and median(theirs) else ""]
+            has_ratio = ours and theirs and median(theirs)
+            cells += [summary(theirs), f"{median(ours) / median(theirs):.2f}" if has_ratio else ""]
         print_cells(cells)
         label = ""
 
@@ -87,7 +88,7 @@ def print_header(rows: list[Workload], products: list[Product], size: Size) -> N
     disk = "tmpfs with delayed syncs" if all(row.config.sync_ms for row in rows) else describe_disk()
     model = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
     outputs = run_together([[product.command[0], "--version"] for product in products])
-    versions = [" ".join([product.name, *re.findall(r"\d+\.\d+\S*", output)[:1]])
+    versions = [" ".join([product.name.partition(" with ")[0], *re.findall(r"\d+\.\d+\S*", output)[:1]])
                 for product, output in zip(products, outputs)]
     print(textwrap.fill(
         f"{', '.join(versions)}; {time.strftime('%Y-%m-%d')}. {len(os.sched_getaffinity(0))} cores of "
@@ -138,6 +139,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--baseline", metavar="QUIPU", help="another Quipu binary to compare with")
     parser.add_argument("--rival", type=rival, action="append", default=[], metavar="NAME=COMMAND",
                         help="another server that takes redis-server's options; repeatable")
+    parser.add_argument("--alone", action="store_true", help="measure only Quipu, and the binary of --baseline")
     parser.add_argument("--dir", type=Path, default=BUILD, help="parent of the temporary data directories (build)")
     arguments = parser.parse_intermixed_args()
     for pattern in arguments.rows:
@@ -155,7 +157,7 @@ def main() -> None:
     arguments = parse_arguments()
     rows = [row for row in ROWS if any(row.name in matching(pattern) for pattern in arguments.rows)]
     if arguments.list:
-        print("\n".join(f"{row.name:18} {row.title}" for row in rows))
+        print("\n".join(f"{row.name:21} {row.title}" for row in rows))
         return
     products = [Product("Quipu", [arguments.program], True), Product("Redis", [arguments.redis], False)]
     products += arguments.rival + ([Product("baseline", [arguments.baseline], True)] if arguments.baseline else [])
@@ -165,7 +167,8 @@ def main() -> None:
     for row in rows:
         tables.setdefault(tuple(product.name for product in row.columns(products)), []).append(row)
     for table in tables.values():
-        failed += print_table(table, table[0].columns(products), size)
+        columns = [product for product in table[0].columns(products) if product.is_quipu or not arguments.alone]
+        failed += print_table(table, columns, size)
     if failed:
         raise BenchError(f"not measured: {', '.join(failed)}")
 

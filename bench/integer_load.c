@@ -7,8 +7,12 @@
  * and latency is timed from when a request was due. With 0, each connection keeps PIPELINE requests in flight, and
  * sends the next ones when all are answered. Twelve '#' in a word become a random key number, and the word ';'
  * separates the commands of a request. It prints the requests, the error replies, the seconds, p50 and p99 in ms and
- * its own CPU seconds, and on the next line the first error. */
+ * its own CPU seconds, and on the next line the first error.
+ *
+ * call_load.h describes a second mode. */
 #include "base/random.h"
+#include "call_load.h"
+#include "load_clock.h"
 
 #include <arpa/inet.h>
 #include <err.h>
@@ -28,8 +32,6 @@
 #define REQUEST_BYTES_MAX 256u
 #define LINE_BYTES_MAX 200u
 #define CONNECTIONS_MAX 256u
-#define NS_PER_S 1000000000u
-#define DRAIN_TIMEOUT_NS (UINT64_C(30) * NS_PER_S)
 
 struct connection {
     int fd;
@@ -52,13 +54,6 @@ struct load {
     uint64_t *latencies_ns, latencies_cap; /* without a pipeline */
     struct connection connections[CONNECTIONS_MAX];
 };
-
-static uint64_t clock_ns(clockid_t clock)
-{
-    struct timespec now;
-    if (clock_gettime(clock, &now) != 0) err(1, "clock_gettime");
-    return (uint64_t)now.tv_sec * NS_PER_S + (uint64_t)now.tv_nsec;
-}
 
 static void encode_request(struct load *l, int count, char **words)
 {
@@ -198,6 +193,10 @@ static double percentile_ms(const struct load *l, uint64_t percent)
 int main(int argc, char **argv)
 {
     static struct load l;
+    if (argc > 1 && strcmp(argv[1], "calls") == 0) {
+        call_load_run(argc - 2, argv + 2);
+        return 0;
+    }
     if (argc < 8) errx(2, "usage: integer_load RATE PIPELINE SECONDS CONNECTIONS KEYS PORT[,PORT...] WORD...");
     const uint64_t length_ns = (uint64_t)(strtod(argv[3], NULL) * NS_PER_S);
     l.rate = strtoull(argv[1], NULL, 10);

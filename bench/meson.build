@@ -4,13 +4,14 @@
 
 bench_programs = {
   'hot_paths': [resp, allocator],
-  'integer_load': [base, []],
+  'integer_load': [base, libm],
   'keyspace_bench': [keyspace, []],
   'link_delay': [[], []],
 }
+bench_extra_sources = {'integer_load': ['call_load.c']}
 
 foreach name, needs : bench_programs
-  executable(name, name + '.c',
+  executable(name, name + '.c', bench_extra_sources.get(name, []),
     include_directories: root,
     c_args: '-D_GNU_SOURCE',
     link_with: needs[0],

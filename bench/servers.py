@@ -55,6 +55,8 @@ class Config:
     max_memory: int = 0  # Quipu only
     id_window_s: int = 0  # 0: the default
     barrier_timeout_ms: int = 0  # likewise
+    users_file: str = ""  # Quipu only
+    token: Optional[str] = None  # of a user in that file
 
 
 class LinkDelay:
@@ -129,6 +131,7 @@ class Server(Process):
                        *(["--max-memory", str(config.max_memory)] if config.max_memory else []),
                        *(["--id-window-ms", str(config.id_window_s * 1000)] if config.id_window_s else []),
                        *(["--barrier-timeout-ms", str(config.barrier_timeout_ms)] if config.barrier_timeout_ms else []),
+                       *(["--users-file", config.users_file] if config.users_file else []),
                        "--peers", f"{HOST}:{primary.peer_port}" if primary else ""]
         else:
             options = ["--bind", HOST, "--port", str(self.port), "--dir", str(folder), "--save", "",
@@ -137,7 +140,8 @@ class Server(Process):
                        *(["--replicaof", HOST, str(primary.peer_port)] if primary else [])]
         self.product, self.command, self.log = product, product.command + options, folder / "log"
         self.is_writable = product.is_quipu or primary is None
-        self.call: Callable[..., Any] = redis.Redis.from_url(f"redis://{HOST}:{self.port}",
+        self.token = config.token
+        self.call: Callable[..., Any] = redis.Redis.from_url(f"redis://{HOST}:{self.port}", password=self.token,
                                                              socket_timeout=TIMEOUT_S).execute_command
 
     def start(self) -> None:

@@ -4,8 +4,11 @@ import contextlib
 import importlib
 import os
 import re
+import socket
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -14,6 +17,7 @@ import redis
 from cluster import QUIPU, ROOT
 from programs import needs
 from test_partition import network  # noqa: F401 (fixture)
+from waiting import pass_time
 
 HELPERS = str(Path(QUIPU).resolve().parents[1] / "bench")
 needs_postgresql = pytest.mark.skipif(not any(Path("/usr/lib/postgresql").glob("*/bin/postgres")),
@@ -124,6 +128,67 @@ def test_cpu_of_postgresql_includes_backends_that_have_exited(ledgers):
             assert primary.cpu_seconds() - before >= used
         primary.wait_for("the backend exited", lambda: not Path(f"/proc/{pid}").exists())
         assert primary.cpu_seconds() - before >= used - 0.02  # user and system time are each rounded down to a tick
+
+
+@needs_postgresql
+def test_request_row_compares_both_forms_with_redis_and_postgresql():
+    result = bench("cloud-request")
+    assert result.returncode == 0, result.stderr
+    assert "| Quipu / Redis with PostgreSQL |" in result.stdout
+    for unit in "one call, p50", "one call, p99", "three calls, p50", "three calls, p99", "limit, p50", "charge, p50":
+        assert re.search(rf"\| {unit} ms (\| \S+ \S+ ){{2}}\| \d", result.stdout), result.stdout
+
+
+def test_request_rows_run_on_quipu_alone():
+    result = bench("cloud-request-*", "--alone", "--runs", "1", "--redis", "not-installed")
+    assert result.returncode == 0, result.stderr
+    assert re.findall(r"`cloud-request-(\w+)`:[^|]+\|[^|]+\| \d\S* \S+ \|\n", result.stdout) == ["5", "primary", "rate"]
+
+
+@pytest.fixture
+def paid(ledgers):
+    return importlib.import_module("paid_request")
+
+
+@pytest.mark.parametrize("is_quipu", [True, pytest.param(False, marks=needs_postgresql)])
+def test_a_paid_request_is_charged_once_and_a_wrong_run_fails(paid, is_quipu):
+    product = paid.Product("server", [str(QUIPU) if is_quipu else "redis-server"], is_quipu)
+    with contextlib.ExitStack() as stack:
+        side = (paid.QuipuSide if is_quipu else paid.RedisPostgresSide)(product, paid.REQUEST_ROWS[0], 1, stack)
+        application, calls = paid.Application(side), side.forms(stack)[0]
+        assert min(map(sum, application.send(calls, 100, 0.1))) >= 2  # no machine shortens the sync
+        assert side.totals() == (10, 27.5, 12_000)
+        application.check_totals()
+
+        def send_changed(old, new):
+            application.send([replace(call, message=call.message.replace(old, new)) for call in calls], 100, 0.01)
+
+        for _ in range(2):
+            send_changed(paid.ID.encode(), b"x" * len(paid.ID))
+        with pytest.raises(paid.BenchError, match="spent 30.25 and recorded 13200 after 12 requests"):
+            application.check_totals()
+        with pytest.raises(paid.BenchError, match="unexpected reply: .*refused"):
+            send_changed(b"budget:", b"unpaid:")
+
+
+def test_request_latency_includes_the_wait_for_a_connection(paid):
+    """Ten requests arrive at once for one connection, whose replies come in two parts, 20 ms apart."""
+    client, server = socket.socketpair()
+    with ThreadPoolExecutor() as threads, client, server:
+        server.settimeout(60)
+        timings = threads.submit(paid.generate, [paid.Call([[client]], b"x", b":", marks=1)], 10 * 2 ** 30, 2 ** -30, 1)
+        for _ in range(10):
+            assert server.recv(100) == b"x"
+            server.sendall(b":1")
+            pass_time(0.02)
+            server.sendall(b"\r\n")
+        assert [ms >= 20 * position for position, (ms,) in enumerate(timings.result(), 1)] == [True] * 10
+
+
+@pytest.mark.parametrize("capacity", [0, 300, 1000, 2900, 7000])
+def test_the_search_for_the_highest_request_rate_ends_just_below_it(paid, capacity):
+    best = paid.highest_rate(lambda rate: 49 if rate <= capacity else 50)
+    assert 0.9 * capacity <= 1000 * best["k requests/s"] <= capacity
 
 
 def test_shards_row_compares_with_an_unsharded_node():
