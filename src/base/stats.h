@@ -48,6 +48,9 @@
     X(bulk_waits, "Times a client that writes in bulk waited for the peers to merge its writes.")                      \
     X(lock_waits, "Times a client waited for the region lock.")                                                        \
     X(lock_fallbacks, "Requests or pipelines of the level exact that ran without some member of the region.")          \
+    X(steps_forwarded, "Budget steps of this node's clients that a peer has run.")                                     \
+    X(steps_recalled, "Budget steps that were to be forwarded, but that the peer returned or did not answer in time.") \
+    X(steps_served, "Budget steps that this node has run for its peers.")                                              \
     X(strict_turns, "Turns of the level strict that a majority confirmed; each serves all waiting clients.")           \
     X(strict_abandoned, "Turns of the level strict whose writes the node undid; each costs a new replica ID.")         \
     X(strict_refusals, "Requests of the level strict that were refused with NOREPLICAS, and did not run.")             \

@@ -48,7 +48,8 @@
     X(RELAY, 26)        /* a message between two other members */                                                      \
     X(VOTE, 27)         /* a request for a vote on a strict turn, or the reply; to peers with OPTION_STRICT */         \
     X(UNSYNCED, 28)     /* the next block may be on no disk; to peers with OPTION_UNSYNCED */                          \
-    X(PART, 29)         /* a block that does not end at a commit boundary */
+    X(PART, 29)         /* a block that does not end at a commit boundary */                                           \
+    X(FORWARD, 30)      /* forwarded budget steps; to peers with OPTION_FORWARD */
 
 #define X(name, number) FRAME_##name = number,
 enum frame_kind { FRAME_KIND_LIST(X) };

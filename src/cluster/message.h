@@ -86,6 +86,7 @@ bool range_request_next(struct reader *items, struct range_request *ret_request)
 #define OPTION_PAXOS 16384u    /* it takes types 5 to 9 of FRAME_VOTE */
 #define OPTION_VOTERS 32768u   /* it takes announcements and stops */
 #define OPTION_CLOCK 65536u    /* it takes and sends clock reports */
+#define OPTION_FORWARD 131072u /* it takes FRAME_FORWARD */
 /* Every release since 0.6.0 sends these bits in every state. Earlier ones lack 8192. */
 #define OPTIONS_REQUIRED (256u | 512u | 8192u)
 void options_put(struct buffer *out, uint64_t options);

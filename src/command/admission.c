@@ -163,7 +163,7 @@ static enum request_verdict await_keys(struct command_context *c, const struct r
 
 static enum request_verdict decide(struct command_context *c, const struct request_profile *r)
 {
-    if (r->use == USES_NO_DATA) return ADMIT_RUN;
+    if (r->use == USES_NO_DATA || c->forward.state == FORWARD_ANSWERED) return ADMIT_RUN;
     /* The client closed its connection during a stall, and may have retried elsewhere (node/stall.h). */
     if (r->writes && c->service->input == INPUT_ABANDONED) return ADMIT_ABANDONED;
     if (c->service->own_slots == OWN_SLOTS_DOWN)
@@ -174,20 +174,26 @@ static enum request_verdict decide(struct command_context *c, const struct reque
     if (needs_catch_up(c, r)) return await_catch_up(c);
     const size_t bytes = greater(c->waits.input_bytes, r->body_bytes);
     if (r->writes && bytes >= BULK_INPUT_BYTES && await_allowance(c, bytes)) return ADMIT_WAIT;
+    if (r->may_forward && r->level == CONSISTENCY_STRICT && !r->is_followed && forward_try(c)) return ADMIT_RUN;
     enum request_verdict verdict = await_level(c, r->level); /* a read barrier, the region lock or a strict turn */
     if (verdict == ADMIT_RUN) verdict = await_gate(c);
     if (verdict == ADMIT_RUN) verdict = await_keys(c, r);
     if (verdict != ADMIT_RUN) return verdict;
     if ((r->cost.stored > 0 || r->cost.working > 0) && command_reserve(c, r->cost) != ERR_OK) return ADMIT_NO_MEMORY;
     note_turn(c, r->level);
+    if (r->may_forward && command_holds_strict_turn(c))
+        atomic_store(&c->service->waits->options.strict->forwarding.has_run_step, true);
     return ADMIT_RUN;
 }
 
 enum request_verdict command_admit(struct command_context *c, const struct request_profile *r)
 {
     REQUIRE(!c->is_atomic);
-    const enum request_verdict verdict = decide(c, r);
+    if (c->forward.state == FORWARD_OPEN) forward_take_outcome(c);
+    enum request_verdict verdict = decide(c, r);
     if (verdict == ADMIT_RUN || verdict == ADMIT_WAIT) return verdict;
+    if (c->forward.state == FORWARD_UNKNOWN) verdict = ADMIT_UNCONFIRMED;
+    stats_add(c->service->stats, STAT_strict_unconfirmed, verdict == ADMIT_UNCONFIRMED);
     stats_add(c->service->stats, STAT_requests_discarded, verdict == ADMIT_ABANDONED);
     stats_add(c->service->stats, STAT_strict_refusals, verdict == ADMIT_NO_REPLICAS);
     command_release_keys(c); /* it may have waited for them */
@@ -228,6 +234,7 @@ const char *command_refusal_text(const struct command_context *c, enum request_v
     static const char *const no_replicas[] = { STRICT_REFUSAL_LIST(X) };
 #undef X
     if (verdict == ADMIT_ABANDONED) return "request discarded: the connection was closed while this node was stalled";
+    if (verdict == ADMIT_UNCONFIRMED) return UNCONFIRMED_TEXT;
     if (verdict == ADMIT_LOADING) return LOADING_TEXT;
     if (verdict == ADMIT_SHARD_DOWN) return "CLUSTERDOWN " SHARD_DOWN_TEXT;
     REQUIRE(verdict == ADMIT_NO_REPLICAS && c->waits.refusal != STRICT_ADMITTED);
@@ -317,6 +324,7 @@ void command_end_client(struct command_context *c)
     command_end_feed(c, false);
     waits_drop_outcome(c);
     command_drop_pages(c);
+    command_end_forward(c);
 }
 
 bool command_client_has_closed(const struct command_context *c)

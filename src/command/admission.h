@@ -4,7 +4,8 @@
  * A protocol validates, authorizes and routes a request, describes it, and calls command_admit. It runs the handler,
  * and then holds the reply for as long as command_release_replies says. Those two functions list the checks in order.
  *
- *  (1) A request that waits or is refused has changed nothing. One that waits is dispatched again when it wakes.
+ *  (1) A request that waits or is refused has changed nothing, unless it was forwarded (forward.h). One that waits is
+ *      dispatched again when it wakes.
  *  (2) A read barrier covers all input that had arrived when it was requested, so a pipeline waits once.
  *  (3) An atomic section never waits; its request is admitted before it begins.
  *  (4) A request waits for its keys last, so that it holds no key lock while it waits for the node.
@@ -15,13 +16,14 @@
 #ifndef QUIPU_COMMAND_ADMISSION_H
 #define QUIPU_COMMAND_ADMISSION_H
 
-#include "command/context.h"
+#include "command/forward.h"
 
 #define LOADING_WAIT_MS 1000u
 #define BULK_INPUT_BYTES (16u << 10) /* several hundred commands */
-#define UNCONFIRMED_TEXT                                                                                               \
-    "UNCONFIRMED no majority of the region answered in time, so the command may or may not have taken effect; resend " \
+#define UNCONFIRMED_DETAIL                                                                                             \
+    "no majority of the region answered in time, so the command may or may not have taken effect; resend "             \
     "it with its id, or read the key, to find out"
+#define UNCONFIRMED_TEXT "UNCONFIRMED " UNCONFIRMED_DETAIL
 
 /* How a request depends on the values that the node holds. */
 enum data_use {
@@ -37,6 +39,7 @@ struct request_profile {
     bool writes;
     bool is_queued;          /* it runs later, in a transaction that is admitted as a whole */
     bool is_followed;        /* by more of the client's input */
+    bool may_forward;        /* it has an id, and its handler follows forward.h */
     size_t body_bytes;       /* of its input, if the session has consumed that already */
     lock_set locks;          /* of its keys; needed only while key_locks_are_on */
     claim_lister *list_keys; /* lists its keys and their modes; NULL: it has none, or claims them itself */
@@ -52,6 +55,7 @@ enum request_verdict {
     ADMIT_SHARD_DOWN,
     ADMIT_NO_REPLICAS,
     ADMIT_NO_MEMORY,
+    ADMIT_UNCONFIRMED, /* it is refused here, but may have run on a peer */
 };
 
 MUST_USE enum request_verdict command_admit(struct command_context *c, const struct request_profile *r);

@@ -24,6 +24,11 @@ struct write_group {
     bool is_inside; /* the commit gate */
 };
 
+struct client_forward {
+    enum forward_state state;
+    struct forwarded_step *step; /* NULL until it is submitted */
+};
+
 struct command_context {
     const struct service *service;
     const struct peer_info *peer;
@@ -32,7 +37,7 @@ struct command_context {
     bool is_unrestricted;           /* the user may read and write every key */
     bool is_atomic;                 /* inside an atomic section (atomic.h) that is not suspended */
     bool has_atomic_writes;         /* an atomic section with writes has begun and must run to its end */
-    bool has_replay;                /* an increment of this connection was a replay */
+    bool has_replay;                /* a write of this connection was a replay, or has run on a peer */
     bool has_replaced_meter;        /* the replies have yet to wait for the peers (admission.h) */
     bool has_chosen_level;          /* the client has replaced the node's default consistency level */
     uint32_t db;                    /* the selected database */
@@ -49,6 +54,7 @@ struct command_context {
     struct blocked blocked;
     struct client_waits waits;
     struct key_claim claim;
+    struct client_forward forward; /* of the current request (forward.h) */
 };
 
 void command_set_user(struct command_context *c, const struct user *user);

@@ -15,6 +15,7 @@ command_sources = files(
   'data_type.c',
   'dispatcher.c',
   'fields.c',
+  'forward.c',
   'glob.c',
   'hyperloglog.c',
   'jobs.c',

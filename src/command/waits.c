@@ -7,8 +7,9 @@
 
 /* WAIT_BULK has none: a bulk writer is meant to wait, so its time shows no bottleneck. */
 static const enum wait_target targets[WAIT_KINDS] = {
-    [WAIT_LOCK] = TARGET_LOCK,     [WAIT_GATE] = TARGET_STRICT,     [WAIT_OUTCOME] = TARGET_STRICT,
-    [WAIT_STRICT] = TARGET_STRICT, [WAIT_BARRIER] = TARGET_BARRIER, [WAIT_CATCH_UP] = TARGET_CATCH_UP,
+    [WAIT_LOCK] = TARGET_LOCK,      [WAIT_GATE] = TARGET_STRICT,     [WAIT_OUTCOME] = TARGET_STRICT,
+    [WAIT_STRICT] = TARGET_STRICT,  [WAIT_BARRIER] = TARGET_BARRIER, [WAIT_CATCH_UP] = TARGET_CATCH_UP,
+    [WAIT_FORWARD] = TARGET_STRICT,
 };
 
 static bool is_turn(enum wait_kind kind)
@@ -37,6 +38,7 @@ void wait_queue_init(struct wait_queue *q, const struct wait_queue_options *opti
         TAILQ_INIT(&q->lists[kind].waits);
         q->lists[kind].reached = is_turn(kind)          ? &turns_of(q, kind)->begun
                                  : kind == WAIT_OUTCOME ? &options->strict->ended
+                                 : kind == WAIT_FORWARD ? &options->strict->forwarding.ended
                                                         : &rounds_of(q, kind)->ended;
     }
 }
@@ -103,15 +105,24 @@ uint64_t waits_now_ms(const struct command_context *c)
 
 /* --- Rounds --- */
 
-void waits_await_round(struct command_context *c, enum wait_kind kind)
+static void await_number(struct command_context *c, enum wait_kind kind, uint64_t round)
 {
     struct wait_queue *q = c->service->waits;
     struct wait_list *list = &q->lists[kind];
-    const uint64_t round = barrier_request(rounds_of(q, kind));
     if (TAILQ_EMPTY(&list->waits)) atomic_store(&list->awaited, round);
     q->needs_step |= TAILQ_EMPTY(&list->waits) || round > list->requested;
     list->requested = round;
     block(c, kind);
+}
+
+void waits_await_round(struct command_context *c, enum wait_kind kind)
+{
+    await_number(c, kind, barrier_request(rounds_of(c->service->waits, kind)));
+}
+
+void waits_await_forwarded(struct command_context *c, struct forwarded_step *step)
+{
+    await_number(c, WAIT_FORWARD, forward_gate_submit(&c->service->waits->options.strict->forwarding, step));
 }
 
 static void note_round(struct wait_queue *q, const struct client_wait *w)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* waits: a worker's queue of the clients that wait for the node. admission.c decides which client waits for what.
  *
- * Each kind of wait ends when a counter of the node reaches a number: a round of a barrier, or a turn.
+ * Each kind of wait ends when a counter of the node reaches a number: a round of a barrier, a turn or a step.
  *
  *  (1) No wakeup is lost: after storing `awaited`, a worker either rechecks the counter or has the node stepped, and
  *      every step is followed by wait_queue_claim_wakeup.
@@ -24,6 +24,7 @@ enum wait_kind {
     WAIT_LOCK,    /* for a turn at the region lock */
     WAIT_GATE,    /* for the other levels' turn, while a strict turn's writes are undecided */
     WAIT_OUTCOME, /* for the end of a strict turn, while the session holds the replies */
+    WAIT_FORWARD, /* for the end of a forwarded step */
     WAIT_STRICT,  /* for a strict turn to begin */
     WAIT_BARRIER,
     WAIT_CATCH_UP,
@@ -114,6 +115,8 @@ void wait_queue_run_in_gate(struct wait_queue *q, void (*work)(void *context), v
 uint64_t waits_now_ms(const struct command_context *c);
 /* Blocks the client until the next round of this kind has ended. */
 void waits_await_round(struct command_context *c, enum wait_kind kind);
+/* Submits the step, and blocks the client until it has ended. */
+void waits_await_forwarded(struct command_context *c, struct forwarded_step *step);
 /* For a client that holds no turn. True: it is blocked. Otherwise it holds the turn, or `refusal` says why not. */
 bool waits_await_turn(struct command_context *c, enum wait_kind kind);
 void waits_leave_turn(struct command_context *c);

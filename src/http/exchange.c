@@ -34,6 +34,7 @@ static struct request_profile describe(const struct exchange *x, bool uses_value
         .use = uses_values ? USES_ALL_VALUES : x->use,
         .writes = x->writes,
         .is_followed = x->is_followed,
+        .may_forward = x->may_forward,
         .list_keys = list_keys,
         .request = x,
     };
@@ -50,10 +51,9 @@ static struct request_profile describe(const struct exchange *x, bool uses_value
 bool exchange_admit(struct exchange *x, bool uses_values)
 {
     static const enum fault faults[] = {
-        [ADMIT_ABANDONED] = FAULT_CLOSING,
-        [ADMIT_LOADING] = FAULT_LOADING,
-        [ADMIT_SHARD_DOWN] = FAULT_LOADING,
-        [ADMIT_NO_REPLICAS] = FAULT_NO_REPLICAS,
+        [ADMIT_ABANDONED] = FAULT_CLOSING,       [ADMIT_LOADING] = FAULT_LOADING,
+        [ADMIT_SHARD_DOWN] = FAULT_LOADING,      [ADMIT_NO_REPLICAS] = FAULT_NO_REPLICAS,
+        [ADMIT_UNCONFIRMED] = FAULT_UNCONFIRMED,
     };
     if (x->is_admitted) return true;
     const struct request_profile profile = describe(x, uses_values);

@@ -66,6 +66,7 @@ struct exchange {
     bool is_node_local;      /* set by the router: a node that is not ready does not redirect it */
     bool writes;             /* set by the router */
     bool is_followed;        /* by a pipelined request */
+    bool may_forward;        /* as in struct request_profile */
     bool is_admitted;
     enum consistency level; /* set by the router */
     bool is_deferred;       /* the client is blocked, and the handler runs again later */

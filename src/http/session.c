@@ -214,6 +214,7 @@ static void session_answer(struct http_session *s, struct feed_state *f)
     task_end(&s->task);
     if (s->context.pages.ptr || s->context.pages.failed) command_drop_pages(&s->context);
     if (s->context.claim.state != CLAIM_NONE) command_release_keys(&s->context);
+    if (s->context.forward.state != FORWARD_NONE) command_end_forward(&s->context);
     redis_call_clear(&s->call);
     request_clear(&s->request);
     head_scan_init(&s->scan);

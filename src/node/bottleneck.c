@@ -4,6 +4,7 @@
 #include "node/context.h"
 #include "node/peers/region.h"
 #include "node/replication/merge_queue.h"
+#include "node/strict/origin.h"
 #include "node/strict/turns.h"
 #include "node/strict/voter.h"
 #include "node/strict_gate.h"
@@ -78,6 +79,8 @@ static struct bottleneck of_votes(const struct node *n)
 static struct bottleneck of_strict(struct node *n, const struct region_lock *lock)
 {
     const enum wait_cause cause = turns_wait_cause(n);
+    if (cause == WAIT_CAUSES)
+        return (struct bottleneck){ .cause = CAUSE_LOCK, .peer = link_name(n, origin_awaited_link(n)) };
     if (cause == CAUSE_LOCK) return of_lock(n, lock);
     return cause == CAUSE_VOTES ? of_votes(n) : here(cause);
 }
@@ -111,9 +114,10 @@ uint32_t node_bottlenecks(struct node *n, const struct admission *a, struct bott
     if (awaits_script(n)) pending |= put(ret_bottlenecks, TARGET_COMMIT, of_commit(n), n->commits.appended);
     if (atomic_load(&a->lock->turns.waiters) > 0)
         pending |= put(ret_bottlenecks, TARGET_LOCK, of_lock(n, a->lock), atomic_load(&a->lock->turns.begun));
-    if (turns_wait_cause(n) != WAIT_CAUSES)
-        pending |=
-            put(ret_bottlenecks, TARGET_STRICT, of_strict(n, a->lock), atomic_load(&node_strict_gate(n)->turns.begun));
+    const struct strict_gate *gate = node_strict_gate(n);
+    if (turns_wait_cause(n) != WAIT_CAUSES || origin_awaited_link(n))
+        pending |= put(ret_bottlenecks, TARGET_STRICT, of_strict(n, a->lock),
+                       atomic_load(&gate->turns.begun) + atomic_load(&gate->forwarding.ended));
     if (is_pending(a->reads))
         pending |= put(ret_bottlenecks, TARGET_BARRIER, of_barrier(n, a->reads), atomic_load(&a->reads->ended));
     if (is_pending(&a->catch_up->rounds) || atomic_load(node_loading_flag(n)))

@@ -11,7 +11,8 @@
  * The next append begins when the previous one is synced (`sync`) or written (`async`), so batches grow with the load.
  * It also waits for the clients that are halfway through a script or another group of writes (keyspace/section.h).
  * A counter that changes a million times between two appends costs one entry. Under `sync` too, being written is enough
- * if the lock waits for the next append, or if the previous one holds only peer blocks; one sync then covers both. */
+ * if the lock waits for the next append, or if the previous one holds only peer blocks or a chosen proposal; one sync
+ * then covers both. */
 #include "node/commit.h"
 
 #include "base/force.h"
@@ -283,11 +284,12 @@ static void swap_proposal(struct node *n, struct commit *c)
 struct commit *commit_prepare(struct node *n, enum commit_demand demand)
 {
     struct commit_queue *c = n->commit_queue;
-    if (c->proposal_stage == PROPOSAL_CONFIRMED) demand = COMMIT_NOW;
-    const bool may_begin = !n->failed && append_may_begin(n) && demand != COMMIT_PAUSED;
+    const bool is_chosen = c->proposal_stage == PROPOSAL_CONFIRMED;
+    const bool may_begin = !n->failed && append_may_begin(n) && (demand != COMMIT_PAUSED || is_chosen);
     const bool is_own = may_begin && (demand == COMMIT_NOW || c->held_count > 0 || staging_has_requests(n) ||
                                       keyspace_is_dirty(n->keyspace));
-    const bool is_due = is_own || (may_begin && (staging_blocks(n)->bytes > 0 || receipt_sync_needs_append(n)));
+    const bool is_due =
+        is_own || (may_begin && (is_chosen || staging_blocks(n)->bytes > 0 || receipt_sync_needs_append(n)));
     if (is_due && c->count == c->cap) node_fail(n, commits_grow(c));
     if (!exclude_writers(n, is_due && !n->failed)) return NULL;
     struct commit *next = commit_at(c, c->count);
@@ -297,10 +299,11 @@ struct commit *commit_prepare(struct node *n, enum commit_demand demand)
     n->commits.began_ms = n->now_ms;
     node_fail(n, commit_take(n, next));
     gate_open(keyspace_commit_gate(n->keyspace));
-    if (c->proposal_stage == PROPOSAL_CONFIRMED) swap_proposal(n, next);
+    next->may_defer_sync = !is_own && next->batch.count == 0 && next->number > node_urgent_append(n);
+    next->is_chosen = is_chosen;
+    if (is_chosen) swap_proposal(n, next);
     c->proposal_stage = PROPOSAL_NONE;
     next->seq_shown = n->own_seq + n->commits.proposed;
-    next->may_defer_sync = !is_own && next->batch.count == 0 && next->number > node_urgent_append(n);
     if (n->config.durability_sync && !next->may_defer_sync) c->awaited = next->number;
     return next;
 }
@@ -492,7 +495,8 @@ static const char *check_commits(const struct node *n)
         const struct commit *commit = commit_at(queue, i);
         if (commit->number != c->synced + 1 + i) return "node.h (2): commits are numbered without a gap";
         if (commit->seq_from != seq) return "node.h (3): unsynced entries follow the durable ones";
-        if (commit->may_defer_sync && commit->seq_to != seq) return "the sync of this node's entries is not deferred";
+        if (commit->may_defer_sync && !commit->is_chosen && commit->seq_to != seq)
+            return "the sync of this node's entries is not deferred, unless a majority has them";
         seq = commit->seq_to;
         for (uint32_t k = 0; commit->number > c->written && k < commit->incoming.count; k++) {
             if (commit->incoming.items[k].raised_known)

@@ -21,7 +21,8 @@ struct commit {
     struct shared **blocks;    /* if there are several */
     uint32_t blocks_count;
     struct incoming_list incoming; /* until it is written */
-    bool may_defer_sync;           /* it holds only what peers have sent, and nothing waits for that */
+    bool is_chosen;                /* its own entries are a proposal that a majority has on disk */
+    bool may_defer_sync;           /* it holds only those and what peers have sent, and nothing waits for it */
 };
 
 enum commit_demand {

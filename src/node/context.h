@@ -35,6 +35,7 @@
     X(bulk) X(bulk_pacing) /* bulk work */ \
     X(acceptor) X(voter) X(proposer) X(turns) X(strict_status) /* the level strict */ \
     X(electorate) X(founding) X(announcer) X(reconfiguration) /* ... and its voters */ \
+    X(origin) X(runner) /* ... and forwarded budget steps */ \
     X(corrector) X(handover_round) X(confirmations) X(sweeper) /* ids and meters */
 /* clang-format on */
 

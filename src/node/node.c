@@ -35,6 +35,7 @@
 #include "node/strict/announcer.h"
 #include "node/strict/electorate.h"
 #include "node/strict/founding.h"
+#include "node/strict/origin.h"
 #include "node/strict/reconfiguration.h"
 #include "node/strict/strict_status.h"
 #include "node/strict/turns.h"
@@ -353,6 +354,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     electorate_step(n, timed);
     announcer_step(n, timed);
     reconfiguration_step(n, timed);
+    origin_step(n);
     voter_step(n);
     demand = turns_seal(n, demand);
     begin_append(n, demand);
@@ -414,6 +416,7 @@ uint64_t node_wake_at_ms(const struct node *n)
     wake = lesser(wake, confirmation_wake_at_ms(n));
     wake = lesser(wake, acks_wake_at_ms(n));
     wake = lesser(wake, read_barrier_wake_at_ms(n));
+    wake = lesser(wake, origin_wake_at_ms(n));
     wake = lesser(wake, sharing_deadline_ms(n));
     if (lock_is_timed(n) || catch_up_is_timed(n) || voter_is_timed(n) || turns_is_timed(n))
         wake = lesser(wake, n->now_ms + n->config.barrier_period_ms);

@@ -10,6 +10,7 @@
 #ifndef QUIPU_NODE_STRICT_GATE_H
 #define QUIPU_NODE_STRICT_GATE_H
 
+#include "node/forward_gate.h"
 #include "node/turn_queue.h"
 
 /* Why no command may run in a turn. */
@@ -46,6 +47,7 @@ struct strict_gate {
     atomic_uint_fast64_t ended, failed; /* the latest turn that has ended, and the latest that ended unconfirmed */
     struct turn_queue others;
     atomic_bool is_closed;
+    struct forward_gate forwarding;
 };
 
 struct node;

@@ -61,6 +61,7 @@ enum request_verdict request_admit(struct resp_session *s, const struct request 
         .writes = is_exec ? transaction_writes(s) : command_may_write(c),
         .is_queued = s->transaction && !is_exec && transaction_length(s) >= 0,
         .is_followed = q->end < s->input_bytes,
+        .may_forward = is_budget && budget_has_id(q),
         .list_keys = is_exec || is_budget ? NULL : claimant_list_keys,
         .request = &claimant,
     };

@@ -64,7 +64,8 @@ static bool try_to_release(struct resp_session *s)
     else
         write_unconfirmed(s);
     held_replies_release(h);
-    command_depend_on(&s->context, s->last_commit);
+    /* Not command_depend_on: a majority has the turn on disk, so the append that publishes it need not be synced. */
+    s->context.wait_commit = greater(s->context.wait_commit, s->last_commit);
     return true;
 }
 

@@ -182,6 +182,8 @@ static const struct command *command_resolve(struct resp_session *s, const struc
         reply_unknown(s, q);
     else if (!command_takes(c, q->argc))
         reply_arity(s, parent, c);
+    else if (command_has_forwarded(&s->context)) /* it has passed the checks below, and may have run */
+        return c;
     else if ((s->service->resp->access && !login_permits(s, q, parent, c)) ||
              (s->service->shard_table && redirect_refuses_keys(s, q, c)) ||
              (s->redirect.view && redirect_refuses(s, q, c)))
@@ -198,6 +200,7 @@ static void count_rejection(struct resp_session *s, const struct request *q)
     if (q->command) count_add(&s->service->command_stats->commands[command_number(q->command)].rejected, 1);
     if (s->transaction) transaction_mark_failed(s);
     command_drop_pages(&s->context); /* it may have waited for them */
+    command_end_forward(&s->context);
 }
 
 /* Refusing EXEC discards its transaction. NOREPLICAS and CLUSTERDOWN keep their codes, by which clients know that they
@@ -207,7 +210,7 @@ static void reply_not_admitted(struct resp_session *s, const struct command *c, 
     const char *start = refuse(s, c);
     if (verdict == ADMIT_NO_MEMORY)
         reply_refused(s, ERR_NOMEM);
-    else if (verdict == ADMIT_NO_REPLICAS || verdict == ADMIT_SHARD_DOWN)
+    else if (verdict == ADMIT_NO_REPLICAS || verdict == ADMIT_SHARD_DOWN || verdict == ADMIT_UNCONFIRMED)
         reply_error(&s->reply, command_refusal_text(&s->context, verdict));
     else
         reply_errorf(&s->reply, "%s %s", verdict == ADMIT_LOADING ? "LOADING" : start,

@@ -450,6 +450,7 @@ static enum err make_node_thread_and_writer(struct serve *s)
     server->is_loading = node_loading_flag(s->boot.node);
     server->admission = node_admission(s->boot.node);
     server->strict_gate = node_strict_gate(s->boot.node);
+    server_run_steps(server, s->boot.node, entropy_u64());
     server->files = s->boot.files;
     atomic_init(&server->has_legacy_limits, server->files && limit_upgrade_begin(files_directory(server->files)));
     struct node_thread_options node_thread = {

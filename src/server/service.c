@@ -2,6 +2,7 @@
 #include "server/service.h"
 
 #include "command/activity.h"
+#include "command/budget/call.h"
 #include "command/cursor_answer.h"
 #include "command/meter/time_zone.h"
 #include "os/clock.h"
@@ -225,6 +226,25 @@ static void *access_log_in(void *worker, struct bytes name, struct bytes passwor
 struct access server_access(const struct users *users)
 {
     return (struct access){ .users = users, .log_in = access_log_in, .log_in_cancel = logins_cancel };
+}
+
+static bool run_step(void *service, struct bytes step, uint64_t until_ms, struct buffer *result)
+{
+    return clock_ms() <= until_ms && budget_transfer_run(service, step, result);
+}
+
+/* The service has no log, since the origin runs a failed step again, and knows its client. */
+void server_run_steps(struct server *s, struct node *node, uint64_t random_seed)
+{
+    static const struct service_ops ops = { .wall_us = service_wall_us,
+                                            .tick_clock = service_tick_clock,
+                                            .read_zone = zone_file_read };
+    random_init(&s->step_random, random_seed);
+    s->step_service = server_service(s);
+    s->step_service.ops = &ops;
+    s->step_service.stats = &s->node_stats;
+    s->step_service.random = &s->step_random;
+    node_run_steps(node, run_step, &s->step_service);
 }
 
 const struct service_ops server_service_ops = {

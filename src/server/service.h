@@ -5,6 +5,7 @@
 #define QUIPU_SERVER_SERVICE_H
 
 #include "access/access.h"
+#include "base/random.h"
 #include "command/key_claims.h"
 #include "command/sample.h"
 #include "command/service.h"
@@ -45,6 +46,8 @@ struct server {
     struct big_reader_lock *big_reader_lock;
     struct standby *standby;             /* NULL under `async` */
     struct stats node_stats, main_stats; /* of node_step, and of the main thread */
+    struct service step_service;         /* for forwarded steps; under the node lock, like the next */
+    struct random step_random;
     uint64_t started_ms, started_at_s;
     atomic_bool is_stop_asked; /* by a client, which then wakes the main thread through `report` */
     uv_async_t *report;
@@ -55,6 +58,30 @@ struct server {
 extern const struct service_ops server_service_ops;
 void server_usage(const struct server *s, struct member_usage *ret_usage);
 query_responder server_answer_query;
+/* The fields that are the same for all threads. */
+static inline struct service server_service(struct server *s)
+{
+    const struct settings *settings = s->settings;
+    return (struct service){
+        .server = s,
+        .keyspace = s->keyspace,
+        .is_loading = s->is_loading,
+        .has_legacy_limits = &s->has_legacy_limits,
+        .resp = s->resp,
+        .sample = &s->sample,
+        .claims = &s->claims,
+        .site = &s->site,
+        .shard_table = settings->shard_table,
+        .consistency = settings->consistency,
+        .ignores_id_header = settings->ignores_id_header,
+        .is_id_header_strict = settings->is_id_header_strict,
+        .meter_retention_ms = { settings->meter_minutes_ms, settings->meter_hours_ms, settings->meter_days_ms },
+        .meter_id_retention_ms = settings->meter_ids_ms,
+        .budget_id_retention_ms = settings->budget_ids_ms,
+    };
+}
+/* Lets the node run its peers' budget steps. */
+void server_run_steps(struct server *s, struct node *node, uint64_t random_seed);
 /* The login interface for sessions. */
 struct access server_access(const struct users *users);
 

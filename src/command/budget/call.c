@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/budget/call.h"
 
+#include "base/random.h"
+#include "command/admission.h"
 #include "command/budget/plan.h"
 #include "command/budget/report.h"
 #include "command/budget/spending.h"
 #include "command/budget/survey.h"
+#include "command/budget/transfer.h"
 #include "command/budget/usage.h"
 #include "command/meter/calendar.h"
 #include "command/meter/usage_range.h"
@@ -174,7 +177,7 @@ static enum err run_on_one(struct budget_run *r)
     return run_end(r);
 }
 
-enum err budget_call_run(struct command_context *c, struct budget_call *call)
+static enum err run_here(struct command_context *c, struct budget_call *call)
 {
     struct budget_run r = { .context = c, .call = call };
     const enum budget_action action = budget_action_of(call->step);
@@ -184,6 +187,54 @@ enum err budget_call_run(struct command_context *c, struct budget_call *call)
                                                               : run_on_one(&r);
     if (err != ERR_OK) return err;
     return call->cursor.failed ? ERR_NOMEM : buffer_end(&call->rows);
+}
+
+static enum err forward_call(struct command_context *c, struct budget_call *call)
+{
+    struct buffer request = { 0 };
+    transfer_write_step(c, call, &request);
+    const enum err err = command_forward(c, &request);
+    return err == ERR_OK ? ERR_LOCKED : err;
+}
+
+/* Whether the error is due to this node's state, so that a peer may have run the step without it. */
+static bool is_local_failure(const struct budget_call *call, enum err err)
+{
+    if (err == ERR_INVALID) return call->refusal == REFUSAL_NO_ZONE;
+    return err != ERR_OK && err != ERR_LOCKED && err != ERR_DENIED && err != ERR_WRONG_TYPE && err != ERR_RANGE;
+}
+
+enum err budget_call_run(struct command_context *c, struct budget_call *call)
+{
+    if (c->forward.state == FORWARD_WANTED) return forward_call(c, call);
+    if (c->forward.state != FORWARD_ANSWERED) {
+        const enum err err = run_here(c, call);
+        if (c->forward.state != FORWARD_UNKNOWN || !is_local_failure(call, err)) return err;
+    } else if (transfer_read_result(buffer_view(&c->forward.step->result), call)) {
+        return ERR_OK;
+    }
+    stats_add(c->service->stats, STAT_strict_unconfirmed, 1);
+    (void)run_refuse(&(struct budget_run){ .call = call }, REFUSAL_UNCONFIRMED, UNCONFIRMED_DETAIL);
+    return ERR_INVALID;
+}
+
+/* The origin has checked the user's role. A step cannot wait here for a command that runs in slices. */
+bool budget_transfer_run(const struct service *service, struct bytes step, struct buffer *result)
+{
+    const struct peer_info peer = { .id = random_u64(service->random) };
+    struct command_context c = { .service = service, .peer = &peer };
+    struct user user = { .name = "", .role = ROLE_ADMIN };
+    struct budget_call call = { .level = CONSISTENCY_STRICT };
+    struct buffer prefixes = { 0 };
+    const bool may_run = !key_claims_exist(service) && transfer_read_step(step, &c, &user, &prefixes, &call);
+    command_set_user(&c, &user);
+    command_seed_tickets(&c);
+    const bool has_run = may_run && budget_call_check(&c, &call) == ERR_OK && run_here(&c, &call) == ERR_OK;
+    REQUIRE(command_context_is_idle(&c));
+    if (has_run) transfer_write_result(&call, result);
+    budget_call_release(&call);
+    buffer_release(&prefixes);
+    return has_run;
 }
 
 void budget_call_release(struct budget_call *call)

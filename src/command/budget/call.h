@@ -15,6 +15,7 @@
 #define BUDGET_RETENTION_MS_DEFAULT 86400000u
 #define BUDGET_DETAIL_BYTES 512u
 
+/* Forwarded results carry the position in this list. */
 #define BUDGET_STATE_LIST(X)                                                                                           \
     X(HELD, "held")                                                                                                    \
     X(REFUSED, "refused")                                                                                              \
@@ -44,6 +45,7 @@ enum budget_refusal {
     REFUSAL_WRONG_TYPE,
     REFUSAL_RANGE,
     REFUSAL_PRECONDITION,
+    REFUSAL_UNCONFIRMED, /* it has failed here, but may have run on a peer */
 };
 
 struct named_budget {
@@ -102,11 +104,13 @@ bool budget_exists(struct command_context *c, struct bytes name);
 bool budget_owns_key(struct command_context *c, struct bytes key, const struct read_result *reading);
 /* ERR_INVALID, ERR_DENIED. */
 MUST_USE enum err budget_call_check(const struct command_context *c, struct budget_call *call);
-/* ERR_LOCKED: the client waits for another command's keys; dispatch the request again when it wakes.
+/* ERR_LOCKED: the client waits for a peer or another command's keys; dispatch the request again when it wakes.
  * ERR_PARTIAL: call it again after command_admit_slice. It may have left jobs, which it runs itself.
  * ERR_INVALID, and the errors of the keyspace. */
 MUST_USE enum err budget_call_run(struct command_context *c, struct budget_call *call);
 void budget_call_release(struct budget_call *call);
+/* The work of a step_runner (node/forward_gate.h). The service has no wait queue and no key locks. */
+bool budget_transfer_run(const struct service *service, struct bytes step, struct buffer *result);
 
 #define BUDGET_ROW_FIELDS_MAX 20u
 

@@ -13,6 +13,7 @@ command_sources += files(
   'steps.c',
   'survey.c',
   'terms.c',
+  'transfer.c',
   'usage.c',
   'words.c',
 )

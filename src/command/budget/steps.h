@@ -71,6 +71,12 @@ static inline bool budget_step_takes(const struct budget_step *step, enum budget
     return (step->required | step->optional) >> argument & 1;
 }
 
+/* Such a step takes effect once, however often it runs. */
+static inline bool budget_step_has_id(const struct budget_step *step)
+{
+    return budget_step_takes(step, ARGUMENT_ID);
+}
+
 /* Whether the step continues a reservation. It may then name only the first budget. */
 static inline bool budget_step_follows_hold(const struct budget_step *step)
 {

@@ -105,6 +105,7 @@ static void answer_call(struct exchange *x, const struct budget_call *call, enum
         [REFUSAL_WRONG_TYPE] = FAULT_WRONG_TYPE,
         [REFUSAL_RANGE] = FAULT_RANGE,
         [REFUSAL_PRECONDITION] = FAULT_PRECONDITION,
+        [REFUSAL_UNCONFIRMED] = FAULT_UNCONFIRMED,
     };
     if (err == ERR_INVALID)
         answer_fail(x->answer, faults[call->refusal], call->detail);
@@ -158,8 +159,10 @@ static bool admit_call(struct exchange *x, struct budget_call *call)
     (void)query_find(x->request->query, bytes_of_text("consistency"), &times);
     if (times == 0) x->level = CONSISTENCY_STRICT;
     call->level = x->level;
+    x->may_forward = budget_step_has_id(call->step);
     if (!exchange_admit(x, true)) return false;
-    if (call->count > 0) command_record_request(x->context, call->budgets[0].name);
+    if (call->count > 0 && !command_has_forwarded(x->context))
+        command_record_request(x->context, call->budgets[0].name);
     return true;
 }
 
@@ -317,7 +320,7 @@ void route_budget(struct exchange *x)
         call.budgets[call.count++].name = bytes_of(name.ptr, name.len);
         if (x->service->shard_table && budget_is_permitted(x->context, call.budgets[0].name))
             key_route_add(&x->keys, x->service->shard_table, call.budgets[0].name);
-        if (!exchange_owns_keys(x)) return;
+        if (!command_has_forwarded(x->context) && !exchange_owns_keys(x)) return;
     }
     if (call.step->required ? read_body(x, &body, &call) : read_query(x, rooms, &call)) {
         if (call.arguments[ARGUMENT_TTL].ptr) /* it may have been written as 6e4 */

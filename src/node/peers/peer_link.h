@@ -23,7 +23,7 @@
 #include "node/replication/send_scheduler.h"
 #include "node/replication/unsynced.h"
 #include "node/scripts/sharing.h"
-#include "node/strict/vote_link.h"
+#include "node/strict/forward_link.h"
 
 #define LINK_WINDOW_BYTES (32u << 10)       /* bulk transfers pause while this much is unsent */
 #define LINK_ANSWERS_BYTES_MAX (256u << 10) /* with this much unsent, requests are not answered */
@@ -84,6 +84,12 @@ struct peer_link {
 
     /* Written by announcer.c, frontier.c, vote_link.c, voter.c. */
     struct vote_link votes;
+
+    /* Written by origin.c. */
+    struct origin_link origin;
+
+    /* Written by runner.c. */
+    struct runner_link runner;
 
     /* Written by any part. */
     struct digest digest;

@@ -25,6 +25,7 @@
 #include "node/peers/roster.h"
 #include "node/replication/divergence.h"
 #include "node/replication/gossip.h"
+#include "node/strict/origin.h"
 #include "node/strict/proposer.h"
 
 #define LIVENESS_BYTES 1024u /* see note_partial_frame */
@@ -291,6 +292,7 @@ static frame_handler *const frame_handlers[UINT8_MAX + 1] = {
     [FRAME_RELAY] = take_relay_frame,
     [FRAME_VOTE] = proposer_receive,
     [FRAME_UNSYNCED] = unsynced_receive,
+    [FRAME_FORWARD] = origin_receive,
 };
 
 static void dispatch_frame(struct node *n, struct peer_link *l, const struct frame *frame)

@@ -17,7 +17,7 @@ struct ack_waiting {
     struct ack_wanted wanted;
     uint64_t ticket, until_ms; /* UINT64_MAX: no timeout */
     uint64_t shown;            /* the last commit that the client may have read before it asked */
-    struct buffer originals;   /* struct ack_mark: the entries that replays had relied on by then */
+    struct buffer originals;   /* struct ack_mark: the entries of replays and forwarded steps until then */
 };
 
 /* The last seq of a commit. After a reassignment it may belong to this node's former replica ID. */
@@ -150,17 +150,20 @@ static bool has_originals(const struct node *n, const struct peer_link *l, struc
     return true;
 }
 
+static void add_original(const struct node *n, struct ack_waiting *w, uint32_t replica, uint64_t seq)
+{
+    const uint64_t known = seq > 0 ? replicas_version(n->replicas, replica)->known : 0; /* a reassignment lowers it */
+    const struct ack_mark mark = { replica, lesser(seq, known) };
+    if (mark.seq > 0) buffer_bytes(&w->originals, bytes_of(&mark, sizeof mark));
+}
+
 static void note_originals(struct node *n, struct ack_waiting *w)
 {
     struct receipts *r = n->receipts;
     spinlock_take(&r->lock);
-    for (uint32_t i = 0; i < r->logs_count; i++) {
-        const struct receipt_log *log = r->logs[i];
-        const uint64_t known = replicas_version(n->replicas, log->replica)->known; /* a reassignment lowers it */
-        const struct ack_mark mark = { log->replica, log->replayed_seq < known ? log->replayed_seq : known };
-        if (mark.seq > 0) buffer_bytes(&w->originals, bytes_of(&mark, sizeof mark));
-    }
+    for (uint32_t i = 0; i < r->logs_count; i++) add_original(n, w, r->logs[i]->replica, r->logs[i]->replayed_seq);
     spinlock_give(&r->lock);
+    for (uint32_t i = 1; i < n->syncs_count; i++) add_original(n, w, i, n->syncs[i].forwarded_to);
     node_fail(n, buffer_end(&w->originals));
     if (w->wanted.commit < n->commits.appended) w->wanted.commit = n->commits.appended; /* for this node's disk */
 }

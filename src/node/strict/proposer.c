@@ -136,13 +136,14 @@ void proposer_probe(struct node *n)
     prepare(n);
 }
 
-void proposer_open(struct node *n)
+struct vote_id proposer_open(struct node *n)
 {
     REQUIRE(proposer_is_current(n));              /* rules (3) and (4) */
     REQUIRE(acceptor_state(n)->next.number == 0); /* rule (5) */
     open_round(n, false);
     take_number(n, voter_highest(n) + 1);
     acceptor_reserve(n, n->proposer->request.id.number);
+    return n->proposer->request.id;
 }
 
 void proposer_propose(struct node *n, const struct writes *writes)

@@ -16,7 +16,7 @@
 #ifndef QUIPU_NODE_STRICT_PROPOSER_H
 #define QUIPU_NODE_STRICT_PROPOSER_H
 
-#include "node/strict/writes.h"
+#include "node/strict/vote_link.h"
 
 enum proposal_outcome {
     PROPOSAL_PENDING,
@@ -32,8 +32,8 @@ void proposer_hand_over(struct node *n);
 
 /* A round begins with one of these two, and ends with proposer_close. */
 void proposer_probe(struct node *n);
-/* Before a turn's commands run. */
-void proposer_open(struct node *n);
+/* Before a turn's commands run. Returns its number. */
+struct vote_id proposer_open(struct node *n);
 /* After the commands. Any writes are in the append that has just begun. */
 void proposer_propose(struct node *n, const struct writes *writes);
 enum proposal_outcome proposer_step(struct node *n);

@@ -14,6 +14,7 @@
 #include "node/strict/founding.h"
 #include "node/strict/proposer.h"
 #include "node/strict/reconfiguration.h"
+#include "node/strict/runner.h"
 #include "node/strict/vote_quorum.h"
 #include "node/strict/voter.h"
 
@@ -102,6 +103,7 @@ static void begin_turn(struct node *n, enum strict_refusal refusal)
     t->deadline_ms = 0;
     g->refusal = refusal;
     (void)turn_begin(&g->turns);
+    if (refusal != STRICT_ADMITTED) runner_decline(n);
 }
 
 static bool has_peer_without_votes(const struct node *n)
@@ -145,6 +147,12 @@ enum strict_refusal turns_expected_refusal(const struct node *n)
     return is_behind || lock_role(n) == ROLE_BYPASSES ? STRICT_BEHIND : STRICT_ADMITTED;
 }
 
+bool turns_is_healthy(const struct node *n)
+{
+    return lock_role(n) == ROLE_COMPETES && n->turns->stage != TURN_ABANDONING &&
+           keyspace_writes_refused(n->keyspace) == ERR_OK && turns_expected_refusal(n) == STRICT_ADMITTED;
+}
+
 /* It also dials the missing members, since after a long partition the backoff would delay the recovery. */
 static void refuse_waiters(struct node *n)
 {
@@ -157,7 +165,7 @@ static void refuse_waiters(struct node *n)
 
 static bool has_waiters(const struct node *n)
 {
-    return atomic_load(&n->turns->gate.turns.waiters) > 0;
+    return atomic_load(&n->turns->gate.turns.waiters) > 0 || runner_wants_turn(n);
 }
 
 static bool has_accepted_value(const struct node *n)
@@ -236,8 +244,9 @@ static bool give_up(struct node *n, enum strict_refusal refusal)
 
 static void run_commands(struct node *n, bool is_proposal)
 {
-    proposer_open(n);
+    const struct vote_id number = proposer_open(n);
     if (is_proposal) commit_begin_proposal(n);
+    runner_run(n, number);
     n->turns->stage = TURN_RUNNING;
     begin_turn(n, STRICT_ADMITTED);
 }
@@ -349,6 +358,7 @@ static void report_outcome(struct node *n, bool is_confirmed)
     const uint64_t turn = atomic_load(&t->gate.turns.begun);
     if (!is_confirmed) atomic_store(&t->gate.failed, turn);
     atomic_store(&t->gate.ended, turn);
+    runner_report(n, is_confirmed);
     stats_add(n->stats, STAT_strict_turns, is_confirmed);
     t->deadline_ms = 0;
 }
@@ -401,10 +411,9 @@ static void end_commands(struct node *n)
     t->stage = TURN_FLUSHING;
 }
 
-enum commit_demand turns_seal(struct node *n, enum commit_demand demand)
+static void propose_if_done(struct node *n)
 {
     struct turns *t = n->turns;
-    t->is_reassigning = demand != COMMIT_IF_NEEDED || n->fenced;
     if (t->stage == TURN_RUNNING && atomic_load(&t->gate.turns.holders) == 0) end_commands(n);
     if (t->stage == TURN_FLUSHING && n->commits.published < t->append && !early_release_publish(n))
         staging_expedite(n, t->append);
@@ -412,6 +421,16 @@ enum commit_demand turns_seal(struct node *n, enum commit_demand demand)
         proposer_propose(n, NULL);
         t->stage = TURN_VOTING;
     }
+}
+
+enum commit_demand turns_seal(struct node *n, enum commit_demand demand)
+{
+    struct turns *t = n->turns;
+    atomic_bool *has_run_step = &t->gate.forwarding.has_run_step;
+    t->is_reassigning = demand != COMMIT_IF_NEEDED || n->fenced;
+    if (atomic_load(has_run_step) && atomic_exchange(has_run_step, false)) runner_note_own_step(n);
+    if (runner_is_active(n)) runner_step(n, turns_is_healthy(n));
+    propose_if_done(n);
     /* Peers' blocks wait, or one would always be on its way to the keyspace. */
     const bool is_drained = t->stage == TURN_DRAINING && is_quiet(n) && !staging_has_requests(n) && !t->is_reassigning;
     return is_drained || t->stage == TURN_ABANDONING ? COMMIT_PAUSED : demand;
@@ -456,7 +475,7 @@ void turns_conclude(struct node *n)
     open_gate(n);
 }
 
-bool turns_step(struct node *n)
+static bool step_stage(struct node *n)
 {
     struct turns *t = n->turns;
     if (!atomic_load(&t->gate.is_closed)) admit_others(n); /* they may have found it closed just before it opened */
@@ -470,6 +489,15 @@ bool turns_step(struct node *n)
     if (t->stage == TURN_DRAINING) return drain(n);
     if (t->stage == TURN_PUBLISHING && n->commits.proposed > 0) commit_hurry(n, true);
     return t->stage == TURN_VOTING && end_vote(n);
+}
+
+/* A turn that has only forwarded steps is proposed at once, since no worker will step the node for it. */
+bool turns_step(struct node *n)
+{
+    const bool is_lock_affected = step_stage(n);
+    if (n->turns->stage != TURN_RUNNING || n->failed) return is_lock_affected;
+    propose_if_done(n);
+    return n->turns->stage != TURN_RUNNING && !n->failed;
 }
 
 bool turns_is_timed(const struct node *n)
@@ -504,4 +532,10 @@ static const char *check(const struct node *n)
     return NULL;
 }
 
-const struct node_part turns_part = { .size = sizeof(struct turns), .check = check };
+static void release(struct node *n)
+{
+    struct forward_gate *gate = &n->turns->gate.forwarding;
+    while (gate->first) forwarded_step_drop(forward_gate_take(gate));
+}
+
+const struct node_part turns_part = { .size = sizeof(struct turns), .release = release, .check = check };

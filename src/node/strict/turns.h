@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* turns: runs this node's commands of the level `strict`, one batch at a time (docs/internals/STRICT.md). Private to
- * src/node; workers see node/strict_gate.h.
+/* turns: runs this node's commands of the level `strict`, and the steps that peers have forwarded (runner.h), one batch
+ * at a time (docs/internals/STRICT.md). Private to src/node; workers see node/strict_gate.h.
  *
  *   idle -> locking -> [probing] -> draining -> running -> [flushing] -> voting -+-> publishing -> idle
  *                                                                                +-> abandoning -> idle
@@ -29,12 +29,14 @@
 void turns_conclude(struct node *n);
 /* Call before the step's append begins, with the demand of that work. Returns the demand that applies. */
 enum commit_demand turns_seal(struct node *n, enum commit_demand demand);
-/* Call after lock_step. True: it has asked for the lock or left it, so call both again. */
+/* Call after lock_step. True: it has asked for the lock, left it or made a proposal, so call both again. */
 bool turns_step(struct node *n);
 /* Whether the node has to be stepped every barrier_period_ms. */
 bool turns_is_timed(const struct node *n);
 /* Why a command would be refused now, as far as the node can tell without a round. */
 enum strict_refusal turns_expected_refusal(const struct node *n);
+/* Whether the node could take a turn, and write in it, without waiting for its disk or a backlog. */
+bool turns_is_healthy(const struct node *n);
 /* What the current turn is waiting for, or WAIT_CAUSES if there is no turn and no client wants one. */
 enum wait_cause turns_wait_cause(const struct node *n);
 

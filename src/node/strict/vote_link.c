@@ -85,8 +85,12 @@ void vote_link_ask(struct node *n, struct peer_link *l, const struct vote_reques
         begin_message(request->kind, request->id, request->follows, is_proposal ? &request->next : NULL);
     if (is_proposal) frontier_write(n, &request->floor, &head);
     send_message(n, l, &link->transfers[TRANSFER_REQUEST], &head, is_proposal ? &request->writes : NULL);
-    if (n->own >= request->floor.count) return;
-    link->awaited_seq = request->floor.positions[n->own].known;
+    if (n->own < request->floor.count) vote_link_expedite(n, l, request->floor.positions[n->own].known);
+}
+
+void vote_link_expedite(struct node *n, struct peer_link *l, uint64_t seq)
+{
+    l->votes.awaited_seq = seq;
     n->wake.pump_ms = 0;
 }
 

@@ -110,6 +110,8 @@ static inline void vote_link_release(struct vote_link *link)
 
 /* Sends the request, unless the peer has it or takes no part. */
 void vote_link_ask(struct node *n, struct peer_link *l, const struct vote_request *request);
+/* The peer waits for this node's entries up to `seq`. */
+void vote_link_expedite(struct node *n, struct peer_link *l, uint64_t seq);
 /* Answers the peer's request, with this node's acceptor_state. */
 void vote_link_reply(struct node *n, struct peer_link *l, enum vote_message reply);
 void vote_link_hand_over(struct node *n, struct peer_link *l, struct vote_id chosen);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/strict/voter.h"
 
+#include "node/commit.h"
 #include "node/context.h"
 #include "node/replication/gossip.h"
 #include "node/strict/electorate.h"
@@ -10,6 +11,7 @@
 struct voter {
     uint64_t voted_for, voted_ms; /* the incarnation that got the latest vote, and when */
     uint64_t heard, highest;      /* numbers: of the peers' requests; also of own ones and those that replies reveal */
+    struct vote_id proposal;      /* the latest, of this node or a peer */
     bool has_work;                /* a link has an open request, or a floor that this node lacks */
     bool is_urgent, is_timed;
 };
@@ -23,6 +25,7 @@ enum vote_message voter_receive(struct node *n, struct peer_link *l, struct byte
     const uint64_t number = ret_id->number;
     const bool asks_for_vote = kind == VOTE_PREPARE || kind == VOTE_PROPOSE;
     if (number > v->highest) v->highest = number;
+    if (kind == VOTE_PROPOSE && number > v->proposal.number) v->proposal = *ret_id;
     /* The lock does not wait for a silent peer, so this node could still compete with it. */
     if (asks_for_vote && number > v->heard && !peer->is_silent) v->heard = number;
     l->votes.has_turn_seen |= asks_for_vote;
@@ -83,6 +86,7 @@ static enum vote_message decide(struct node *n, struct peer_link *l)
     if (acceptor_is_reserved(n) || would_displace(n, l)) return VOTE_NONE;
     if (request->writes.bytes && n->journal_full) return VOTE_NONE; /* their receipts would not be journaled */
     if (request->kind != VOTE_PREPARE && !frontier_is_held(n, &request->floor)) {
+        commit_hurry(n, true); /* the floor's blocks and the vote then share one sync */
         learn_from_floor(n, &request->floor, l->votes.received_ms);
         frontier_fetch(n, &request->floor, l, l->votes.received_ms);
         return VOTE_NONE;
@@ -102,6 +106,7 @@ static bool answer(struct node *n, struct peer_link *l)
         if (link->verdict == VOTE_NONE) return true;
         link->verdict_append = link->verdict != VOTE_REFUSE ? acceptor_persist(n) : 0;
     }
+    if (n->commits.appended < link->verdict_append) commit_hurry(n, true);
     if (n->commits.synced < link->verdict_append || !node_may_answer(l)) return true;
     vote_link_reply(n, l, link->verdict);
     return false;
@@ -152,6 +157,11 @@ uint64_t voter_highest(const struct node *n)
     return promised > n->voter->highest ? promised : n->voter->highest;
 }
 
+struct vote_id voter_latest_proposal(const struct node *n)
+{
+    return n->voter->proposal;
+}
+
 uint64_t voter_voted_ms(const struct node *n)
 {
     return n->voter->voted_ms;
@@ -176,6 +186,8 @@ void voter_open(struct node *n, struct vote_request *request, uint64_t number)
 
 bool voter_vote_own(struct node *n, const struct vote_request *request)
 {
+    struct voter *v = n->voter;
+    if (request->kind == VOTE_PROPOSE && request->id.number > v->proposal.number) v->proposal = request->id;
     return !is_refused(n, request) && vote(n, request, n->incarnation_id) != VOTE_NONE;
 }
 

@@ -20,6 +20,8 @@ void voter_set_urgent(struct node *n, bool is_urgent);
 
 /* The highest proposal number that the node knows of. */
 uint64_t voter_highest(const struct node *n);
+/* Of the phase 2 requests that it has made or received, the one with the highest number. */
+struct vote_id voter_latest_proposal(const struct node *n);
 /* When it last gave its vote. */
 uint64_t voter_voted_ms(const struct node *n);
 /* Whether a link is so new that the node may have missed a request on it. */

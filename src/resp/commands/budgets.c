@@ -37,6 +37,11 @@ enum consistency budget_level(const struct request *q, const struct command *c)
     return CONSISTENCY_STRICT;
 }
 
+bool budget_has_id(const struct request *q)
+{
+    return budget_step_has_id(step_of(q));
+}
+
 /* Where the option's value goes; NULL if the step has no such option. */
 static struct bytes *find_option(struct budget_call *call, struct bytes option, struct bytes *level)
 {
@@ -127,7 +132,7 @@ static void reply_call(struct resp_session *s, const struct budget_call *call, e
     static const char *const codes[] = {
         [REFUSAL_INVALID] = "ERR",        [REFUSAL_ID_REUSED] = "IDREUSED", [REFUSAL_CROSS_SLOT] = "CROSSSLOT",
         [REFUSAL_NO_ZONE] = "NOREPLICAS", [REFUSAL_DENIED] = "NOPERM",      [REFUSAL_WRONG_TYPE] = "WRONGTYPE",
-        [REFUSAL_RANGE] = "ERR",          [REFUSAL_PRECONDITION] = "ERR",
+        [REFUSAL_RANGE] = "ERR",          [REFUSAL_PRECONDITION] = "ERR",   [REFUSAL_UNCONFIRMED] = "UNCONFIRMED",
     };
     if (err == ERR_INVALID) reply_errorf(&s->reply, "%s %s", codes[call->refusal], call->detail);
     if (err == ERR_INVALID || !succeeded(s, err)) return;
@@ -176,6 +181,7 @@ void quipu_budget(struct resp_session *s, const struct request *q)
     const char *error = read_call(q, request_resolve(q), &call);
     if (error) {
         reply_error(&s->reply, error);
+        command_end_forward(&s->context);
         return;
     }
     enum err err = budget_call_check(&s->context, &call);
@@ -186,5 +192,6 @@ void quipu_budget(struct resp_session *s, const struct request *q)
         consistency_repeat_later(s);
     else
         reply_call(s, &call, err, arg_is(name, "get"));
+    if (err != ERR_LOCKED) command_end_forward(&s->context);
     budget_call_release(&call);
 }

@@ -9,5 +9,6 @@
 command_handler quipu_budget;
 /* The level of a call, whatever that of its connection: `strict`, unless its CONSISTENCY option names another. */
 enum consistency budget_level(const struct request *q, const struct command *c);
+bool budget_has_id(const struct request *q);
 
 #endif

@@ -398,38 +398,29 @@ static void loop_release(struct worker *w)
     REQUIRE(uv_loop_close(&w->loop) == 0);
 }
 
+static struct service service_of(struct worker *w)
+{
+    struct service service = server_service(w->server);
+    service.ops = w->options.ops;
+    service.worker = w;
+    service.values = w->values;
+    service.events = w->events;
+    service.command_stats = w->command_stats;
+    service.locks = w->locks.users ? &w->locks : NULL;
+    service.waits = &w->waits;
+    service.limit_cache = &w->limit_cache;
+    service.stats = &w->stats;
+    service.responses = &w->responses;
+    service.random = &w->random;
+    return service;
+}
+
 static enum err connections_open(struct worker *w)
 {
     struct server *server = w->server;
     struct connections_options options = {
         .loop = &w->loop,
-        .service = { .ops = w->options.ops,
-                     .server = server,
-                     .worker = w,
-                     .keyspace = server->keyspace,
-                     .is_loading = server->is_loading,
-                     .has_legacy_limits = &server->has_legacy_limits,
-                     .values = w->values,
-                     .events = w->events,
-                     .resp = server->resp,
-                     .command_stats = w->command_stats,
-                     .sample = &server->sample,
-                     .locks = w->locks.users ? &w->locks : NULL,
-                     .claims = &server->claims,
-                     .waits = &w->waits,
-                     .limit_cache = &w->limit_cache,
-                     .shard_table = server->settings->shard_table,
-                     .consistency = server->settings->consistency,
-                     .ignores_id_header = server->settings->ignores_id_header,
-                     .is_id_header_strict = server->settings->is_id_header_strict,
-                     .meter_retention_ms = { server->settings->meter_minutes_ms, server->settings->meter_hours_ms,
-                                             server->settings->meter_days_ms },
-                     .meter_id_retention_ms = server->settings->meter_ids_ms,
-                     .budget_id_retention_ms = server->settings->budget_ids_ms,
-                     .site = &server->site,
-                     .stats = &w->stats,
-                     .responses = &w->responses,
-                     .random = &w->random },
+        .service = service_of(w),
         .catch_up = server->admission.catch_up,
         .big_reader_lock = server->big_reader_lock,
         .worker = w->options.number,

@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/budget/transfer.h"
+
+#include "crdt/name.h"
+
+#define TEXTS_MAX (3 + 3 * BUDGETS_MAX + 4 * LIMITS_MAX + 2 * STEP_METERS_MAX)
+
+/* Lists the call's texts in the order in which they are sent, and returns their number. */
+static uint32_t list_texts(struct budget_call *call, struct bytes *ret_texts[TEXTS_MAX])
+{
+    struct bytes **next = ret_texts;
+    for (enum budget_argument i = ARGUMENT_ID; i <= ARGUMENT_TTL; i++) *next++ = &call->arguments[i];
+    for (struct named_budget *b = call->budgets; b < call->budgets + call->count; b++) {
+        *next++ = &b->name;
+        *next++ = &b->cap;
+        *next++ = &b->max_holds;
+    }
+    for (struct named_limit *l = call->limits; l < call->limits + call->limits_count; l++) {
+        *next++ = &l->name;
+        *next++ = &l->arguments.limit;
+        *next++ = &l->arguments.window;
+        *next++ = &l->arguments.cost;
+    }
+    for (struct named_meter *m = call->meters; m < call->meters + call->meters_count; m++) {
+        *next++ = &m->name;
+        *next++ = &m->text;
+    }
+    return (uint32_t)(next - ret_texts);
+}
+
+void transfer_write_step(const struct command_context *c, struct budget_call *call, struct buffer *out)
+{
+    struct bytes *texts[TEXTS_MAX];
+    buffer_string(out, bytes_of_text(call->step->name));
+    buffer_u8(out, (uint8_t)c->db);
+    buffer_u8(out, (uint8_t)call->count);
+    buffer_u8(out, (uint8_t)call->limits_count);
+    buffer_u8(out, (uint8_t)call->meters_count);
+    for (uint32_t i = 0, count = list_texts(call, texts); i < count; i++) {
+        buffer_u8(out, texts[i]->ptr != NULL);
+        if (texts[i]->ptr) buffer_string(out, *texts[i]);
+    }
+    buffer_u8(out, c->user->has_all_names);
+    for (uint32_t i = 0; i < c->user->prefixes_count; i++) buffer_string(out, c->user->prefixes[i]);
+}
+
+static bool has_valid_counts(const struct budget_call *call)
+{
+    return call->count > 0 && call->count <= BUDGETS_MAX &&
+           call->limits_count <= (call->step->has_limits ? LIMITS_MAX : 0) &&
+           call->meters_count <= (call->step->has_meters ? STEP_METERS_MAX : 0);
+}
+
+bool transfer_read_step(struct bytes step, struct command_context *c, struct user *user, struct buffer *prefixes,
+                        struct budget_call *call)
+{
+    struct bytes *texts[TEXTS_MAX];
+    struct reader r = reader_of(step);
+    call->step = budget_step_find(reader_string(&r, step.len));
+    c->db = reader_u8(&r);
+    call->count = reader_u8(&r);
+    call->limits_count = reader_u8(&r);
+    call->meters_count = reader_u8(&r);
+    if (!call->step || !budget_step_has_id(call->step) || c->db >= DATABASES || !has_valid_counts(call)) return false;
+    for (uint32_t i = 0, count = list_texts(call, texts); i < count; i++) {
+        if (reader_u8(&r)) *texts[i] = reader_string(&r, step.len);
+    }
+    user->has_all_names = reader_u8(&r);
+    for (; reader_left(&r) > 0; user->prefixes_count++) {
+        const struct bytes prefix = reader_string(&r, step.len);
+        buffer_bytes(prefixes, bytes_of(&prefix, sizeof prefix));
+    }
+    user->prefixes = (const void *)prefixes->ptr;
+    return !r.failed && !prefixes->failed;
+}
+
+void transfer_write_result(const struct budget_call *call, struct buffer *out)
+{
+    buffer_u8(out, (uint8_t)call->state);
+    buffer_u8(out, (uint8_t)call->refused_by);
+    buffer_u8(out, (uint8_t)call->batch.decisive);
+    for (const struct named_budget *b = call->budgets; b < call->budgets + call->count; b++) {
+        buffer_signed(out, b->available);
+        buffer_u32(out, b->open_holds);
+    }
+    for (const struct limit_item *l = call->batch.items; l < call->batch.items + call->batch.count; l++) {
+        buffer_u8(out, l->result.is_allowed);
+        buffer_signed(out, l->result.used);
+        buffer_signed(out, l->result.remaining);
+        buffer_signed(out, l->result.reset_ms);
+    }
+}
+
+bool transfer_read_result(struct bytes result, struct budget_call *call)
+{
+    struct reader r = reader_of(result);
+    const uint8_t state = reader_u8(&r);
+    if (state > BUDGET_IS_ABSENT) return false;
+    call->state = state;
+    call->refused_by = reader_u8(&r);
+    call->batch.decisive = reader_u8(&r);
+    call->batch.is_rejected = state == BUDGET_IS_LIMITED;
+    for (struct named_budget *b = call->budgets; b < call->budgets + call->count; b++) {
+        b->available = reader_signed(&r);
+        b->open_holds = reader_u32(&r);
+    }
+    for (struct limit_item *l = call->batch.items; l < call->batch.items + call->batch.count; l++) {
+        l->result.is_allowed = reader_u8(&r);
+        l->result.used = (int64_t)reader_signed(&r);
+        l->result.remaining = (int64_t)reader_signed(&r);
+        l->result.reset_ms = (int64_t)reader_signed(&r);
+    }
+    const bool names_limit = call->batch.count > 0 || call->batch.is_rejected;
+    return reader_end(&r) == ERR_OK && call->refused_by < call->count &&
+           (!names_limit || call->batch.decisive < call->batch.count);
+}

@@ -1,0 +1,254 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/strict/origin.h"
+
+#include "node/context.h"
+#include "node/replication/early_release.h"
+#include "node/strict/runner.h"
+#include "node/strict/turns.h"
+#include "node/strict/voter.h"
+
+#define LATE_PERIODS 2u /* a recall is always safe, and the node's own turn may need most of a second */
+#define AVOID_TIMEOUTS 2u
+
+struct open_step {
+    struct forwarded_step *shared;
+    uint64_t append;       /* rule (3): to be published before it is sent */
+    link_id link;          /* 0: it has not been sent */
+    struct frontier floor; /* rule (4). The first step of a message has it, since the others end later */
+};
+
+struct origin {
+    struct open_step *steps; /* the first has the number ended + 1 */
+    uint32_t count, cap;
+    uint32_t routed; /* this many have been sent or returned */
+    uint64_t ended;
+    uint64_t offers_until_ms; /* of all links */
+};
+
+static struct forward_gate *gate_of(struct node *n)
+{
+    return &node_strict_gate(n)->forwarding;
+}
+
+static void avoid(const struct node *n, struct peer_link *l)
+{
+    l->origin.avoid_until_ms = n->now_ms + (uint64_t)AVOID_TIMEOUTS * n->config.barrier_timeout_ms;
+}
+
+/* Rule (1). NULL: this node. One that would refuse a step, or could not merge its writes, forwards none. */
+static struct peer_link *choose_runner(const struct node *n)
+{
+    struct peer_link *best = NULL;
+    FOR_EACH_PEER (n, l) {
+        if (n->now_ms >= l->origin.offer_until_ms || n->now_ms < l->origin.avoid_until_ms) continue;
+        if (!best || strcmp(link_name(n, l), link_name(n, best)) < 0) best = l;
+    }
+    if (!best || (runner_is_offering(n) && strcmp(n->name, link_name(n, best)) < 0)) return NULL;
+    return turns_is_healthy(n) && !keyspace_is_full(n->keyspace) && node_may_answer(best) ? best : NULL;
+}
+
+/* --- Sending --- */
+
+/* Rule (2). */
+static struct buffer begin_permit(const struct node *n, struct peer_link *l)
+{
+    struct buffer body = { 0 };
+    l->origin.permit = voter_latest_proposal(n);
+    buffer_u8(&body, FORWARD_PERMIT);
+    buffer_u64(&body, l->origin.permit.electorate);
+    buffer_u64(&body, l->origin.permit.number);
+    buffer_u64(&body, n->origin->ended);
+    return body;
+}
+
+static void send_permit(struct node *n, struct peer_link *l)
+{
+    struct buffer body = begin_permit(n, l);
+    node_send_body(n, l, FRAME_FORWARD, &body);
+}
+
+static void send_step(struct node *n, struct peer_link *l, uint32_t index)
+{
+    struct open_step *step = &n->origin->steps[index];
+    const uint64_t seq = replicas_version(n->replicas, n->own)->known;
+    struct buffer body = begin_permit(n, l);
+    buffer_u64(&body, n->origin->ended + 1 + index);
+    buffer_u64(&body, seq);
+    buffer_string(&body, buffer_view(&step->shared->request));
+    node_send_body(n, l, FRAME_FORWARD, &body);
+    vote_link_expedite(n, l, seq);
+    step->link = l->id;
+    l->origin.unanswered++;
+}
+
+/* Rule (3). */
+static bool publish(struct node *n, uint64_t append)
+{
+    if (append > n->commits.appended) commit_hurry(n, true);
+    if (append > n->commits.published && !early_release_publish(n)) staging_expedite(n, append);
+    return append <= n->commits.published;
+}
+
+static void route_steps(struct node *n, struct peer_link *runner)
+{
+    for (struct origin *o = n->origin; o->routed < o->count; o->routed++) {
+        const struct open_step *step = &o->steps[o->routed];
+        if (!runner || o->routed >= FORWARD_STEPS_MAX || step->shared->request.len > FORWARD_STEP_BYTES_MAX)
+            step->shared->state = FORWARD_RETURNED;
+        else if (publish(n, step->append))
+            send_step(n, runner, o->routed);
+        else
+            return;
+    }
+}
+
+/* --- Receiving --- */
+
+/* Results of recalled steps are ignored. False: the message is malformed. */
+static bool read_results(struct node *n, struct peer_link *l, struct reader *r, struct frontier *floor)
+{
+    struct origin *o = n->origin;
+    if (!frontier_read(n, r, floor)) return false;
+    const uint32_t replica = link_replica(n, l);
+    struct replica_sync *sync = replica != REPLICA_NONE && replica < floor->count ? sync_of(n, replica) : NULL;
+    if (sync) sync->forwarded_to = floor->positions[replica].known;
+    while (reader_left(r) > 0) {
+        const uint64_t number = reader_u64(r);
+        const uint8_t state = reader_u8(r);
+        const struct bytes result = reader_string(r, FORWARD_STEP_BYTES_MAX);
+        if (r->failed || state < FORWARD_ANSWERED || state > FORWARD_UNKNOWN) return false;
+        if (number <= o->ended) continue;
+        struct open_step *step = number - o->ended <= o->count ? &o->steps[number - o->ended - 1] : NULL;
+        if (!step || step->link != l->id || step->shared->state != FORWARD_OPEN) return false;
+        buffer_bytes(&step->shared->result, result);
+        step->shared->state = step->shared->result.failed ? FORWARD_UNKNOWN : state;
+        step->floor = *floor;
+        *floor = (struct frontier){ 0 };
+        l->origin.unanswered--;
+    }
+    return true;
+}
+
+void origin_receive(struct node *n, struct peer_link *l, struct bytes body)
+{
+    struct reader r = reader_of(body);
+    struct frontier floor = { 0 };
+    const uint8_t kind = reader_u8(&r);
+    bool is_valid = kind == FORWARD_OFFER;
+    if (kind == FORWARD_OFFER)
+        n->origin->offers_until_ms = l->origin.offer_until_ms =
+            n->now_ms + forward_offer_ms(n->config.barrier_timeout_ms);
+    if (kind == FORWARD_PERMIT) is_valid = runner_receive(n, l, &r);
+    if (kind == FORWARD_RESULTS || kind == FORWARD_DECLINED) is_valid = read_results(n, l, &r, &floor);
+    if (kind == FORWARD_DECLINED) avoid(n, l);
+    frontier_release(&floor);
+    if (!is_valid || reader_end(&r) != ERR_OK) link_broken(n, l, "malformed message about forwarded steps");
+}
+
+/* --- The queue --- */
+
+static void take_steps(struct node *n)
+{
+    struct origin *o = n->origin;
+    while (o->ended + o->count < atomic_load(&gate_of(n)->submitted)) {
+        struct open_step *steps = node_grow(n, o->steps, o->count, &o->cap, sizeof *steps);
+        if (!steps) return;
+        const bool is_dirty = keyspace_is_dirty(n->keyspace);
+        const bool is_published = !is_dirty && replicas_version(n->replicas, n->own)->known == n->own_seq;
+        o->steps = steps;
+        steps[o->count++] = (struct open_step){ .shared = forward_gate_take(gate_of(n)),
+                                                .append = is_published ? 0 : n->commits.appended + is_dirty };
+    }
+}
+
+static void drop_steps(struct origin *o, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        forwarded_step_drop(o->steps[i].shared);
+        frontier_release(&o->steps[i].floor);
+    }
+    o->count -= count;
+    o->routed -= (uint32_t)lesser(o->routed, count);
+    o->ended += count;
+    if (count > 0) memmove(o->steps, o->steps + count, o->count * sizeof *o->steps);
+}
+
+/* Rule (4). The merge does not wait for this node's disk. */
+static void end_steps(struct node *n)
+{
+    struct origin *o = n->origin;
+    uint32_t count = 0;
+    for (; count < o->count && o->steps[count].shared->state != FORWARD_OPEN; count++) {
+        if (frontier_is_held(n, &o->steps[count].floor)) continue;
+        commit_hurry(n, true);
+        break;
+    }
+    drop_steps(o, count);
+}
+
+/* Rule (5). The permits only spare the runner some work. */
+static void recall(struct node *n)
+{
+    struct origin *o = n->origin;
+    struct peer_link *late = origin_awaited_link(n);
+    if (late) avoid(n, late);
+    for (uint32_t i = 0; i < o->count; i++) {
+        enum forward_state *state = &o->steps[i].shared->state;
+        *state = o->steps[i].link == 0 || *state == FORWARD_RETURNED ? FORWARD_RETURNED : FORWARD_UNKNOWN;
+    }
+    drop_steps(o, o->count);
+    FOR_EACH_LINK (n, l) {
+        if (l->origin.unanswered > 0 && l->stage == LINK_ESTABLISHED) send_permit(n, l);
+        l->origin.unanswered = 0;
+    }
+}
+
+void origin_step(struct node *n)
+{
+    struct origin *o = n->origin;
+    take_steps(n);
+    if (o->count == 0 && n->now_ms >= o->offers_until_ms) return;
+    end_steps(n);
+    if (n->now_ms >= origin_wake_at_ms(n) || (o->routed > 0 && !origin_awaited_link(n))) recall(n);
+    struct peer_link *runner = choose_runner(n);
+    route_steps(n, runner);
+    end_steps(n);
+    FOR_EACH_PEER (n, l) {
+        if (l->origin.unanswered > 0 && l->origin.permit.number != voter_latest_proposal(n).number) send_permit(n, l);
+    }
+    atomic_store(&gate_of(n)->offer_until_ms, runner ? runner->origin.offer_until_ms : 0);
+    atomic_store(&gate_of(n)->ended, o->ended);
+}
+
+uint64_t origin_wake_at_ms(const struct node *n)
+{
+    if (n->origin->count == 0) return UINT64_MAX;
+    return n->origin->steps[0].shared->submitted_ms + (uint64_t)LATE_PERIODS * n->config.barrier_period_ms;
+}
+
+struct peer_link *origin_awaited_link(const struct node *n)
+{
+    struct peer_link *l = n->origin->routed > 0 ? link_find(n, n->origin->steps[0].link) : NULL;
+    return l && l->stage == LINK_ESTABLISHED ? l : NULL;
+}
+
+static void release(struct node *n)
+{
+    drop_steps(n->origin, n->origin->count);
+    mem_free(n->origin->steps);
+}
+
+static const char *check(const struct node *n)
+{
+    const struct origin *o = n->origin;
+    FOR_EACH_PEER (n, l) {
+        uint32_t open = 0;
+        for (uint32_t i = 0; i < o->routed; i++)
+            open += o->steps[i].link == l->id && o->steps[i].shared->state == FORWARD_OPEN;
+        if (open != l->origin.unanswered) return "origin.h (2): permits are renewed for open steps alone";
+        if (l->origin.permit.number > voter_highest(n)) return "origin.h (2): no own turn precedes a permitted one";
+    }
+    return NULL;
+}
+
+const struct node_part origin_part = { .size = sizeof(struct origin), .release = release, .check = check };
