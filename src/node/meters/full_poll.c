@@ -2,6 +2,7 @@
 #include "node/meters/full_poll.h"
 
 #include "node/context.h"
+#include "node/strict/announcer.h"
 
 enum admin_result full_poll_obstacle(const struct node *n)
 {
@@ -18,7 +19,7 @@ struct full_poll full_poll_start(struct node *n)
 {
     return (struct full_poll){ .poll = barrier_poll_start(n),
                                .append = n->commits.appended + keyspace_is_dirty(n->keyspace),
-                               .retry_at_ms = n->now_ms + FULL_POLL_RETRY_MS };
+                               .started_ms = n->now_ms };
 }
 
 /* Rule (2). */
@@ -44,7 +45,7 @@ bool full_poll_has_ended(struct node *n, struct full_poll *p)
 {
     const enum poll_state state = barrier_poll_state(n, p->poll);
     if (state == POLL_PENDING || n->commits.synced < p->append) return false;
-    if (state == POLL_COMPLETE && is_consistent(n)) return true;
-    if (n->now_ms >= p->retry_at_ms) *p = full_poll_start(n);
+    if (state == POLL_COMPLETE && is_consistent(n) && !announcer_has_seen_orphan(n, p->started_ms)) return true;
+    if (n->now_ms >= p->started_ms + FULL_POLL_RETRY_MS) *p = full_poll_start(n);
     return false;
 }

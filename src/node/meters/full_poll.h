@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* full_poll: waiting until this node holds everything that any member held or had written at the start. Private to
- * src/node. It adds three conditions to a poll (barrier.h), which counts excused members and all regions:
+ * src/node. It adds four conditions to a poll (barrier.h), which counts excused members and all regions:
  *
  *  (1) This node's own writes from before the start are on its disk.
  *  (2) All members hold the same entries of each replica that has no owner. Equal version vectors do not prove that,
  *      since a transfer omits the entries that were superseded beyond its end.
- *  (3) The node is not reassigning entries to another replica ID. */
+ *  (3) The node is not reassigning entries to another replica ID.
+ *  (4) No member holds the writes of an interrupted strict turn, which may still take effect. */
 #ifndef QUIPU_NODE_METERS_FULL_POLL_H
 #define QUIPU_NODE_METERS_FULL_POLL_H
 
@@ -16,7 +17,7 @@
 
 struct full_poll {
     struct barrier_poll poll;
-    uint64_t append, retry_at_ms;
+    uint64_t append, started_ms;
 };
 
 /* ADMIN_RESULT_DONE if every member can be asked. Otherwise ADMIN_RESULT_UNREACHABLE. */

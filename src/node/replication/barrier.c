@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replication/barrier.h"
 
+#include "keyspace/proposal.h"
 #include "node/context.h"
 #include "node/peers/region.h"
 #include "node/staging.h"
@@ -38,10 +39,21 @@ static void take_request(struct node *n, struct peer_link *l, enum barrier_kind 
     *in = (struct barrier_incoming){ .round = round, .seq = n->own_seq };
     if (kind == BARRIER_POLL) {
         in->append = n->commits.appended + (keyspace_is_dirty(n->keyspace) || staging_blocks(n)->count > 0);
+        in->awaits_proposal = keyspace_is_proposing(n->keyspace);
         staging_expedite_blocks(n);
     } else if (replicas_version(n->replicas, n->own)->known < in->seq) {
         if (kind == BARRIER_LOCK) in->append = n->commits.appended;
         if (kind == BARRIER_READ) staging_expedite(n, n->commits.appended);
+    }
+}
+
+void barrier_proposal_ended(struct node *n)
+{
+    FOR_EACH_PEER (n, l) {
+        const struct barrier_incoming *in = &l->barrier.in[BARRIER_POLL];
+        if (!in->awaits_proposal) continue;
+        take_request(n, l, BARRIER_POLL, in->round);
+        n->wake.pump_ms = 0;
     }
 }
 
@@ -139,7 +151,7 @@ void barrier_reply(struct node *n, struct peer_link *l)
     for (enum barrier_kind kind = 0; kind < BARRIER_KINDS; kind++) {
         struct barrier_incoming *in = &l->barrier.in[kind];
         if (in->round == 0 || l->cursor < in->seq || n->commits.published < in->append) continue;
-        if (kind == BARRIER_POLL && commits_finished(&n->commits) < in->append) continue;
+        if (kind == BARRIER_POLL && (in->awaits_proposal || commits_finished(&n->commits) < in->append)) continue;
         if (kind != BARRIER_READ) sync_send_digest(n, l, REPLICA_NONE);
         send_message(n, l, BARRIER_REPLY, kind, in->round);
         in->round = 0;

@@ -13,8 +13,9 @@
  *  (4) A round concerns the members of this node's region. It does not wait for one that stays disconnected or
  *      is lagging, and is then incomplete. A peer that misses the timeout is lagging until it answers a background
  *      request in time.
- *  (5) For a poll, the peer first commits and syncs its dirty counters and received blocks, and sends a digest. For a
- *      lock request it commits and publishes its dirty counters (early_release.h), and sends a digest.
+ *  (5) For a poll, the peer first commits and syncs its dirty counters and received blocks, ends its strict turn, and
+ *      sends a digest. For a lock request it commits and publishes its dirty counters (early_release.h), and sends a
+ *      digest.
  *  (6) No round starts while clients wait for the node to catch up (catch_up.h). */
 #ifndef QUIPU_NODE_REPLICATION_BARRIER_H
 #define QUIPU_NODE_REPLICATION_BARRIER_H
@@ -46,6 +47,7 @@ struct barrier_outgoing {
 struct barrier_incoming {
     uint64_t round;       /* 0: none */
     uint64_t seq, append; /* to be published before the reply; for a poll, synced */
+    bool awaits_proposal; /* rule (5) */
 };
 
 /* Of this node, on one link. Until the last state has ended, it ignores the peer's withdrawals, which may have crossed
@@ -78,6 +80,8 @@ void barrier_receive(struct node *n, struct peer_link *l, struct bytes body);
 bool barrier_has_lock_request(const struct node *n);
 /* Sends the replies that are due. Call when the peer has been sent all of this node's entries. */
 void barrier_reply(struct node *n, struct peer_link *l);
+/* The writes of this node's strict turn have been published or undone. */
+void barrier_proposal_ended(struct node *n);
 
 /* The peer is waiting, so entries for it are not held back for batching. */
 static inline bool barrier_is_awaited(const struct barrier_link *link)

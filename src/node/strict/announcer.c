@@ -14,6 +14,7 @@ struct announcer {
     uint64_t own_version, peers_version;
     bool has_caught_up, was_voter; /* rule (2) */
     bool retires;
+    uint64_t orphan_ms; /* when a report with REPORT_ORPHAN was last replaced */
 };
 
 static bool has_caught_up(struct node *n)
@@ -50,7 +51,8 @@ static void review(struct node *n)
                            (a->retires || n->leave != LEAVE_NONE ? REPORT_RETIRING : 0) |
                            (!electorate_voters(n) && founding_may_take_part(n) ? REPORT_FOUNDING : 0) |
                            (n->journal_full ? REPORT_DISK_FULL : 0) | (electorate_is_durable(n) ? REPORT_DURABLE : 0) |
-                           (acceptor_is_used(n) ? REPORT_USED : 0);
+                           (acceptor_is_used(n) ? REPORT_USED : 0) | (acceptor_has_orphan(n) ? REPORT_ORPHAN : 0);
+    if (a->own.flags & REPORT_ORPHAN) a->orphan_ms = n->now_ms;
     a->own_version += flags != a->own.flags;
     a->own.flags = flags;
 }
@@ -98,6 +100,7 @@ void announcer_receive(struct node *n, struct peer_link *l, struct bytes body)
         link_broken(n, l, "malformed announcement of voters");
         return;
     }
+    if (l->votes.report.flags & REPORT_ORPHAN) n->announcer->orphan_ms = n->now_ms;
     l->votes.report = report;
     n->announcer->peers_version++;
     n->view_version++;
@@ -114,6 +117,14 @@ const struct voter_report *announcer_own_report(const struct node *n)
 uint64_t announcer_version(const struct node *n)
 {
     return n->announcer->own_version + n->announcer->peers_version;
+}
+
+bool announcer_has_seen_orphan(const struct node *n, uint64_t since_ms)
+{
+    FOR_EACH_PEER (n, l) {
+        if (l->votes.report.flags & REPORT_ORPHAN) return true;
+    }
+    return acceptor_has_orphan(n) || (n->announcer->orphan_ms > 0 && n->announcer->orphan_ms >= since_ms);
 }
 
 void announcer_retire(struct node *n)

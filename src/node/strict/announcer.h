@@ -20,6 +20,8 @@ void announcer_receive(struct node *n, struct peer_link *l, struct bytes body);
 const struct voter_report *announcer_own_report(const struct node *n);
 /* Rises when this node's or a peer's announcement changes. */
 uint64_t announcer_version(const struct node *n);
+/* Whether this node or a peer, of any region, has held writes since then that only a probe can decide. */
+bool announcer_has_seen_orphan(const struct node *n, uint64_t since_ms);
 /* Rule (3), for a node that stops. */
 void announcer_retire(struct node *n);
 

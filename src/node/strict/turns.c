@@ -89,6 +89,7 @@ static void admit_others(struct node *n)
 static void open_gate(struct node *n)
 {
     if (keyspace_is_proposing(n->keyspace)) node_fail(n, commit_end_proposal(n));
+    barrier_proposal_ended(n);
     atomic_store(&n->turns->gate.is_closed, false);
     admit_others(n);
 }
