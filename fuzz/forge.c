@@ -7,7 +7,8 @@
 #include "cluster/relay_message.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
-#include "node/strict/vote_link.h"
+#include "node/forward_gate.h"
+#include "node/strict/forward_link.h"
 #include "test/unit/node/mock_peer.h"
 
 static bool one_in(struct random *r, uint64_t chances)
@@ -433,6 +434,28 @@ static void forge_vote(struct random *r, struct buffer *out)
     forge_writes(r, out);
 }
 
+static void forge_forward(struct random *r, struct buffer *out)
+{
+    const enum forward_message kind = (enum forward_message)(1 + random_below(r, FORWARD_DECLINED));
+    buffer_u8(out, (uint8_t)kind);
+    if (kind == FORWARD_OFFER) return;
+    if (kind == FORWARD_PERMIT) {
+        buffer_u64(out, forge_seq(r));
+        buffer_u64(out, forge_proposal_number(r));
+        buffer_u64(out, random_below(r, 3));
+    } else {
+        forge_frontier(r, out);
+    }
+    for (uint64_t left = random_below(r, 3); left > 0; left--) {
+        buffer_u64(out, random_below(r, 3));
+        if (kind == FORWARD_PERMIT)
+            buffer_u64(out, forge_seq(r));
+        else
+            buffer_u8(out, (uint8_t)random_below(r, FORWARD_OPEN));
+        buffer_string(out, bytes_of_text("opaque"));
+    }
+}
+
 static void forge_status(struct random *r, struct buffer *out)
 {
     struct member_status status = { one_in(r, 2),
@@ -582,7 +605,8 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
         forge_scripts(r, out);
         break;
     case FRAME_VOTE:
-        forge_vote(r, out);
+    case FRAME_FORWARD:
+        (kind == FRAME_VOTE ? forge_vote : forge_forward)(r, out);
         break;
     case FRAME_RELAY:
         forge_relay(r, out);

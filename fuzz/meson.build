@@ -35,6 +35,7 @@ fuzz_targets = {
   'shards_file': server,
   'tar': server,
   'times': resp,
+  'transfer': resp,
   'users': access,
 }
 
