@@ -7,7 +7,8 @@ succeed after a top-up. A Paxos value is the list of all executions so far. Ther
 and a probe is atomic (strict.py has its phases). Links keep their order, but stall, and close at one end first.
 
 Only the order of two links' steps within one turn rests on timers. So even seeds have no timers, and a turn there runs
-the steps of one link."""
+the steps of one link. Odd seeds assume that UNCONFIRMED comes at least a timeout after the last permit. The server does
+not enforce that: it takes so long after one failure, but may not after two. `unconfirmed_at_once` shows that limit."""
 import random
 import sys
 from dataclasses import dataclass, field
