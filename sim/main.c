@@ -10,6 +10,7 @@
 #include "sim/application/listings.h"
 #include "sim/application/stalled_disk.h"
 #include "sim/application/transfers.h"
+#include "sim/budgets/forwarding.h"
 #include "sim/budgets/period_ends.h"
 #include "sim/exact/exact.h"
 #include "sim/limits/limits.h"
@@ -105,6 +106,8 @@ static uint64_t run_once(const struct sim_arguments *a, uint64_t seed, const str
     if (budgets_have_seed(seed)) scenario_budgets(seed, tally);
     if (budgets_have_seed(seed)) scenario_budgets_with_minority(seed, tally);
     if (budgets_have_seed(seed)) scenario_period_ends(seed, tally);
+    if (budgets_have_seed(seed)) scenario_budget_availability(seed, tally);
+    if (budgets_have_seed(seed)) scenario_forwarding_faults(seed, tally);
     if (listings_have_seed(seed)) scenario_listings(seed, tally);
     if (transfers_has_seed(seed)) scenario_transfers(seed, tally);
     if (boards_has_seed(seed)) scenario_boards(seed, tally);

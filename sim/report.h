@@ -48,6 +48,12 @@
     X(BUDGET_DUPLICATE, "a duplicate that is corrected in a later period counts as if it had never existed")           \
     X(BUDGET_MINORITY, "a cost that is settled several times, also below strict, counts once")                         \
     X(BUDGET_FORGETS, "the records of requests are freed without traffic")                                             \
+    X(FORWARDED, "a forwarded step has its runner's reply, and its origin can read its writes")                        \
+    X(FORWARD_ORDER, "... and it has seen its client's earlier write of a lower level")                                \
+    X(FORWARD_RETURNED, "a step that its runner returns is acknowledged by its origin")                                \
+    X(FORWARD_RECALLED, "... and so is one that may have run")                                                         \
+    X(FORWARD_LATE, "a recalled copy that took effect did so before its origin's answer")                              \
+    X(FORWARD_REFUSED, "a step that may have run gets UNCONFIRMED if its origin cannot run it")                        \
     X(LIMIT_ADMISSION, "under exact and strict, a rate limit admits no more than its bound")                           \
     X(LIMIT_REJECTION, "at any level, it rejects only if the last window leaves no room")                              \
     X(LIMIT_RESET, "... and admits a lone client exactly from reset_ms on")                                            \

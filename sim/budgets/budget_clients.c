@@ -3,6 +3,7 @@
 
 #include "command/counter.h"
 #include "node/context.h"
+#include "sim/budgets/attempts.h"
 #include "sim/budgets/budget_model.h"
 #include "sim/budgets/minority.h"
 #include "sim/world/world.h"
@@ -31,8 +32,10 @@ struct logged_step {
     struct budget_step_sent sent;
     char *reply;
     int64_t now_ms;
-    uint32_t node, link;
-    bool is_acknowledged, needs_resend, has_effect;
+    struct attempt_run run;
+    uint32_t link;
+    bool is_linked; /* it has replaced the link */
+    bool needs_resend, has_effect;
 };
 
 struct budget_client {
@@ -40,8 +43,14 @@ struct budget_client {
     struct sim_session session;
     uint64_t due_ms;
     struct budget_step_sent step;
+    uint32_t attempt, mark;
     uint32_t logged; /* the step's number; 0: it has none */
     bool is_cut_off, is_final_read;
+};
+
+struct budget_runner {
+    struct budget_clients *clients;
+    uint32_t node;
 };
 
 struct budget_clients {
@@ -49,11 +58,14 @@ struct budget_clients {
     struct strict_clients *beside;
     const struct wrong_clocks *clocks;
     void (*has_written)(struct strict_clients *beside, uint32_t node);
-    uint32_t think_ms_max, hold_ms_max, retention_ms;
+    struct budget_habits habits;
+    uint32_t hold_ms_max, retention_ms;
     bool has_minority, has_caps, deletes, hoards; /* hoards: there are enough open holds for their sum to be cached */
     enum { DRAWING, READING_BACK, CONCLUDED } phase;
     struct budget_client clients[STRICT_CLIENTS];
+    struct budget_runner runners[STRICT_NODES_MAX];
     uint32_t read_back[STRICT_NODES_MAX];
+    struct attempts attempts;
 
     struct client_request *requests; /* from 1 */
     uint32_t requests_count, requests_cap;
@@ -84,15 +96,26 @@ struct budget_clients *budget_clients_new(struct strict_clients *beside, const s
     c->has_caps = sim_random(s, 2) == 0;
     c->deletes = sim_random(s, 2) == 0;
     c->hoards = sim_random(s, 3) == 0;
-    c->think_ms_max = 20u << sim_random(s, c->hoards ? 0 : 2);
+    c->habits.think_ms_max = 20u << sim_random(s, c->hoards ? 0 : 2);
     c->hold_ms_max = c->hoards ? 20000 : 500u << sim_random(s, 4);
     c->retention_ms = (1000u << sim_random(s, 4)) + 2 * wrong_clocks_tolerance_ms(clocks);
+    c->habits.older_nodes = sim_random(s, 3) == 0 ? sim_random(s, UINT8_MAX) : 0;
+    c->habits.mark_one_in = 4 * sim_random(s, 3);
+    c->habits.return_one_in = 16 * sim_random(s, 2);
+    for (uint32_t i = 0; i < STRICT_NODES_MAX; i++) c->runners[i] = (struct budget_runner){ c, i };
     return c;
+}
+
+struct budget_habits *budget_clients_habits(struct budget_clients *c)
+{
+    return &c->habits;
 }
 
 void budget_clients_free(struct budget_clients *c)
 {
     for (uint32_t i = 1; i <= c->steps_count; i++) free(c->steps[i].reply);
+    for (uint32_t i = 0; i < STRICT_CLIENTS; i++) command_end_forward(&c->clients[i].session.context);
+    attempts_release(&c->attempts);
     budget_model_release(&c->model);
     free(c->steps);
     free(c->requests);
@@ -100,6 +123,11 @@ void budget_clients_free(struct budget_clients *c)
 }
 
 /* --- Drawing steps --- */
+
+static bool occurs(struct sim *s, uint32_t one_in)
+{
+    return one_in > 0 && sim_random(s, one_in - 1) == 0;
+}
 
 static struct budget_step_sent draw_budgets(struct sim *s, enum budget_action action)
 {
@@ -163,6 +191,14 @@ static struct budget_step_sent draw_request(struct budget_clients *c, enum budge
     c->requests = sim_grow(c->requests, &c->requests_cap, step.request, sizeof *c->requests);
     c->requests[step.request] =
         (struct client_request){ .first = step, .cost = QUARTER * sim_random(s, 24), .steps_before = c->steps_count };
+    return step;
+}
+
+static struct budget_step_sent draw_covered_charge(struct budget_clients *c)
+{
+    struct budget_step_sent step = draw_request(c, BUDGET_CHARGE);
+    step.cap = (struct model_cap){ true, DECIMAL_ONE * 1000000 };
+    step.limits_count = step.max_holds = 0;
     return step;
 }
 
@@ -284,7 +320,7 @@ static void note_step(struct budget_clients *c, const struct budget_step_sent *s
 
 static void acknowledge(struct budget_clients *c, struct logged_step *step)
 {
-    step->is_acknowledged = true;
+    step->run.is_acknowledged = true;
     if (strncmp(step->reply, "held", 4) != 0) return;
     struct client_request *q = &c->requests[step->sent.request];
     const int64_t until_ms = step->now_ms + step->sent.ttl_ms + c->retention_ms;
@@ -303,27 +339,70 @@ static uint32_t swap_link(struct command_context *context, uint32_t number)
     return (uint32_t)link.value;
 }
 
-/* Takes over the reply. */
-static uint32_t log_step(struct budget_clients *c, struct budget_client *client, char *reply, int64_t now_ms)
+/* Takes over the reply, and returns the step's number. A turn without writes does not get one for the link. */
+static uint32_t log_step(struct budget_clients *c, struct sim_session *session, uint32_t attempt, char *reply,
+                         int64_t now_ms)
 {
-    const uint32_t number = ++c->steps_count, node = client->session.node;
-    const uint32_t link = swap_link(&client->session.context, budget_steps[client->step.action].writes ? number : 0);
+    const struct budget_step_sent *step = &c->attempts.items[attempt].sent;
+    const bool writes = budget_steps[step->action].writes;
+    if (writes && c->has_written) c->has_written(c->beside, session->node);
+    if (minority_has_step(step)) {
+        sim_trace(c->sim, session->node,
+                  step->action == BUDGET_SETTLE ? "settle: request, level" : "reserve: request, level", step->request,
+                  step->level);
+        if (!strchr(reply, '=')) oracle_fail(c->sim, session->node, "BUDGET_MINORITY", "a step fails with %s", reply);
+        free(reply);
+        return 0;
+    }
+    const uint32_t number = ++c->steps_count;
+    const bool is_linked = writes && keyspace_is_dirty(session->service.keyspace);
+    const uint32_t link = swap_link(&session->context, is_linked ? number : 0);
+    const struct attempt_run run = attempts_note_run(&c->attempts, attempt, session);
     c->steps = sim_grow(c->steps, &c->steps_cap, number, sizeof *c->steps);
-    c->steps[number] = (struct logged_step){ client->step, reply, now_ms, .node = node, .link = link };
-    note_step(c, &client->step, now_ms);
-    sim_trace(c->sim, node, "budget step: number, link", number, link);
+    c->steps[number] = (struct logged_step){ *step, reply, now_ms, run, link, .is_linked = is_linked };
+    note_step(c, step, now_ms);
+    sim_trace(c->sim, session->node, "budget step: number, attempt", number, attempt);
     return number;
 }
 
-static void end_step(struct budget_clients *c, uint32_t node, struct budget_client *client, bool is_acknowledged)
+/* Also if the client gives up, or has lost its connection. */
+static void end_step(struct budget_clients *c, struct budget_client *client)
 {
-    if (client->logged > 0) c->steps[client->logged].needs_resend = !is_acknowledged;
-    if (client->logged > 0 && is_acknowledged) acknowledge(c, &c->steps[client->logged]);
-    if (minority_has_step(&client->step) && is_acknowledged) minority_acknowledge(&c->minority, &client->step);
-    c->read_back[node] += client->is_final_read && is_acknowledged;
+    const uint32_t logged = client->logged > 0 ? client->logged : c->attempts.items[client->attempt].copy;
+    if (logged > 0) c->steps[logged].needs_resend = !c->steps[logged].run.is_acknowledged;
+    command_end_forward(&client->session.context);
     client->logged = 0;
     client->stage = CLIENT_THINKING;
-    client->due_ms = c->sim->now_ms + 1 + sim_random(c->sim, c->think_ms_max);
+    client->due_ms = c->sim->now_ms + 1 + sim_random(c->sim, c->habits.think_ms_max);
+}
+
+static void observe(struct budget_clients *c, const struct budget_client *client, const enum strict_reply *reply)
+{
+    const struct attempt *attempt = &c->attempts.items[client->attempt];
+    if (c->beside->observe) c->beside->observe(c->beside, attempt->node, attempt->sent_ms, reply);
+}
+
+static void answer(struct budget_clients *c, struct budget_client *client, enum strict_reply reply)
+{
+    const enum forward_state state = client->session.context.forward.state;
+    sim_trace(c->sim, client->session.node, "budget reply: kind, attempt", reply, client->attempt);
+    attempts_answer(&c->attempts, client->attempt, reply);
+    observe(c, client, &reply);
+    if (reply == REPLY_ACKNOWLEDGED) {
+        if (client->logged > 0) acknowledge(c, &c->steps[client->logged]);
+        if (minority_has_step(&client->step)) minority_acknowledge(&c->minority, &client->step);
+        c->read_back[client->session.node] += client->is_final_read;
+        c->sim->tally->checks[CHECK_FORWARDED] += state == FORWARD_ANSWERED;
+        c->sim->tally->checks[CHECK_FORWARD_RETURNED] += state == FORWARD_RETURNED;
+        c->sim->tally->checks[CHECK_FORWARD_RECALLED] += state == FORWARD_UNKNOWN;
+    }
+    end_step(c, client);
+}
+
+static void await_dispatch(struct budget_client *client)
+{
+    client->session.verdict = ADMIT_WAIT;
+    client->stage = CLIENT_WAITING;
 }
 
 /* A step waits while its node's clock is behind that of an earlier step, since the reference leaves that case open. */
@@ -334,21 +413,94 @@ static void execute(struct budget_clients *c, uint32_t node, struct budget_clien
     const int64_t now_ms = (int64_t)sim_expiry_clock_ms(c->sim, node);
     const bool has_time = wrong_clocks_check(c->clocks, node, step->level == CONSISTENCY_STRICT);
     if ((has_time && now_ms < c->latest_ms) || gate_is_closed(keyspace_merge_gate(session->service.keyspace))) return;
-    char *reply = has_time && is_defined(c, step, now_ms) ? budget_step_run(&session->context, step) : NULL;
+    const bool gives_up = !has_time || !is_defined(c, step, now_ms);
+    char *reply = NULL;
+    const enum step_outcome outcome = gives_up ? STEP_REFUSED : budget_step_dispatch(&session->context, step, &reply);
     client->stage = CLIENT_HELD;
-    if (!reply) {
-        end_step(c, node, client, false);
-        waits_drop_outcome(&session->context);
-    } else if (minority_has_step(step)) {
-        sim_trace(c->sim, node, step->action == BUDGET_SETTLE ? "settle: request, level" : "reserve: request, level",
-                  step->request, step->level);
-        if (!strchr(reply, '=')) oracle_fail(c->sim, node, "BUDGET_MINORITY", "a step fails with %s", reply);
-        free(reply);
-    } else {
-        client->logged = log_step(c, client, reply, now_ms);
-    }
-    if (client->stage == CLIENT_HELD && budget_steps[step->action].writes) c->has_written(c->beside, node);
+    if (gives_up)
+        end_step(c, client);
+    else if (outcome == STEP_REPLIED)
+        client->logged = log_step(c, session, client->attempt, reply, now_ms);
+    else if (outcome == STEP_BLOCKED)
+        await_dispatch(client);
+    else
+        answer(c, client, outcome == STEP_REFUSED ? REPLY_NOREPLICAS : REPLY_UNCONFIRMED);
+    if (client->stage == CLIENT_THINKING) waits_drop_outcome(&session->context);
     sim_session_end_feed(session);
+}
+
+/* --- Forwarding. The core treats a copy as opaque bytes, so the number of its attempt travels at its end. --- */
+
+static void forward(struct budget_clients *c, struct budget_client *client)
+{
+    struct command_context *context = &client->session.context;
+    char *error = NULL;
+    if (budget_step_dispatch(context, &client->step, &error) == STEP_BLOCKED) {
+        sim_trace(c->sim, client->session.node, "budget step forwarded: attempt, mark", client->attempt, client->mark);
+        buffer_u32(&context->forward.step->request, client->attempt);
+        await_dispatch(client);
+    } else {
+        REQUIRE(client->step.limit_flaw || client->step.meter_flaw);
+        end_step(c, client);
+    }
+    free(error);
+    sim_session_end_feed(&client->session);
+}
+
+/* A step_runner. It returns the steps for which `execute` would wait or give up. */
+static bool run_copy(void *context, struct bytes copy, uint64_t until_ms, struct buffer *result)
+{
+    struct budget_clients *c = ((struct budget_runner *)context)->clients;
+    const uint32_t node = ((struct budget_runner *)context)->node;
+    const struct bytes encoded = bytes_of(copy.ptr, copy.len - sizeof(uint32_t));
+    struct reader tail = reader_of(bytes_after(copy, encoded.len));
+    const uint32_t number = reader_u32(&tail);
+    struct attempt *attempt = &c->attempts.items[number];
+    const int64_t now_ms = (int64_t)sim_expiry_clock_ms(c->sim, node);
+    if (attempt->copy > 0) oracle_fail(c->sim, node, "FORWARDED", "the copy of attempt %u runs twice", number);
+    if (sim_node_ms(c->sim, node) > until_ms || occurs(c->sim, c->habits.return_one_in)) return false;
+    if (!wrong_clocks_check(c->clocks, node, true) || now_ms < c->latest_ms || !is_defined(c, &attempt->sent, now_ms))
+        return false;
+    struct sim_session session = { 0 };
+    budget_session_open(&session, c->sim, node);
+    session.service.waits = NULL;
+    session.service.budget_id_retention_ms = c->retention_ms;
+    c->latest_ms = now_ms;
+    char *reply = budget_step_run_copy(&session.context, &attempt->sent, encoded, result);
+    if (!reply) return false;
+    attempt->copy = log_step(c, &session, number, reply, now_ms);
+    return true;
+}
+
+static void check_result(struct budget_clients *c, struct budget_client *client, const char *reply)
+{
+    const uint32_t node = client->session.node;
+    const struct logged_step *step = client->logged > 0 ? &c->steps[client->logged] : NULL;
+    if (!step || !bytes_starts_with(bytes_of_text(step->reply), reply))
+        oracle_fail(c->sim, node, "FORWARDED", "attempt %u gets a reply that no runner gave: %s", client->attempt,
+                    reply);
+    if (swap_link(&client->session.context, 0) < (step->is_linked ? client->logged : step->link))
+        oracle_fail(c->sim, node, "FORWARDED", "attempt %u is answered before its node can read it", client->attempt);
+}
+
+static void take_result(struct budget_clients *c, struct budget_client *client)
+{
+    char *reply = NULL;
+    REQUIRE(budget_step_dispatch(&client->session.context, &client->step, &reply) == STEP_REPLIED);
+    const uint64_t wait_commit = client->session.context.wait_commit; /* which the check's read would raise */
+    client->logged = c->attempts.items[client->attempt].copy;
+    if (!minority_has_step(&client->step)) check_result(c, client, reply);
+    free(reply);
+    client->session.context.wait_commit = wait_commit;
+    client->stage = CLIENT_HELD;
+    sim_session_end_feed(&client->session);
+}
+
+/* --- A client's stages --- */
+
+static bool is_older(const struct budget_clients *c, uint32_t node)
+{
+    return c->habits.older_nodes >> node & 1;
 }
 
 static void send_next(struct budget_clients *c, uint32_t node, struct budget_client *client)
@@ -360,46 +512,73 @@ static void send_next(struct budget_clients *c, uint32_t node, struct budget_cli
         if (client != &c->clients[2 * node] || read == FINAL_READS) return;
         client->step = draw_budgets(s, read < MODEL_BUDGETS ? BUDGET_HISTORY : BUDGET_LIST);
         client->step.budgets[0] = read % MODEL_BUDGETS;
+    } else if (c->habits.only_charges) {
+        client->step = draw_covered_charge(c);
     } else if (!c->has_minority || sim_random(s, client->is_cut_off ? 1 : 3) > 0 ||
                !minority_draw(&c->minority, s, client->is_cut_off, &client->step)) {
         client->step = draw_step(c);
         draw_variation(s, &client->step);
     }
+    budget_session_open(&client->session, s, node);
+    if (occurs(s, c->habits.mark_one_in)) client->mark = attempts_write_mark(&c->attempts, &client->session);
+    client->step.may_forward = !is_older(c, node);
+    client->attempt =
+        attempts_add(&c->attempts, (struct attempt){ client->step, node, s->now_ms, .mark = client->mark });
     client->stage = CLIENT_WAITING;
     budget_step_send(&client->session, s, node, &client->step);
     client->session.service.budget_id_retention_ms = c->retention_ms;
 }
 
+static void await_admission(struct budget_clients *c, struct budget_client *client)
+{
+    struct sim *s = c->sim;
+    const struct client_forward *forwarding = &client->session.context.forward;
+    const enum request_verdict verdict =
+        forwarding->state == FORWARD_WANTED ? ADMIT_RUN : sim_session_poll(&client->session);
+    if (verdict == ADMIT_WAIT) return;
+    if (client->step.level == CONSISTENCY_STRICT) client->is_cut_off = verdict != ADMIT_RUN;
+    client->stage = CLIENT_RUNNING;
+    client->due_ms = s->now_ms + (sim_random(s, 199) == 0 ? sim_random(s, c->beside->script_ms_max) : 0);
+    s->tally->checks[CHECK_FORWARD_REFUSED] += verdict == ADMIT_UNCONFIRMED;
+    if (verdict != ADMIT_RUN)
+        answer(c, client, verdict == ADMIT_UNCONFIRMED ? REPLY_UNCONFIRMED : REPLY_NOREPLICAS);
+    else if (forwarding->state == FORWARD_WANTED)
+        forward(c, client);
+    else if (forwarding->state == FORWARD_ANSWERED)
+        take_result(c, client);
+}
+
+/* As on the server, a reply waits for its turn's outcome and for the commit of its command, and for no later one. */
+static void await_reply(struct budget_clients *c, struct budget_client *client)
+{
+    struct sim_session *session = &client->session;
+    const enum reply_verdict verdict = sim_session_reply(session);
+    if (verdict == REPLIES_WAIT) return;
+    const uint64_t acknowledged = flush_acknowledged(&sim_machine(c->sim, session->node)->flush.state);
+    if (verdict == REPLIES_LEAVE && acknowledged < session->context.wait_commit) return;
+    client->is_cut_off |= verdict != REPLIES_LEAVE;
+    answer(c, client, verdict == REPLIES_LEAVE ? REPLY_ACKNOWLEDGED : REPLY_UNCONFIRMED);
+}
+
 /* The node may crash in any stage. */
 static void advance(struct budget_clients *c, uint32_t node, struct budget_client *client)
 {
-    struct sim *s = c->sim;
-    struct sim_session *session = &client->session;
-    const bool is_due = s->now_ms >= client->due_ms;
+    const bool is_due = c->sim->now_ms >= client->due_ms;
     if (client->stage == CLIENT_THINKING && is_due) send_next(c, node, client);
-    const bool is_strict = client->step.level == CONSISTENCY_STRICT;
-    if (client->stage == CLIENT_WAITING) {
-        const enum request_verdict verdict = sim_session_poll(session);
-        if (verdict == ADMIT_WAIT) return;
-        if (is_strict) client->is_cut_off = verdict != ADMIT_RUN;
-        client->stage = CLIENT_RUNNING;
-        client->due_ms = s->now_ms + (sim_random(s, 199) == 0 ? sim_random(s, c->beside->script_ms_max) : 0);
-        if (verdict != ADMIT_RUN) end_step(c, node, client, false);
-    } else if (client->stage == CLIENT_RUNNING && is_due) {
+    if (client->stage == CLIENT_WAITING)
+        await_admission(c, client);
+    else if (client->stage == CLIENT_RUNNING && is_due)
         execute(c, node, client);
-    } else if (client->stage == CLIENT_HELD) {
-        const enum reply_verdict verdict = sim_session_reply(session);
-        if (verdict == REPLIES_WAIT) return;
-        if (!is_strict && flush_acknowledged(&sim_machine(s, node)->flush.state) < session->context.wait_commit) return;
-        client->is_cut_off |= verdict != REPLIES_LEAVE;
-        end_step(c, node, client, verdict == REPLIES_LEAVE);
-    }
+    else if (client->stage == CLIENT_HELD)
+        await_reply(c, client);
+    if (client->stage != CLIENT_THINKING) observe(c, client, NULL);
 }
 
-static void disconnect(struct budget_clients *c, uint32_t node, struct budget_client *client)
+static void disconnect(struct budget_clients *c, struct budget_client *client)
 {
     sim_session_close(&client->session);
-    if (client->stage != CLIENT_THINKING) end_step(c, node, client, false);
+    client->mark = 0;
+    if (client->stage != CLIENT_THINKING) end_step(c, client);
 }
 
 static bool is_idle(const struct budget_clients *c, uint32_t node)
@@ -413,10 +592,11 @@ void budget_clients_step(struct budget_clients *c)
         const uint32_t node = i / 2;
         const struct machine *m = sim_machine(c->sim, node);
         struct budget_client *client = &c->clients[i];
-        if (!sim_session_is_open(&client->session)) disconnect(c, node, client);
+        if (!sim_session_is_open(&client->session)) disconnect(c, client);
         if (!m->up || m->paused) continue;
+        if (!is_older(c, node)) node_run_steps(m->node, run_copy, &c->runners[node]);
         if (m->node->stopping || c->beside->is_resting || c->phase == CONCLUDED || is_idle(c, node))
-            disconnect(c, node, client);
+            disconnect(c, client);
         else
             advance(c, node, client);
     }
@@ -428,13 +608,14 @@ static void check_step(struct budget_clients *c, uint32_t number)
 {
     struct sim *s = c->sim;
     const struct logged_step *step = &c->steps[number];
-    const struct budget_step *kind = &budget_steps[step->sent.action];
     if (step->link != c->link)
-        oracle_fail(s, step->node, "STRICT", "budget step %u follows step %u, and not %u", number, step->link, c->link);
-    if (kind->writes) c->link = number;
+        oracle_fail(s, step->run.node, "STRICT", "budget step %u follows step %u, and not %u", number, step->link,
+                    c->link);
+    if (step->is_linked) c->link = number;
+    attempts_check_run(&c->attempts, s, &step->run);
     const uint32_t periods = c->model.budgets[0].credit.past_count;
-    budget_model_check(&c->model, s, step->node, &step->sent, step->now_ms, step->reply);
-    s->tally->checks[CHECK_BUDGET_UNKNOWN] += !step->is_acknowledged;
+    budget_model_check(&c->model, s, step->run.node, &step->sent, step->now_ms, step->reply);
+    s->tally->checks[CHECK_BUDGET_UNKNOWN] += !step->run.is_acknowledged;
     s->tally->checks[CHECK_BUDGET_PERIOD] += c->model.budgets[0].credit.past_count > periods;
 }
 
@@ -443,10 +624,10 @@ static void check_steps(struct budget_clients *c)
 {
     uint32_t last = c->steps_count;
     c->model.tally = c->sim->tally;
-    while (last > c->checked && !c->steps[last].is_acknowledged) last--;
+    while (last > c->checked && !c->steps[last].run.is_acknowledged) last--;
     for (uint32_t i = last; i > c->checked; i--) {
         struct logged_step *step = &c->steps[i];
-        step->has_effect |= step->is_acknowledged;
+        step->has_effect |= step->run.is_acknowledged;
         if (step->has_effect) c->steps[step->link].has_effect = true;
     }
     while (c->checked < last) {
@@ -463,7 +644,8 @@ void budget_clients_conclude(struct budget_clients *c)
     for (uint32_t node = 0; node < s->options.nodes; node++) {
         while (sim_is_up(s, node) && !is_idle(c, node) && c->read_back[node] < FINAL_READS) {
             if (s->now_ms > deadline_ms) oracle_fail(s, node, "STRICT_AVAILABLE", "the final reads are refused");
-            sim_run_ms(s, 10);
+            budget_clients_step(c);
+            sim_run_ms(s, 2);
         }
     }
     c->phase = CONCLUDED;

@@ -7,7 +7,9 @@
  * an acknowledgement took effect. Those and the acknowledged ones must form one chain, in which each reply is that of
  * budget_model.h. The time of each step must be true time, within the tolerance of wrong_clocks.h.
  *
- * Steps name rate limits and meters, which the client reads in the same turn, also after a refusal or an error. */
+ * Steps name rate limits and meters, which the client reads in the same turn, also after a refusal or an error.
+ *
+ * Nodes forward steps as on the server. The runner then handles the link and the usage, and attempts.h adds rules. */
 #ifndef QUIPU_SIM_BUDGETS_BUDGET_CLIENTS_H
 #define QUIPU_SIM_BUDGETS_BUDGET_CLIENTS_H
 
@@ -16,14 +18,24 @@
 
 struct budget_clients;
 
+/* They are drawn at first, and a scenario may change them. Odds of 0 mean never. */
+struct budget_habits {
+    uint32_t think_ms_max;
+    uint32_t older_nodes;   /* a bit for each node that neither forwards steps nor offers to run them */
+    uint32_t mark_one_in;   /* a write of a lower level comes just before a step */
+    uint32_t return_one_in; /* a runner has no time left for a step */
+    bool only_charges;      /* which are valid and succeed */
+};
+
 /* `has_minority`: they also send the steps of minority.h. `has_written` is called when a step has run, before its node
- * commits that. */
+ * commits that. It may be NULL, and must not step a node. The clients also report to beside->observe. */
 struct budget_clients *budget_clients_new(struct strict_clients *beside, const struct wrong_clocks *clocks,
                                           bool has_minority,
                                           void (*has_written)(struct strict_clients *beside, uint32_t node));
 void budget_clients_free(struct budget_clients *c);
+struct budget_habits *budget_clients_habits(struct budget_clients *c);
 
-/* Call every few milliseconds, also during the next two functions. */
+/* Call every few milliseconds. */
 void budget_clients_step(struct budget_clients *c);
 /* Reads all budgets on each node that is up and not idle, which must succeed, and checks the steps so far. The clients
  * then rest until budget_clients_resume. */

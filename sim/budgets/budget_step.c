@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/budgets/budget_step.h"
 
+#include "command/budget/transfer.h"
 #include "command/budget/words.h"
 #include "command/meter/calendar.h"
 #include "sim/world/world.h"
@@ -81,16 +82,23 @@ static void add_result(struct buffer *reply, const struct budget_call *call)
     }
 }
 
-/* An error in a limit or a meter is reported as the name of that part. False if the node refuses writes. */
-static bool add_error(struct buffer *reply, const struct budget_call *call, enum err err)
+static enum step_outcome outcome_of(const struct budget_call *call, enum err err)
 {
-    if (err != ERR_INVALID && err != ERR_WRONG_TYPE) return false;
+    if (err == ERR_LOCKED) return STEP_BLOCKED;
+    if (err == ERR_INVALID && call->refusal == REFUSAL_UNCONFIRMED) return STEP_UNCONFIRMED;
+    if (err == ERR_OK || err == ERR_INVALID || err == ERR_WRONG_TYPE) return STEP_REPLIED;
+    REQUIRE(err == ERR_FENCED || err == ERR_FULL || err == ERR_CLOSED || err == ERR_SKEWED);
+    return STEP_REFUSED;
+}
+
+/* An error in a limit or a meter is reported as the name of that part. */
+static void add_error(struct buffer *reply, const struct budget_call *call)
+{
     const struct bytes detail = bytes_of_text(call->detail);
     if (bytes_starts_with(detail, "limits[") || bytes_starts_with(detail, "meters["))
         buffer_printf(reply, "%.*s ", (int)strcspn(call->detail, " "), call->detail);
     else
         buffer_text(reply, call->refusal == REFUSAL_ID_REUSED ? "IDREUSED " : "ERR ");
-    return true;
 }
 
 /* --- Reading limits and meters --- */
@@ -199,9 +207,7 @@ static void add_parts(struct budget_call *call, const struct budget_step_sent *s
     if (step->meter_flaw) add_meter(call, name, flaw == FLAW_ARGUMENT ? "-1" : "1");
 }
 
-/* Replaces the cursor by that of the next page. */
-static enum err run_page(struct command_context *c, const struct budget_step_sent *step, struct words *w,
-                         struct buffer *reply)
+static struct budget_call call_of(const struct budget_step_sent *step, struct words *w)
 {
     struct budget_call call = { .step = &budget_steps[step->action], .level = step->level, .count = step->count };
     for (enum budget_argument i = 0; i < ARGUMENT_COUNT; i++) {
@@ -213,42 +219,85 @@ static enum err run_page(struct command_context *c, const struct budget_step_sen
         if (call.step->has_max_holds && step->max_holds > 0) call.budgets[i].max_holds = bytes_of_text(w->max_holds);
     }
     add_parts(&call, step, w);
+    return call;
+}
+
+/* Replaces the cursor by that of the next page. */
+static enum step_outcome run_page(struct command_context *c, const struct budget_step_sent *step, struct words *w,
+                                  struct buffer *reply)
+{
+    struct budget_call call = call_of(step, w);
     enum err err = budget_call_check(c, &call);
     if (err == ERR_OK) err = ERR_PARTIAL;
     while (err == ERR_PARTIAL) err = budget_call_run(c, &call);
-    if (err == ERR_OK) add_result(reply, &call);
-    if (add_error(reply, &call, err)) err = ERR_OK;
+    const enum step_outcome outcome = outcome_of(&call, err);
+    (err == ERR_OK ? add_result : add_error)(reply, &call);
     REQUIRE(call.cursor.len < WORD_BYTES);
     memset(w->arguments[ARGUMENT_CURSOR], 0, WORD_BYTES);
     if (call.cursor.len > 0) memcpy(w->arguments[ARGUMENT_CURSOR], call.cursor.ptr, call.cursor.len);
     budget_call_release(&call);
-    return err;
+    return outcome;
 }
 
-void budget_step_send(struct sim_session *session, struct sim *s, uint32_t node, const struct budget_step_sent *step)
+void budget_session_open(struct sim_session *session, struct sim *s, uint32_t node)
 {
     if (!sim_session_is_open(session)) sim_session_open(session, s, node);
     session->service.budget_id_retention_ms = BUDGET_RETENTION_MS_DEFAULT;
     for (uint32_t i = 0; i < RESOLUTIONS; i++) session->service.meter_retention_ms[i] = METER_RETENTION_MS;
-    (void)sim_session_send(
-        session, (struct request_profile){ step->level, USES_ALL_VALUES, .writes = budget_steps[step->action].writes });
+}
+
+void budget_step_send(struct sim_session *session, struct sim *s, uint32_t node, const struct budget_step_sent *step)
+{
+    const struct budget_step *kind = &budget_steps[step->action];
+    const struct request_profile profile = { .level = step->level,
+                                             .use = USES_ALL_VALUES,
+                                             .writes = kind->writes,
+                                             .may_forward = step->may_forward && budget_step_has_id(kind) };
+    budget_session_open(session, s, node);
+    (void)sim_session_send(session, profile);
+}
+
+/* False if the node refuses writes. It would still report an invalid argument, but the client could not log that. */
+static bool prepare_flaw(struct command_context *c, const struct budget_step_sent *step)
+{
+    if (!step->limit_flaw && !step->meter_flaw) return true;
+    return command_apply(c, command_key(c, bytes_of_text(COUNTER_NAME)),
+                         &(struct change){ .kind = CHANGE_SET, .amount = 1 }, &(struct changed){ 0 }) == ERR_OK;
+}
+
+enum step_outcome budget_step_dispatch(struct command_context *c, const struct budget_step_sent *step, char **ret_reply)
+{
+    const bool runs_here = c->forward.state != FORWARD_WANTED && c->forward.state != FORWARD_ANSWERED;
+    struct words w = { 0 };
+    struct buffer reply = { 0 };
+    write_words(step, &w);
+    if (runs_here && !prepare_flaw(c, step)) return STEP_REFUSED;
+    enum step_outcome outcome = run_page(c, step, &w, &reply);
+    while (outcome == STEP_REPLIED && w.arguments[ARGUMENT_CURSOR][0]) outcome = run_page(c, step, &w, &reply);
+    if (outcome == STEP_REPLIED && runs_here && step->reads_usage) add_usage(c, step, &reply);
+    if (outcome == STEP_REPLIED) *ret_reply = reply_finish(&reply);
+    buffer_release(&reply);
+    return outcome;
 }
 
 char *budget_step_run(struct command_context *c, const struct budget_step_sent *step)
 {
+    char *reply = NULL;
+    REQUIRE(budget_step_dispatch(c, step, &reply) <= STEP_REFUSED);
+    return reply;
+}
+
+char *budget_step_run_copy(struct command_context *c, const struct budget_step_sent *step, struct bytes copy,
+                           struct buffer *result)
+{
+    if (!prepare_flaw(c, step) || !budget_transfer_run(c->service, copy, result)) return NULL;
     struct words w = { 0 };
     struct buffer reply = { 0 };
-    enum err err = ERR_OK;
     write_words(step, &w);
-    /* An invalid argument is also reported by a node that refuses writes, where the client could not log the step. */
-    if (step->limit_flaw || step->meter_flaw)
-        err = command_apply(c, command_key(c, bytes_of_text(COUNTER_NAME)),
-                            &(struct change){ .kind = CHANGE_SET, .amount = 1 }, &(struct changed){ 0 });
-    if (err == ERR_OK) err = run_page(c, step, &w, &reply);
-    while (err == ERR_OK && w.arguments[ARGUMENT_CURSOR][0]) err = run_page(c, step, &w, &reply);
-    if (err == ERR_OK && step->reads_usage) add_usage(c, step, &reply);
-    if (err == ERR_OK) return reply_finish(&reply);
-    REQUIRE(err == ERR_FENCED || err == ERR_FULL || err == ERR_CLOSED || err == ERR_SKEWED);
-    buffer_release(&reply);
-    return NULL;
+    struct budget_call call = call_of(step, &w);
+    REQUIRE(budget_call_check(c, &call) == ERR_OK && transfer_read_result(buffer_view(result), &call));
+    add_result(&reply, &call);
+    budget_call_release(&call);
+    if (step->reads_usage) add_usage(c, step, &reply);
+    return reply_finish(&reply);
 }

@@ -38,7 +38,7 @@ struct budget_step_sent {
     int64_t limit_costs[STEP_LIMITS];
     uint32_t meters_count; /* each of that many `budgets` has a meter; it may exceed `count` */
     decimal metered;       /* the amount for each */
-    bool reverses_meters;
+    bool reverses_meters, may_forward;
     enum step_flaw limit_flaw, meter_flaw; /* at most one of them */
     bool reads_usage; /* the reply goes on with the request's limits and all meters, as they are after the step */
 };
@@ -48,12 +48,24 @@ static inline uint32_t step_limit_key(const struct budget_step_sent *step, uint3
     return step->request / REQUESTS_PER_LIMIT * STEP_LIMITS + limit;
 }
 
-/* Opens the session if necessary, and asks for the step's admission. */
+/* Opens the session if necessary, with the settings that steps need. */
+void budget_session_open(struct sim_session *session, struct sim *s, uint32_t node);
+/* Does that too, and asks for the step's admission. */
 void budget_step_send(struct sim_session *session, struct sim *s, uint32_t node, const struct budget_step_sent *step);
-/* Runs an admitted step, with all its pages. Returns the reply, for free(), or NULL if the node refuses writes.
+
+enum step_outcome { STEP_REPLIED, STEP_REFUSED, STEP_UNCONFIRMED, STEP_BLOCKED };
+
+/* Runs an admitted step with all its pages, forwards it, or takes its runner's result (command/forward.h).
  *
- * A reply is an error's code; a state and the available amounts; or sorted lines of "field=value". */
+ * The reply is for free(). It is an error's code; a state and the available amounts; or sorted lines of "field=value".
+ * It has the usage only if the step has run here. */
+enum step_outcome budget_step_dispatch(struct command_context *c, const struct budget_step_sent *step,
+                                       char **ret_reply);
+/* The same for a step that is not forwarded. Returns the reply, or NULL if the node refuses writes. */
 char *budget_step_run(struct command_context *c, const struct budget_step_sent *step);
+/* Runs the step's forwarded copy, as a step_runner does. Returns the reply, or NULL if it has had no effect. */
+char *budget_step_run_copy(struct command_context *c, const struct budget_step_sent *step, struct bytes copy,
+                           struct buffer *result);
 
 /* All that the budget's meter has recorded on this node. */
 decimal budget_meter_total(struct sim *s, uint32_t node, uint32_t budget);

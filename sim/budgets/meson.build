@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 sim_sources += files(
+  'attempts.c',
   'budget_clients.c',
   'budget_model.c',
   'budget_step.c',
   'credit_model.c',
+  'forwarding.c',
   'minority.c',
   'period_ends.c',
   'usage_model.c',

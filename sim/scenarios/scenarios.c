@@ -7,6 +7,7 @@
 #include "sim/application/listings.h"
 #include "sim/application/stalled_disk.h"
 #include "sim/application/transfers.h"
+#include "sim/budgets/forwarding.h"
 #include "sim/budgets/period_ends.h"
 #include "sim/bulk/events.h"
 #include "sim/exact/exact.h"
@@ -168,6 +169,7 @@ static const struct scenario scenarios[] = {
     { "SIM-43t", "... in the smallest cluster for each", scenario_strict_membership_cases },
     { "SIM-43u", "only a vote or an operator changes the voters", scenario_strict_voters },
     { "SIM-43v", "a new name, region or directory loses no vote", scenario_strict_identity },
+    { "SIM-43w", "a complete query waits for undecided strict writes", scenario_strict_complete_queries },
     { "SIM-44", "a random run under the region lock, in which bulk work takes time", scenario_exact_with_bursts },
     { "SIM-44b", "exact and strict clients do not wait for a mass expiry", scenario_mass_expiry },
     { "SIM-44c", "... nor for a flush", scenario_large_flush },
@@ -272,6 +274,11 @@ static const struct scenario scenarios[] = {
     { "SIM-90", "budgets follow the reference and conserve credit, under all faults", scenario_budgets },
     { "SIM-90b", "... and count a cost once that is also settled without a majority", scenario_budgets_with_minority },
     { "SIM-90c", "... also across the end of its credit, while a member is down", scenario_period_ends },
+    { "SIM-90d", "forwarded steps get no error and wait under a second, under one fault",
+      scenario_budget_availability },
+    { "SIM-90e", "... share one runner's turns of one sync each, also beside a slow disk", scenario_forwarding_costs },
+    { "SIM-90f", "... never run after their answer, and survive a power loss of all nodes",
+      scenario_forwarding_faults },
     { "SIM-91", "rate limits admit and count what an application expects, at every level", scenario_limits },
 };
 _Static_assert(sizeof scenarios / sizeof *scenarios <= SCENARIOS_MAX, "SCENARIOS_MAX is too small");

@@ -49,6 +49,7 @@ void availability_serve(struct availability *a, uint32_t ms)
     struct sim *s = a->sim;
     for (uint32_t i = 0; i < ms; i++) {
         strict_clients_step(&a->clients);
+        if (a->budgets) budget_clients_step(a->budgets);
         const uint32_t node = sim_random(s, s->options.nodes - 1);
         const struct machine *m = sim_machine(s, node);
         if (a->local_one_in > 0 && sim_random(s, a->local_one_in - 1) == 0 && m->up && !m->paused &&
@@ -64,13 +65,32 @@ void availability_serve(struct availability *a, uint32_t ms)
     }
 }
 
+struct budget_habits *availability_add_budgets(struct availability *a)
+{
+    static const struct wrong_clocks right_clocks;
+    a->budgets = budget_clients_new(&a->clients, &right_clocks, false, NULL);
+    budget_clients_habits(a->budgets)->older_nodes = 0;
+    return budget_clients_habits(a->budgets);
+}
+
+/* The other clients disconnect first, since they could hold a turn. */
+static void conclude_budgets(struct availability *a)
+{
+    a->clients.is_resting = true;
+    strict_clients_step(&a->clients);
+    a->clients.is_resting = false;
+    budget_clients_conclude(a->budgets);
+}
+
 void availability_finish(struct availability *a)
 {
     a->clients.idle_nodes = a->foreign_nodes;
     a->wait_ms_max = WAIT_MS_MAX;
+    if (a->budgets) conclude_budgets(a);
     strict_clients_conclude(&a->clients);
     strict_clients_release(&a->clients);
     sim_free(a->sim);
+    if (a->budgets) budget_clients_free(a->budgets);
 }
 
 void availability_excuse(struct availability *a, uint32_t node, uint32_t ms, bool may_be_slow)
@@ -211,6 +231,17 @@ void scenario_strict_availability(uint64_t seed, struct tally *tally)
 {
     struct availability a;
     start(&a, seed, tally);
+    for (uint32_t faults = 1 + sim_random(a.sim, 2); faults > 0; faults--) inject_one(&a);
+    availability_finish(&a);
+}
+
+void scenario_budget_availability(uint64_t seed, struct tally *tally)
+{
+    struct availability a;
+    start(&a, seed, tally);
+    availability_add_budgets(&a)->only_charges = sim_random(a.sim, 1) == 0;
+    if (sim_random(a.sim, 1) == 0) a.clients.source = REQUESTS_SCRIPTED;
+    availability_serve(&a, 300);
     for (uint32_t faults = 1 + sim_random(a.sim, 2); faults > 0; faults--) inject_one(&a);
     availability_finish(&a);
 }

@@ -4,6 +4,7 @@
 #define QUIPU_SIM_STRICT_AVAILABILITY_H
 
 #include "base/random.h"
+#include "sim/budgets/budget_clients.h"
 #include "sim/bulk/bursts.h"
 #include "sim/strict/strict_clients.h"
 #include "sim/world/bad_link.h"
@@ -23,7 +24,8 @@ struct availability {
     struct sim *sim;
     struct node_fault nodes[STRICT_NODES_MAX];
     struct bad_link bad_link;
-    struct bursts *bursts; /* may be NULL */
+    struct bursts *bursts;          /* may be NULL */
+    struct budget_clients *budgets; /* likewise */
     uint32_t wait_ms_max;
     uint32_t local_one_in;  /* odds per millisecond of a write of the level `local`; 0: none */
     uint32_t foreign_nodes; /* a bit for each node of another region, which has no strict clients */
@@ -31,6 +33,8 @@ struct availability {
 
 /* Takes over the simulation, draws the clients' habits, and starts all nodes. */
 void availability_begin(struct availability *a, struct sim *s, struct random *random);
+/* Adds clients of budgets, with the same expectations, on nodes that all forward steps. */
+struct budget_habits *availability_add_budgets(struct availability *a);
 void availability_serve(struct availability *a, uint32_t ms);
 void availability_excuse(struct availability *a, uint32_t node, uint32_t ms, bool may_be_slow);
 /* Checks the histories, and frees the simulation. */

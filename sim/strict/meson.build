@@ -2,6 +2,7 @@
 sim_sources += files(
   'admission.c',
   'availability.c',
+  'complete_queries.c',
   'failed_turns.c',
   'identity.c',
   'increments.c',

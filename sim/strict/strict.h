@@ -20,6 +20,8 @@ void scenario_budgets_with_minority(uint64_t seed, struct tally *tally);
 /* One fault at a time. Clients of the other nodes get no error and wait under a second; without a majority, they are
  * refused within a second. */
 void scenario_strict_availability(uint64_t seed, struct tally *tally);
+/* The same with the clients of sim/budgets, whose steps are forwarded. */
+void scenario_budget_availability(uint64_t seed, struct tally *tally);
 /* The same checks for a node that fails in the middle of its turn, and returns at a bad moment. */
 void scenario_strict_races(uint64_t seed, struct tally *tally);
 /* The same checks while a node joins. */
@@ -56,6 +58,8 @@ void scenario_strict_takeovers(uint64_t seed, struct tally *tally);
 void scenario_strict_admission(uint64_t seed, struct tally *tally);
 /* A failed turn leaves no id, TTL or notification behind, and loses no repair that a merge has asked for. */
 void scenario_strict_undo(uint64_t seed, struct tally *tally);
+/* A complete query of meters covers a turn that has run, but is still being voted on or has lost its proposer. */
+void scenario_strict_complete_queries(uint64_t seed, struct tally *tally);
 
 /* Whether the random ones follow the seed's ordinary run. */
 static inline bool strict_has_seed(uint64_t seed)

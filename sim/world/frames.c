@@ -69,6 +69,7 @@ static bool may_tamper_with(const struct frame *frame)
     case FRAME_QUERY:
     case FRAME_RELAY:
     case FRAME_VOTE:
+    case FRAME_FORWARD:
     case FRAME_UNSYNCED:
     case FRAME_SCRIPTS:
     case FRAME_HELLO:

@@ -121,7 +121,10 @@ bool sim_session_is_open(const struct sim_session *x)
 
 void sim_session_close(struct sim_session *x)
 {
-    if (!sim_session_is_open(x)) return;
+    if (!sim_session_is_open(x)) {
+        command_end_forward(&x->context);
+        return;
+    }
     blocked_cancel(&x->context.blocked);
     sim_session_end_section(x);
     command_end_client(&x->context);

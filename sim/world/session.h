@@ -37,7 +37,7 @@ struct sim_session {
 void sim_session_open(struct sim_session *x, struct sim *s, uint32_t node);
 /* False once the node's process has ended, or the session is closed. */
 bool sim_session_is_open(const struct sim_session *x);
-/* Ends its waits, its turn and its section, without stepping the node. Does nothing unless it is open. */
+/* Ends its waits, its turn and its section, without stepping the node. After a crash it only frees memory. */
 void sim_session_close(struct sim_session *x);
 
 /* Dispatches a request, without stepping the node. */

@@ -92,6 +92,7 @@ static bool serves_with_peer(struct node *n)
 
 bool wrong_clocks_check(const struct wrong_clocks *w, uint32_t node, bool is_strict)
 {
+    if (!w->run) return true;
     struct sim *s = w->run->sim;
     if (w->run->every_ms[FAULT_CLOCK_DRIFT] > 0 || w->run->every_ms[FAULT_CLOCK_JUMP] > 0) return true;
     const struct machine *m = sim_machine(s, node);

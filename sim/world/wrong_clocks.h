@@ -14,6 +14,7 @@
 
 #define TIME_ERROR_MS_MAX 2000u
 
+/* Outside a random run it is zeroes, and all clocks are right. */
 struct wrong_clocks {
     struct run *run;
     struct random random;

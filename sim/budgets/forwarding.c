@@ -1,0 +1,254 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "sim/budgets/forwarding.h"
+
+#include "node/replication/divergence.h"
+#include "sim/scenarios/scenario_common.h"
+#include "sim/strict/availability.h"
+#include "sim/world/lifecycle.h"
+#include "sim/world/world.h"
+
+#define SYNC_MS 12u /* long enough to tell one from two, beside the network */
+#define SLOW_SYNC_MS_MIN 80u
+#define SETTLING_MS 1000u
+#define MEASURED_MS 1500u
+#define RECOVERY_MS 90000u /* a node that has used up its replica IDs waits for a minute */
+#define FAULTS_MIN 8u
+#define FAULTS_MAX 200u
+
+struct forwarding {
+    struct availability cluster; /* first, for `measure` */
+    struct budget_habits *habits;
+    struct latency {
+        uint64_t replies, total_ms;
+    } latencies[STRICT_NODES_MAX];
+};
+
+static void start(struct forwarding *f, struct sim_options options, struct tally *tally)
+{
+    options.nodes = options.seed % 3 == 0 ? 5 : 3;
+    options.unchecked = options.has_gc = true;
+    options.seeds = 2;
+    options.backoff_ms_max = 1000;
+    struct sim *s = sim_new(&options);
+    s->tally = tally;
+    availability_begin(&f->cluster, s, &s->random);
+    f->cluster.clients.source = REQUESTS_SCRIPTED;
+    f->cluster.clients.script_ms_max = f->cluster.local_one_in = 0;
+    f->habits = availability_add_budgets(&f->cluster);
+}
+
+/* `nodes` has a bit for each. */
+static uint64_t count_turns(const struct sim *s, uint32_t nodes)
+{
+    uint64_t turns = 0;
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        if (nodes >> i & 1) turns += stats_get(&sim_machine(s, i)->stats, STAT_strict_turns);
+    }
+    return turns;
+}
+
+/* Serves until several more forwarded steps have been acknowledged, and returns the node with the most turns. */
+static uint32_t await_runner(struct availability *a)
+{
+    struct sim *s = a->sim;
+    const uint64_t wanted = s->tally->checks[CHECK_FORWARDED] + 40, deadline_ms = s->now_ms + RECOVERY_MS;
+    uint64_t turns[STRICT_NODES_MAX] = { 0 };
+    uint32_t runner = 0;
+    for (uint32_t i = 0; i < s->options.nodes; i++) turns[i] = count_turns(s, 1u << i);
+    while (s->tally->checks[CHECK_FORWARDED] < wanted) {
+        scenario_expect(s, s->now_ms < deadline_ms, "the nodes forward steps");
+        availability_serve(a, 1);
+    }
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        turns[i] = count_turns(s, 1u << i) - turns[i];
+        if (turns[i] > turns[runner]) runner = i;
+    }
+    return runner;
+}
+
+static uint32_t draw_other(struct sim *s, uint32_t node)
+{
+    return (node + 1 + sim_random(s, s->options.nodes - 2)) % s->options.nodes;
+}
+
+/* --- Costs --- */
+
+static void measure(struct strict_clients *c, uint32_t node, uint64_t sent_ms, const enum strict_reply *reply)
+{
+    struct latency *latency = &((struct forwarding *)c)->latencies[node];
+    if (!reply) return;
+    scenario_expect(c->sim, *reply == REPLY_ACKNOWLEDGED, "no step fails");
+    latency->replies++;
+    latency->total_ms += c->sim->now_ms - sent_ms;
+}
+
+/* The journal stays in one segment, since a runner declines steps while it starts the next. */
+static void start_measured(struct forwarding *f, uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = {
+        .seed = seed, .latency_ms_max = 1, .sync_ms_max = 1, .segment_bytes = 4u << 20, .relays = true
+    };
+    start(f, options, tally);
+    *f->habits = (struct budget_habits){ .think_ms_max = SYNC_MS, .only_charges = true };
+    f->cluster.clients.observe = measure;
+}
+
+static void expect_latency(struct forwarding *f, uint32_t nodes, uint32_t mean_ms_max, const char *what)
+{
+    struct sim *s = f->cluster.sim;
+    memset(f->latencies, 0, sizeof f->latencies);
+    availability_serve(&f->cluster, MEASURED_MS);
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        const struct latency *l = &f->latencies[i];
+        sim_trace(s, i, "latency: replies, mean", l->replies, l->total_ms / greater(l->replies, 1));
+        if (nodes >> i & 1) scenario_expect(s, l->total_ms < l->replies * mean_ms_max, what);
+    }
+}
+
+/* Returns the runner. It is never idle, so the number of its turns tells how many syncs each has waited for. */
+static uint32_t expect_one_runner(struct forwarding *f)
+{
+    struct sim *s = f->cluster.sim;
+    availability_serve(&f->cluster, SETTLING_MS);
+    const uint32_t runner = await_runner(&f->cluster);
+    const uint64_t own = count_turns(s, 1u << runner), others = count_turns(s, ~(1u << runner));
+    expect_latency(f, ~f->cluster.clients.idle_nodes, SYNC_MS * 5 / 2, "a step waits for the current turn and its own");
+    scenario_expect(s, count_turns(s, ~(1u << runner)) == others, "busy nodes settle on one runner");
+    scenario_expect(s, count_turns(s, 1u << runner) - own > MEASURED_MS / (SYNC_MS * 3 / 2), "a turn takes one sync");
+    return runner;
+}
+
+static void run_busy_nodes(uint64_t seed, struct tally *tally)
+{
+    struct forwarding f = { 0 };
+    start_measured(&f, seed, tally);
+    for (uint32_t i = 0; i < f.cluster.sim->options.nodes; i++) sim_slow_disk(f.cluster.sim, i, SYNC_MS);
+    const uint32_t runner = expect_one_runner(&f);
+    f.cluster.clients.idle_nodes = 1u << runner;
+    scenario_expect(f.cluster.sim, expect_one_runner(&f) != runner, "a node without clients stops running steps");
+    availability_finish(&f.cluster);
+}
+
+static void run_slow_disk(uint64_t seed, struct tally *tally, bool is_runner)
+{
+    struct forwarding f = { 0 };
+    start_measured(&f, seed, tally);
+    struct sim *s = f.cluster.sim;
+    f.habits->mark_one_in = 2 * sim_random(s, 1);
+    const uint32_t runner = await_runner(&f.cluster), node = is_runner ? runner : draw_other(s, runner);
+    sim_slow_disk(s, node, SLOW_SYNC_MS_MIN << sim_random(s, 2));
+    expect_latency(&f, is_runner ? ~(1u << node) : UINT32_MAX, SLOW_SYNC_MS_MIN / 4,
+                   "a slow disk delays no forwarded step");
+    availability_finish(&f.cluster);
+}
+
+void scenario_forwarding_costs(uint64_t seed, struct tally *tally)
+{
+    run_busy_nodes(seed, tally);
+    run_slow_disk(seed, tally, true);
+    run_slow_disk(seed, tally, false);
+}
+
+/* --- Faults --- */
+
+static void delay(struct sim *s, uint32_t from, uint32_t to, uint32_t ms)
+{
+    struct path *path = network_path(s, from, to);
+    path->slow_ms = ms;
+    path->slow_until_ms = s->now_ms + ms;
+}
+
+static void delay_link(struct availability *a, uint32_t node, uint32_t ms)
+{
+    delay(a->sim, node, draw_other(a->sim, node), ms);
+    availability_serve(a, ms);
+}
+
+/* The origin has answered by the time that its copies arrive. */
+static void delay_origin(struct availability *a, uint32_t origin, uint32_t ms)
+{
+    for (uint32_t peer = 0; peer < a->sim->options.nodes; peer++) {
+        if (peer != origin) delay(a->sim, origin, peer, ms);
+    }
+    availability_serve(a, ms);
+}
+
+static void deafen(struct availability *a, uint32_t node, uint32_t ms)
+{
+    for (uint32_t peer = 0; peer < a->sim->options.nodes; peer++) {
+        if (peer != node) sim_partition_one_way(a->sim, peer, node);
+    }
+    availability_serve(a, ms);
+    sim_heal_all(a->sim);
+}
+
+static void break_links(struct availability *a, uint32_t node, uint32_t ms)
+{
+    for (uint32_t peer = 0; peer < a->sim->options.nodes; peer++) {
+        if (peer != node) sim_break_links(a->sim, node, peer);
+    }
+    availability_serve(a, ms / 8);
+}
+
+static void freeze(struct availability *a, uint32_t node, uint32_t ms)
+{
+    sim_pause(a->sim, node);
+    availability_serve(a, ms);
+    sim_resume(a->sim, node);
+}
+
+static void rotate_replica(struct availability *a, uint32_t node, uint32_t ms)
+{
+    divergence_rotate(sim_node(a->sim, node));
+    availability_serve(a, ms / 8);
+}
+
+/* The others go on without that node at first. */
+static void cut_all_power(struct availability *a, uint32_t node, uint32_t ms)
+{
+    struct sim *s = a->sim;
+    for (uint32_t i = 0; i < s->options.nodes; i++) sim_power_cut(s, i);
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        if (i != node) sim_start(s, i);
+    }
+    availability_serve(a, ms);
+    sim_start(s, node);
+}
+
+/* It comes just after the acknowledgement of a forwarded step. */
+static void inject_fault(struct availability *a)
+{
+    static void (*const faults[])(struct availability *, uint32_t node, uint32_t ms) = {
+        delay_link, delay_origin, deafen, break_links, freeze, rotate_replica, cut_all_power,
+    };
+    struct sim *s = a->sim;
+    const uint32_t kind = sim_random(s, sizeof faults / sizeof *faults - 1), ms = 50 + sim_random(s, 1500);
+    const uint32_t runner = await_runner(a), node = sim_random(s, 2) == 0 ? runner : draw_other(s, runner);
+    sim_trace(s, node, "fault: kind, length", kind, ms);
+    faults[kind](a, node, ms);
+}
+
+static bool has_all_outcomes(const struct tally *now, const struct tally *before)
+{
+    return now->checks[CHECK_FORWARD_RETURNED] > before->checks[CHECK_FORWARD_RETURNED] &&
+           now->checks[CHECK_FORWARD_RECALLED] > before->checks[CHECK_FORWARD_RECALLED] &&
+           now->checks[CHECK_FORWARD_REFUSED] > before->checks[CHECK_FORWARD_REFUSED];
+}
+
+void scenario_forwarding_faults(uint64_t seed, struct tally *tally)
+{
+    const struct tally before = *tally;
+    struct forwarding f = { 0 };
+    start(&f, (struct sim_options){ .seed = seed, .async = seed % 4 == 0, .relays = seed % 5 == 0, .sync_ms_max = 8 },
+          tally);
+    struct availability *a = &f.cluster;
+    a->clients.observe = NULL;
+    f.habits->mark_one_in = 2u << sim_random(a->sim, 3);
+    f.habits->return_one_in = 32;
+    for (uint32_t i = 0; i < FAULTS_MIN || !has_all_outcomes(tally, &before); i++) {
+        scenario_expect(a->sim, i < FAULTS_MAX, "steps are returned, recalled and left unconfirmed");
+        inject_fault(a);
+    }
+    (void)await_runner(a);
+    availability_finish(a);
+}

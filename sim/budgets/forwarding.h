@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* forwarding: scenarios for budget steps that a peer runs, with the clients and oracles of budget_clients.h. */
+#ifndef QUIPU_SIM_BUDGETS_FORWARDING_H
+#define QUIPU_SIM_BUDGETS_FORWARDING_H
+
+#include "sim/report.h"
+
+/* Busy nodes settle on one runner, a turn takes one sync, and a slow disk delays no other node's clients. */
+void scenario_forwarding_costs(uint64_t seed, struct tally *tally);
+/* Late and lost messages, crashes and power losses in quick succession, while steps are being forwarded. */
+void scenario_forwarding_faults(uint64_t seed, struct tally *tally);
+
+#endif
