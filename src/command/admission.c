@@ -68,7 +68,9 @@ static bool may_misjudge_expiry(const struct service *service)
 static bool needs_catch_up(const struct command_context *c, const struct request_profile *r)
 {
     const struct service *service = c->service;
-    if (!service->may_be_behind || r->level >= CONSISTENCY_EXACT || c->waits.hold == HOLD_FEED) return false;
+    if (!service->may_be_behind || r->level == CONSISTENCY_STRICT || c->waits.hold == HOLD_FEED) return false;
+    if (r->level == CONSISTENCY_EXACT)
+        return may_wait_for_peers(c) && atomic_load(&service->waits->options.admission.catch_up->awaits_probe);
     const bool is_delayed = service->input == INPUT_DELAYED && r->is_followed;
     if (r->use == USES_NO_VALUES && !is_delayed && !may_misjudge_expiry(service)) return false;
     return may_wait_for_peers(c) && catch_up_is_needed(service->waits->options.admission.catch_up, waits_now_ms(c));

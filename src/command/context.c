@@ -72,6 +72,7 @@ enum err command_await_replicas(struct command_context *c, struct ack_wanted wan
     const struct service_ops *ops = c->service->ops;
     wanted.commit = greater(wanted.commit, greater(c->wait_commit, c->skipped_commit));
     wanted.has_replay = c->has_replay;
+    wanted.has_forwarded = c->has_peer_writes;
     if (c->is_atomic) wanted.timeout_ms = 1;
     blocked_prepare(&c->blocked);
     return blocked_on(&c->blocked, ops->ack(c->service->worker, &wanted, on_acked, &c->blocked), ops->ack_cancel);

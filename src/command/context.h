@@ -37,7 +37,8 @@ struct command_context {
     bool is_unrestricted;           /* the user may read and write every key */
     bool is_atomic;                 /* inside an atomic section (atomic.h) that is not suspended */
     bool has_atomic_writes;         /* an atomic section with writes has begun and must run to its end */
-    bool has_replay;                /* a write of this connection was a replay, or has run on a peer */
+    bool has_replay;                /* an increment of this connection was a replay */
+    bool has_peer_writes;           /* a peer may have run one of its steps (forward.h) */
     bool has_replaced_meter;        /* the replies have yet to wait for the peers (admission.h) */
     bool has_chosen_level;          /* the client has replaced the node's default consistency level */
     uint32_t db;                    /* the selected database */

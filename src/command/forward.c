@@ -28,12 +28,11 @@ enum err command_forward(struct command_context *c, struct buffer *request)
     return ERR_OK;
 }
 
-/* As after a replay, WAIT has to cover entries of another node. */
 void forward_take_outcome(struct command_context *c)
 {
     REQUIRE(c->waits.request.number == 0);
     c->forward.state = c->forward.step->state;
-    c->has_replay |= c->forward.state != FORWARD_RETURNED;
+    c->has_peer_writes |= c->forward.state != FORWARD_RETURNED;
     stats_add(c->service->stats, c->forward.state == FORWARD_ANSWERED ? STAT_steps_forwarded : STAT_steps_recalled, 1);
 }
 

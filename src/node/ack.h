@@ -15,6 +15,7 @@ struct ack_wanted {
     bool local;          /* ... and this node too */
     uint64_t timeout_ms; /* 0: none */
     bool has_replay;     /* the writes include a replay, whose original may belong to another replica */
+    bool has_forwarded;  /* ... or a step that a peer may have run */
 };
 
 /* The disks that had the writes when the wait succeeded or timed out. */

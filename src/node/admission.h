@@ -15,6 +15,7 @@ struct catch_up_status {
     /* A round ends once the node has caught up and takes writes. It is incomplete if writes are still fenced. */
     struct barrier_rounds rounds;
     atomic_uint_fast64_t current_until_ms; /* 0 while the node catches up */
+    atomic_bool awaits_probe;              /* `exact` clients wait for a round too */
     struct stall_status stall;
 };
 

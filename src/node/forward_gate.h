@@ -12,10 +12,10 @@
 
 enum forward_state {
     FORWARD_NONE,
-    FORWARD_ANSWERED, /* the peer has run it. Messages carry the values of these three */
-    FORWARD_RETURNED, /* it has had no effect, so this node runs it */
-    FORWARD_UNKNOWN,  /* it may have taken effect, so this node runs it as a resend */
-    FORWARD_WANTED,   /* it is admitted, and not submitted yet */
+    FORWARD_ANSWERED = 1, /* the peer has run it. Messages carry the values of these three */
+    FORWARD_RETURNED = 2, /* it has had no effect, so this node runs it */
+    FORWARD_UNKNOWN = 3,  /* it may have taken effect, so this node runs it as a resend */
+    FORWARD_WANTED,       /* it is admitted, and not submitted yet */
     FORWARD_OPEN,
 };
 
@@ -65,7 +65,7 @@ static inline struct forwarded_step *forward_gate_take(struct forward_gate *g)
 }
 
 /* Runs a peer's step and appends its result. False: it has had no effect. It runs inside node_step, while no client
- * uses the keyspace, so it must not wait, and starts no step after until_ms. */
+ * uses the keyspace, so it must not wait for one, and starts no step after until_ms. */
 typedef bool step_runner(void *context, struct bytes step, uint64_t until_ms, struct buffer *result);
 struct node;
 /* Without this call the node does not offer to run its peers' steps. */

@@ -366,7 +366,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     queries_step(n);
     read_barrier_step(n, timed, catch_up_state(n) == CATCH_UP_BLOCKING);
     confirmation_step(n);
-    catch_up_step(n, atomic_load(&node_admission(n).lock->turns.waiters) > 0);
+    catch_up_step(n, atomic_load(&node_admission(n).lock->turns.waiters) > 0, turns_awaits_recovery(n));
     do lock_step(n);
     while (turns_step(n));
     bulk_pace(n);

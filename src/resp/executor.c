@@ -27,7 +27,7 @@ static void executor_begin(struct resp_session *s, const struct command_context 
     consistency_set(s, level);
     s->context.db = owner->db;
     s->context.has_chosen_level = owner->has_chosen_level;
-    s->context.has_replay = s->context.waits.fell_back = s->has_synced_scripts = false;
+    s->context.has_replay = s->context.has_peer_writes = s->context.waits.fell_back = s->has_synced_scripts = false;
     s->first_commit = s->last_commit = s->context.skipped_commit = 0;
 }
 

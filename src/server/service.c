@@ -233,15 +233,11 @@ static bool run_step(void *service, struct bytes step, uint64_t until_ms, struct
     return clock_ms() <= until_ms && budget_transfer_run(service, step, result);
 }
 
-/* The service has no log, since the origin runs a failed step again, and knows its client. */
 void server_run_steps(struct server *s, struct node *node, uint64_t random_seed)
 {
-    static const struct service_ops ops = { .wall_us = service_wall_us,
-                                            .tick_clock = service_tick_clock,
-                                            .read_zone = zone_file_read };
     random_init(&s->step_random, random_seed);
     s->step_service = server_service(s);
-    s->step_service.ops = &ops;
+    s->step_service.ops = &server_service_ops;
     s->step_service.stats = &s->node_stats;
     s->step_service.random = &s->step_random;
     node_run_steps(node, run_step, &s->step_service);

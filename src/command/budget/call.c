@@ -204,26 +204,28 @@ static bool is_local_failure(const struct budget_call *call, enum err err)
     return err != ERR_OK && err != ERR_LOCKED && err != ERR_DENIED && err != ERR_WRONG_TYPE && err != ERR_RANGE;
 }
 
-enum err budget_call_run(struct command_context *c, struct budget_call *call)
+static enum err refuse_unconfirmed(const struct command_context *c, struct budget_call *call)
 {
-    if (c->forward.state == FORWARD_WANTED) return forward_call(c, call);
-    if (c->forward.state != FORWARD_ANSWERED) {
-        const enum err err = run_here(c, call);
-        if (c->forward.state != FORWARD_UNKNOWN || !is_local_failure(call, err)) return err;
-    } else if (transfer_read_result(buffer_view(&c->forward.step->result), call)) {
-        return ERR_OK;
-    }
     stats_add(c->service->stats, STAT_strict_unconfirmed, 1);
     (void)run_refuse(&(struct budget_run){ .call = call }, REFUSAL_UNCONFIRMED, UNCONFIRMED_DETAIL);
     return ERR_INVALID;
 }
 
+enum err budget_call_run(struct command_context *c, struct budget_call *call)
+{
+    if (c->forward.state == FORWARD_WANTED) return forward_call(c, call);
+    if (c->forward.state == FORWARD_ANSWERED)
+        return transfer_read_result(buffer_view(&c->forward.step->result), call) ? ERR_OK : refuse_unconfirmed(c, call);
+    const enum err err = run_here(c, call);
+    return c->forward.state == FORWARD_UNKNOWN && is_local_failure(call, err) ? refuse_unconfirmed(c, call) : err;
+}
+
 /* The origin has checked the user's role. A step cannot wait here for a command that runs in slices. */
 bool budget_transfer_run(const struct service *service, struct bytes step, struct buffer *result)
 {
-    const struct peer_info peer = { .id = random_u64(service->random) };
+    const struct peer_info peer = { .id = random_u64(service->random), .address = "(peer)" };
     struct command_context c = { .service = service, .peer = &peer };
-    struct user user = { .name = "", .role = ROLE_ADMIN };
+    struct user user = { .name = "(forwarded)", .role = ROLE_ADMIN };
     struct budget_call call = { .level = CONSISTENCY_STRICT };
     struct buffer prefixes = { 0 };
     const bool may_run = !key_claims_exist(service) && transfer_read_step(step, &c, &user, &prefixes, &call);

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/budget/transfer.h"
 
-#include "crdt/name.h"
-
-#define TEXTS_MAX (3 + 3 * BUDGETS_MAX + 4 * LIMITS_MAX + 2 * STEP_METERS_MAX)
+#define TEXTS_MAX (ARGUMENT_COUNT + 3 * BUDGETS_MAX + 4 * LIMITS_MAX + 2 * STEP_METERS_MAX)
 
 /* Lists the call's texts in the order in which they are sent, and returns their number. */
 static uint32_t list_texts(struct budget_call *call, struct bytes *ret_texts[TEXTS_MAX])

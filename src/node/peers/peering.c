@@ -292,7 +292,7 @@ static frame_handler *const frame_handlers[UINT8_MAX + 1] = {
     [FRAME_RELAY] = take_relay_frame,
     [FRAME_VOTE] = proposer_receive,
     [FRAME_UNSYNCED] = unsynced_receive,
-    [FRAME_FORWARD] = origin_receive,
+    [FRAME_FORWARD] = forward_receive,
 };
 
 static void dispatch_frame(struct node *n, struct peer_link *l, const struct frame *frame)

@@ -4,6 +4,7 @@
 #include "node/context.h"
 #include "node/staging.h"
 
+#define ZONES_RTT_US 3000u   /* a usual round trip between the zones of a region is shorter */
 #define EVIDENCE_NEEDED 120u /* round trips under load */
 #define EVIDENCE_QUIET 40u   /* the weight of one without load */
 #define QUIET_BYTES_MAX (128u << 10)
@@ -77,8 +78,20 @@ void region_note_round_trip(const struct node *n, struct peer_link *l)
     const bool is_quiet = bytes - d->peer_bytes < QUIET_BYTES_MAX && n->members.members[l->member].status.rank > 0;
     if (d->replied_us == 0 || l->rtt_us < d->rtt_us_min) d->rtt_us_min = l->rtt_us;
     if (l->answered_us >= d->replied_us) d->evidence += is_quiet ? EVIDENCE_QUIET : 1; /* not for a burst of replies */
+    d->recent_us = lesser(l->rtt_us, d->latest_us);
+    d->latest_us = l->rtt_us;
     d->replied_us = n->now_us;
     d->peer_bytes = bytes;
+}
+
+bool region_link_is_slow(const struct node *n, const struct peer_link *l)
+{
+    FOR_EACH_PEER (n, other) {
+        const bool is_comparable =
+            other->distance.replied_us > 0 && region_includes(&n->members.members[other->member]);
+        if (is_comparable && l->distance.recent_us > 2 * other->distance.latest_us + ZONES_RTT_US) return true;
+    }
+    return false;
 }
 
 void region_check_distance(struct node *n, const struct peer_link *l)

@@ -14,6 +14,7 @@
 /* What a link's heartbeats say about the peer's distance. */
 struct region_distance {
     uint64_t rtt_us_min;
+    uint64_t latest_us, recent_us; /* the latest round trip, and the shorter of the latest two */
     uint64_t evidence;
     uint64_t replied_us, peer_bytes; /* at the latest reply: the time, and this node's traffic with all peers */
 };
@@ -42,6 +43,8 @@ struct peer_link *region_link(const struct node *n, const struct member *m);
 void region_redial(struct node *n, struct member *m);
 /* Call when the peer has answered a heartbeat. */
 void region_note_round_trip(const struct node *n, struct peer_link *l);
+/* Whether the round trip to this peer is much longer than that to another of the region. */
+bool region_link_is_slow(const struct node *n, const struct peer_link *l);
 /* Call when clients wait for this peer. Warns once if it is far away. */
 void region_check_distance(struct node *n, const struct peer_link *l);
 

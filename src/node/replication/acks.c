@@ -163,7 +163,10 @@ static void note_originals(struct node *n, struct ack_waiting *w)
     spinlock_take(&r->lock);
     for (uint32_t i = 0; i < r->logs_count; i++) add_original(n, w, r->logs[i]->replica, r->logs[i]->replayed_seq);
     spinlock_give(&r->lock);
-    for (uint32_t i = 1; i < n->syncs_count; i++) add_original(n, w, i, n->syncs[i].forwarded_to);
+    for (uint32_t i = 1; w->wanted.has_forwarded && i < replicas_count(n->replicas); i++) {
+        if (i != n->own && !region_is_foreign_replica(n, i)) add_original(n, w, i, UINT64_MAX);
+    }
+    if (w->wanted.has_forwarded) n->acks->poll_at_ms = 0;
     node_fail(n, buffer_end(&w->originals));
     if (w->wanted.commit < n->commits.appended) w->wanted.commit = n->commits.appended; /* for this node's disk */
 }
@@ -211,8 +214,10 @@ void acks_take(struct node *n, const struct event *event)
                               .until_ms = is_bounded ? n->now_ms + wanted->timeout_ms : UINT64_MAX,
                               .shown = n->commits.published };
     if (wanted->commit == ACK_ALL) acks->items[acks->count - 1].wanted.commit = n->commits.appended;
-    if (wanted->has_replay) note_originals(n, &acks->items[acks->count - 1]);
-    if (wanted->commit == ACK_ALL || wanted->has_replay) staging_expedite_blocks(n);
+    const bool needs_originals = wanted->has_replay || wanted->has_forwarded;
+    if (needs_originals) note_originals(n, &acks->items[acks->count - 1]);
+    if (wanted->commit == ACK_ALL || needs_originals) staging_expedite_blocks(n);
+    if (n->config.durability_sync) staging_expedite(n, n->commits.published); /* a chosen proposal would wait */
     n->wake.acks = true;
 }
 

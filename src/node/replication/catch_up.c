@@ -152,6 +152,11 @@ static void advance(struct node *n, bool lock_has_waiters)
         (void)barrier_request(node_barrier_rounds(n));
 }
 
+static bool holds_clients(const struct catch_up *c)
+{
+    return c->state == CATCH_UP_BLOCKING || atomic_load(&c->status.awaits_probe);
+}
+
 static void publish(struct node *n)
 {
     struct catch_up *c = n->catch_up;
@@ -161,7 +166,10 @@ static void publish(struct node *n)
     c->tick_at_ms = n->wake.tick_ms;
     atomic_store(&s->stall.stall_at_ms, stall_at_ms);
     atomic_store(&s->stall.stepped_ms, n->now_ms > 0 ? n->now_ms : 1);
-    if (c->state == CATCH_UP_BLOCKING) return;
+    if (holds_clients(c)) {
+        atomic_store(&s->current_until_ms, 0);
+        return;
+    }
     if (initial_sync_blocks(n))
         atomic_store(&s->stall.held_until_ms, UINT64_MAX);
     else if (atomic_load(&s->stall.held_until_ms) == UINT64_MAX)
@@ -176,20 +184,22 @@ static void end_round(struct node *n)
     struct catch_up *c = n->catch_up;
     struct barrier_rounds *rounds = &c->status.rounds;
     if (c->round_ends_ms == 0) c->round_ends_ms = n->now_ms + limit_ms_of(n);
-    if (c->state == CATCH_UP_BLOCKING || (n->fenced && n->now_ms < c->round_ends_ms)) return;
+    if (holds_clients(c) || (n->fenced && n->now_ms < c->round_ends_ms)) return;
     const uint64_t round = atomic_fetch_add(&rounds->started, 1) + 1;
     if (!n->fenced) atomic_store(&rounds->completed, round);
     atomic_store(&rounds->ended, round);
     c->round_ends_ms = 0;
 }
 
-void catch_up_step(struct node *n, bool lock_has_waiters)
+void catch_up_step(struct node *n, bool lock_has_waiters, bool awaits_probe)
 {
     struct catch_up *c = n->catch_up;
     const bool is_running = c->state != CATCH_UP_DONE;
     if (is_running) advance(n, lock_has_waiters);
     const bool has_first_peer = c->is_alone && !atomic_load(&node_barrier_rounds(n)->is_alone);
-    if (is_running || has_first_peer || c->tick_at_ms != n->wake.tick_ms) publish(n);
+    const bool has_changed = awaits_probe != atomic_load(&c->status.awaits_probe);
+    if (has_changed) atomic_store(&c->status.awaits_probe, awaits_probe);
+    if (is_running || has_changed || has_first_peer || c->tick_at_ms != n->wake.tick_ms) publish(n);
     if (!barrier_has_ended(&c->status.rounds, atomic_load(&c->status.rounds.wanted))) end_round(n);
 }
 

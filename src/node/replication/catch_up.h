@@ -9,7 +9,9 @@
  *      what they have collected (node/gc/resync.h).
  *  (4) Clients of the levels `local` and `fresh` wait at most CATCH_UP_TIMEOUTS barrier timeouts. The lock waits for as
  *      long as the node is behind its own region, which it can also become by meeting a backlog.
- *  (5) Writes that meet the fence of a replica ID change (divergence.c) wait in the same bounded rounds. */
+ *  (5) Writes that meet the fence of a replica ID change (divergence.c) wait in the same bounded rounds.
+ *  (6) After a restart, clients of all levels below `strict` also wait while a probe recovers acknowledged writes
+ *      (strict/turns.h). The lock does not wait for that, since the probe needs it. */
 #ifndef QUIPU_NODE_REPLICATION_CATCH_UP_H
 #define QUIPU_NODE_REPLICATION_CATCH_UP_H
 
@@ -39,7 +41,7 @@ void catch_up_fall_behind(struct node *n);
 void catch_up_start(struct node *n);
 void catch_up_after_stall(struct node *n);
 /* Call after barrier_step. */
-void catch_up_step(struct node *n, bool lock_has_waiters);
+void catch_up_step(struct node *n, bool lock_has_waiters, bool awaits_probe);
 
 /* Rule (3): requests those entries, and returns whether some are missing. If they take long, the node falls behind.
  * limit_ms bounds the wait for another region. */

@@ -31,9 +31,6 @@ struct replica_sync {
     /* Written by unsynced.c. */
     uint64_t unsynced_to; /* the highest seq that a peer has announced as unsynced */
 
-    /* Written by origin.c. */
-    uint64_t forwarded_to; /* the seq that covers the steps which the owner has run for this node */
-
     /* Written by pull.c, replica_sync.c. */
     uint64_t reported;    /* no connected peer reports a higher version */
     uint64_t held_blocks; /* so far (reassembly.h) */

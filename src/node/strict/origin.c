@@ -41,10 +41,11 @@ static struct peer_link *choose_runner(const struct node *n)
     struct peer_link *best = NULL;
     FOR_EACH_PEER (n, l) {
         if (n->now_ms >= l->origin.offer_until_ms || n->now_ms < l->origin.avoid_until_ms) continue;
+        if (region_link_is_slow(n, l)) continue;
         if (!best || strcmp(link_name(n, l), link_name(n, best)) < 0) best = l;
     }
     if (!best || (runner_is_offering(n) && strcmp(n->name, link_name(n, best)) < 0)) return NULL;
-    return turns_is_healthy(n) && !keyspace_is_full(n->keyspace) && node_may_answer(best) ? best : NULL;
+    return turns_is_healthy(n) && node_may_answer(best) ? best : NULL;
 }
 
 /* --- Sending --- */
@@ -109,9 +110,6 @@ static bool read_results(struct node *n, struct peer_link *l, struct reader *r, 
 {
     struct origin *o = n->origin;
     if (!frontier_read(n, r, floor)) return false;
-    const uint32_t replica = link_replica(n, l);
-    struct replica_sync *sync = replica != REPLICA_NONE && replica < floor->count ? sync_of(n, replica) : NULL;
-    if (sync) sync->forwarded_to = floor->positions[replica].known;
     while (reader_left(r) > 0) {
         const uint64_t number = reader_u64(r);
         const uint8_t state = reader_u8(r);
@@ -129,7 +127,7 @@ static bool read_results(struct node *n, struct peer_link *l, struct reader *r, 
     return true;
 }
 
-void origin_receive(struct node *n, struct peer_link *l, struct bytes body)
+void forward_receive(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct reader r = reader_of(body);
     struct frontier floor = { 0 };
@@ -186,7 +184,8 @@ static void end_steps(struct node *n)
     drop_steps(o, count);
 }
 
-/* Rule (5). The permits only spare the runner some work. */
+/* Rule (5). An answered step runs again too, since that turn fetches the writes which the node lacks. The permits only
+ * spare the runner some work. */
 static void recall(struct node *n)
 {
     struct origin *o = n->origin;

@@ -2,9 +2,10 @@
 /* origin: forwards the budget steps of this node's clients to a peer that is taking turns anyway (runner.h), so that
  * the region's steps share those turns. Private to src/node; workers see node/forward_gate.h.
  *
- *  (1) Of the nodes with a valid offer, the one with the lowest name runs the steps. That may be this node.
- *  (2) A permit names the latest proposal that this node has seen, and lets the open steps run in the turn with the
- *      next number, and in no other. It is renewed after each proposal. So any turn that begins after a step has ended
+ *  (1) Of the nodes with a valid offer, the one with the lowest name runs the steps. That may be this node. An
+ *      offer over a slow link does not count.
+ *  (2) A permit names the latest proposal that this node has seen, and lets the open steps run in the turn that
+ *      follows it, and in no other. It is renewed after each proposal. So any turn that begins after a step has ended
  *      here, on any node, decides that step for good.
  *  (3) A step follows this node's earlier writes, of any level.
  *  (4) A step is answered only once this node holds all that its turn has read and written.
@@ -15,8 +16,8 @@
 
 #include "node/part.h"
 
-/* For any FRAME_FORWARD. */
-void origin_receive(struct node *n, struct peer_link *l, struct bytes body);
+/* For any FRAME_FORWARD. It passes the runner's messages on. */
+void forward_receive(struct node *n, struct peer_link *l, struct bytes body);
 /* Call before voter_step, so that a permit reaches the runner before the vote that ends its round. */
 void origin_step(struct node *n);
 uint64_t origin_wake_at_ms(const struct node *n);

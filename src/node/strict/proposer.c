@@ -31,7 +31,8 @@ struct proposer {
     uint64_t vote_append;   /* to be synced for the own vote; 0: not known yet */
     uint64_t region;        /* in which the round began */
     size_t transfer_bytes;
-    struct vote_id chosen; /* rule (3); zero if the node has no such number */
+    struct vote_id chosen;           /* rule (3); zero if the node has no such number */
+    uint64_t probed_from, probed_to; /* the numbers in (from, to] were own probes without phase 1 */
 };
 
 /* Members that are no voters accept proposals too. That does not count, but lets them take turns. */
@@ -125,11 +126,19 @@ static void propose_found(struct node *n, const struct acceptor_state *latest, u
     if (n->proposer->has_own_vote) request->next = acceptor_state(n)->next; /* with this node's forced_out */
 }
 
+uint64_t proposer_latest_turn(const struct node *n)
+{
+    const uint64_t latest = voter_latest_proposal(n).number;
+    return latest == n->proposer->probed_to ? n->proposer->probed_from : latest;
+}
+
 void proposer_probe(struct node *n)
 {
     const bool is_current = proposer_is_current(n);
     open_round(n, true);
     if (is_current) {
+        n->proposer->probed_from = proposer_latest_turn(n);
+        n->proposer->probed_to = voter_highest(n) + 1;
         propose_found(n, acceptor_state(n), voter_highest(n) + 1);
         return;
     }

@@ -29,6 +29,9 @@ void proposer_receive(struct node *n, struct peer_link *l, struct bytes body);
 bool proposer_is_current(const struct node *n);
 /* Rule (3): gives the next number to the peer that takes the region lock next, if this node is passing that on. */
 void proposer_hand_over(struct node *n);
+/* The number of the latest proposal, apart from this node's probes that have directly followed it. Those have run no
+ * command, and have decided no other value. */
+uint64_t proposer_latest_turn(const struct node *n);
 
 /* A round begins with one of these two, and ends with proposer_close. */
 void proposer_probe(struct node *n);

@@ -7,6 +7,7 @@
 #include "node/context.h"
 #include "node/forward_gate.h"
 #include "node/strict/electorate.h"
+#include "node/strict/proposer.h"
 #include "node/strict/voter.h"
 
 #define MISSED_TURNS_MAX 3u
@@ -17,6 +18,7 @@ struct runner {
     void *context;
     uint64_t serves_until_ms; /* rule (1) */
     uint64_t offer_until_ms, offer_again_ms;
+    bool writes_slowly;
     bool wants_offer, has_queue; /* the latter may stay true for a step after the last queue has emptied */
 };
 
@@ -144,7 +146,7 @@ bool runner_wants_turn(const struct node *n)
     FOR_EACH_PEER (n, l) {
         struct reader r = reader_of(buffer_view(&l->runner.queue));
         struct queued_step step;
-        const bool is_current = l->runner.permit.number >= voter_latest_proposal(n).number;
+        const bool is_current = l->runner.permit.number >= proposer_latest_turn(n);
         if (is_current && read_step(&r, &step) && holds_earlier_writes(n, l, &step)) return true;
     }
     return false;
@@ -170,6 +172,13 @@ static void run_steps(struct node *n, struct peer_link *l)
     drop_steps(&l->runner, last);
 }
 
+/* Rule (2). */
+static bool is_permitted(const struct node *n, struct vote_id permit, struct vote_id turn)
+{
+    if (permit.electorate != turn.electorate || voter_latest_proposal(n).number + 1 != turn.number) return false;
+    return permit.number >= proposer_latest_turn(n) && permit.number < turn.number;
+}
+
 /* A step would wait forever at a gate that the node itself has to open. */
 void runner_run(struct node *n, struct vote_id turn)
 {
@@ -180,8 +189,7 @@ void runner_run(struct node *n, struct vote_id turn)
         struct runner_link *link = &l->runner;
         REQUIRE(link->results.len == 0);
         link->missed_turns += link->queue.len > 0;
-        if (may_run && link->permit.electorate == turn.electorate && link->permit.number + 1 == turn.number)
-            run_steps(n, l);
+        if (may_run && is_permitted(n, link->permit, turn)) run_steps(n, l);
         if (link->missed_turns >= MISSED_TURNS_MAX) decline(n, l);
     }
 }
@@ -193,7 +201,12 @@ void runner_note_own_step(struct node *n)
     struct runner *r = n->runner;
     if (!r->run) return;
     r->serves_until_ms = n->now_ms + n->config.barrier_timeout_ms;
-    r->wants_offer = n->now_ms >= r->offer_again_ms;
+    r->wants_offer = n->now_ms >= r->offer_again_ms && !r->writes_slowly;
+}
+
+void runner_note_write_time(struct node *n, uint64_t ms)
+{
+    n->runner->writes_slowly = ms > 1 + n->config.barrier_period_ms / 10;
 }
 
 static void offer(struct node *n)

@@ -53,6 +53,7 @@ struct turns {
     uint32_t unlocked_failures; /* in a row */
     uint64_t electorate;        /* in which those occurred */
     uint64_t ids_repaid_ms;     /* rule (3): when the new IDs so far are worked off, at one per period */
+    uint64_t recovery_ends_ms;  /* rule (8); 0: no client has been held yet */
 };
 
 struct strict_gate *node_strict_gate(struct node *n)
@@ -151,7 +152,8 @@ enum strict_refusal turns_expected_refusal(const struct node *n)
 bool turns_is_healthy(const struct node *n)
 {
     return lock_role(n) == ROLE_COMPETES && n->turns->stage != TURN_ABANDONING &&
-           keyspace_writes_refused(n->keyspace) == ERR_OK && turns_expected_refusal(n) == STRICT_ADMITTED;
+           keyspace_writes_refused(n->keyspace) == ERR_OK && !keyspace_is_full(n->keyspace) &&
+           turns_expected_refusal(n) == STRICT_ADMITTED;
 }
 
 /* It also dials the missing members, since after a long partition the backoff would delay the recovery. */
@@ -189,6 +191,19 @@ static bool may_probe(const struct node *n)
     const enum strict_refusal obstacle = find_obstacle(n);
     if (obstacle == STRICT_ADMITTED || obstacle == STRICT_CANNOT_MOVE) return true;
     return obstacle == STRICT_NOT_VOTER && announcer_own_report(n)->flags & REPORT_FIT;
+}
+
+bool turns_awaits_recovery(struct node *n)
+{
+    struct turns *t = n->turns;
+    if (t->recovery_ends_ms > 0 && n->now_ms >= t->recovery_ends_ms) return false;
+    bool has_orphan = acceptor_has_orphan(n);
+    FOR_EACH_PEER (n, l)
+        has_orphan |= l->votes.report.flags & REPORT_ORPHAN && region_includes(&n->members.members[l->member]);
+    if (!has_orphan && catch_up_state(n) == CATCH_UP_DONE) t->recovery_ends_ms = n->now_ms;
+    if (!has_orphan || !may_probe(n)) return false;
+    if (t->recovery_ends_ms == 0) t->recovery_ends_ms = n->now_ms + timeouts_ms(n, CATCH_UP_TIMEOUTS);
+    return true;
 }
 
 static bool request_lock(struct node *n)
@@ -464,6 +479,7 @@ void turns_conclude(struct node *n)
     if (t->stage == TURN_PUBLISHING && n->commits.proposed == 0) {
         publish_soon(n);
         if (replicas_version(n->replicas, n->own)->known < n->own_seq) return;
+        runner_note_write_time(n, n->now_ms - n->commits.began_ms);
         report_outcome(n, true);
         (void)leave_lock(n);
     } else if (t->stage == TURN_ABANDONING && commits_finished(&n->commits) == n->commits.appended) {

@@ -16,6 +16,8 @@
  *      voters. In a region that has never had a strict client, it does so without the lock.
  *  (7) The wait to become a voter, for a probe and for the votes is bounded, so that clients get an error within a
  *      second.
+ *  (8) A reply does not wait for the sync of the published commit, so after a power loss only acceptors may have its
+ *      writes. A node that has restarted holds its other clients for a limited time, while a probe can recover them.
  *
  * A node that is alone in its region publishes its writes at once; rules (1) to (3) do not apply. */
 #ifndef QUIPU_NODE_STRICT_TURNS_H
@@ -31,11 +33,13 @@ void turns_conclude(struct node *n);
 enum commit_demand turns_seal(struct node *n, enum commit_demand demand);
 /* Call after lock_step. True: it has asked for the lock, left it or made a proposal, so call both again. */
 bool turns_step(struct node *n);
+/* Rule (8). Call once per step. */
+bool turns_awaits_recovery(struct node *n);
 /* Whether the node has to be stepped every barrier_period_ms. */
 bool turns_is_timed(const struct node *n);
 /* Why a command would be refused now, as far as the node can tell without a round. */
 enum strict_refusal turns_expected_refusal(const struct node *n);
-/* Whether the node could take a turn, and write in it, without waiting for its disk or a backlog. */
+/* Whether the node could take a turn, and write in it, without waiting for its disk, memory or a backlog. */
 bool turns_is_healthy(const struct node *n);
 /* What the current turn is waiting for, or WAIT_CAUSES if there is no turn and no client wants one. */
 enum wait_cause turns_wait_cause(const struct node *n);
