@@ -3,15 +3,18 @@
 
 A client here is a function (key, count) that increments the key and returns the replies, with None for a failure.
 """
+import contextlib
 import itertools
 import json
 import random
 import select
 import subprocess
+import threading
 import time
 from binascii import crc_hqx
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import quote
 
 import pytest
@@ -24,8 +27,10 @@ from cluster import QUIPU, Cluster, Http, NoAnswer, Node, clean_environment, fre
 from npm_clients import start_node_js
 from programs import needs
 from raw_resp import Raw
+from support.levels import TOLERANT
 from support.primary import agreed_primary
 from support.proxies import CONFIGS, Haproxy, start_proxy
+from support.voters import wait_voters
 from waiting import SLOW, eventually
 
 PASSWORD = "correct-horse-battery"
@@ -212,6 +217,79 @@ def test_sentinel_clients_and_haproxy_over_tls(cluster, stack):
         node.kill()
     eventually(lambda: nodes[2].http.get("/readyz/synced").status == 503)
     at_once(Limit.reconnect, limits)  # a minority keeps counting
+
+
+class MockNode(ThreadingHTTPServer):
+    """Passes the health checks in `passes`, and answers every other request with its id."""
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self):
+            fails = self.path.startswith("/readyz") and self.path.split("/")[-1] not in self.server.passes
+            body = self.server.id.encode()
+            self.wfile.write(b"HTTP/1.0 %d -\r\nContent-Length: %d\r\n\r\n" % (503 if fails else 200, len(body)) + body)
+
+    def __init__(self, stack):
+        super().__init__(("127.0.0.1", free_port()), self.Handler)
+        self.id, self.passes = f"127.0.0.1:{self.server_port}", []
+        stack.enter_context(self)
+        threading.Thread(target=self.serve_forever, args=[0.05]).start()
+        stack.callback(self.shutdown)
+
+
+def test_haproxy_chooses_one_node_for_limits_and_budgets(tmp_path, stack):
+    nodes = a, b, c = [MockNode(stack) for _ in range(3)]
+    http = stack.enter_context(contextlib.closing(Http("127.0.0.1", Haproxy(stack, tmp_path, nodes).http, 10, None)))
+    paths = ["/v1/limits", "/v1/limits?sync={}", "/v1/limits/n{}", "/v1/budgets", "/v1/budgets?prefix={}",
+             "/v1/budgets/n{}", "/v1/budgets/n{}/charge"]
+
+    def reached(paths, count=3):
+        return {http.get(path.format(number)).body.decode() for path in paths for number in range(count)}
+
+    ready, synced, strict = "readyz", "readyz synced", "readyz synced strict"
+    for *checks, chosen in [(strict, strict, f"{strict} primary", c),
+                            (f"{synced} primary", strict, strict, b),
+                            (ready, synced, f"{synced} primary", c),
+                            ("", ready, ready, b),
+                            (ready, synced, strict, c),
+                            (strict, f"{strict} primary", strict, b)]:
+        for node, passes in zip(nodes, checks):
+            node.passes = passes.split()
+        eventually(lambda: reached(paths) == {chosen.id}, 20, f"{chosen.id} serves with {checks}")
+    eventually(lambda: reached(["/v1/counters/limits{}"], 40) == {a.id, b.id, c.id}, 20, "counters are spread")
+
+
+@pytest.mark.parametrize("has_tls", [False, True], ids=["plain", "tls"])
+def test_limits_and_budgets_follow_the_primary_through_haproxy(cluster, stack, has_tls):
+    authority = Authority(cluster.folder) if has_tls else None
+    nodes = wait_voters(start_group(cluster, 3, *TOLERANT, authority=authority))
+    proxy = Haproxy(stack, cluster.folder, nodes, **{"PROXY_CA": str(authority.ca)} if has_tls else {})
+    http = stack.enter_context(contextlib.closing(Http("127.0.0.1", proxy.http, 30, None, nodes[0].login)))
+    names = [f"user{number}" for number in range(8)]
+
+    def charge(name, id):
+        return http.post(f"/v1/budgets/{name}/charge", {"id": id, "amount": 1, "cap": 9})
+
+    def is_admitted(name):
+        return http.post(f"/v1/limits/{name}?limit=1000000&window=1h").status == 200
+
+    def only_the_primary_serves(id):
+        proxy.wait_checked()
+        before = {node: node.metric("quipu_increments_total") for node in nodes if node.alive}
+        assert all(is_admitted(name) and charge(name, id).status == 200 for name in names)
+        return [node for node in before if node.metric("quipu_increments_total") > before[node]] == [
+            agreed_primary(list(before))]
+
+    eventually(lambda: only_the_primary_serves("before"), 30)
+    former = agreed_primary(nodes)
+    former.kill()
+    eventually(lambda: all(charge(name, "during").status == 200 for name in names), 30)
+    eventually(lambda: only_the_primary_serves("after"), 30)
+    former.start()
+    eventually(lambda: only_the_primary_serves("returned"), 30)
+    assert [float(row["spent"]) for row in http.get("/v1/budgets").json["budgets"]] == [4] * len(names)
+    for node in nodes[:2]:
+        node.kill()
+    eventually(lambda: b"no majority" in charge(names[0], "alone").body and is_admitted(names[0]), 30)
 
 
 def test_routed_and_plain_clients_share_nodes(cluster, stack):

@@ -42,5 +42,8 @@ class Haproxy:
             for name, node in zip("abc", itertools.cycle(self.nodes)):
                 assert status["resp", name] == ("UP" if node is primary else "DOWN"), status
                 assert status["http", name] == ("UP" if node.alive else "DOWN"), status
+                is_strict = node.alive and node.http.get("/readyz/strict").status == 200
+                assert status["strict", name] == ("UP" if is_strict else "DOWN"), status
+                assert status["primary", name] == ("UP" if is_strict and node is primary else "DOWN"), status
             return True
         eventually(check, 10, "HAProxy has checked the nodes")
