@@ -93,10 +93,10 @@ static struct buffer begin_results(const struct node *n, enum forward_message ki
     return body;
 }
 
-static void decline(struct node *n, struct peer_link *l)
+static void return_steps(struct node *n, struct peer_link *l, enum forward_message kind)
 {
     if (l->runner.queue.len == 0) return;
-    struct buffer body = begin_results(n, FORWARD_DECLINED, &(struct frontier){ 0 });
+    struct buffer body = begin_results(n, kind, &(struct frontier){ 0 });
     struct reader r = reader_of(buffer_view(&l->runner.queue));
     for (struct queued_step step; read_step(&r, &step);)
         put_result(&body, step.number, FORWARD_RETURNED, bytes_of(NULL, 0));
@@ -104,9 +104,10 @@ static void decline(struct node *n, struct peer_link *l)
     node_send_body(n, l, FRAME_FORWARD, &body);
 }
 
-void runner_decline(struct node *n)
+/* The cause may be as short as a pause of the journal, so the origins go on until the offer lapses. */
+void runner_return_steps(struct node *n)
 {
-    FOR_EACH_PEER (n, l) decline(n, l);
+    FOR_EACH_PEER (n, l) return_steps(n, l, FORWARD_RESULTS);
 }
 
 static void report_failure(struct node *n, struct peer_link *l)
@@ -190,7 +191,7 @@ void runner_run(struct node *n, struct vote_id turn)
         REQUIRE(link->results.len == 0);
         link->missed_turns += link->queue.len > 0;
         if (may_run && is_permitted(n, link->permit, turn)) run_steps(n, l);
-        if (link->missed_turns >= MISSED_TURNS_MAX) decline(n, l);
+        if (link->missed_turns >= MISSED_TURNS_MAX) return_steps(n, l, FORWARD_DECLINED);
     }
 }
 
@@ -237,7 +238,7 @@ void runner_step(struct node *n, bool is_healthy)
 {
     struct runner *r = n->runner;
     if (r->wants_offer && is_healthy) offer(n);
-    if (!is_healthy || n->now_ms >= r->serves_until_ms) runner_decline(n);
+    if (!is_healthy || n->now_ms >= r->serves_until_ms) runner_return_steps(n);
     r->wants_offer = r->has_queue = false;
     FOR_EACH_PEER (n, l) r->has_queue |= l->runner.queue.len > 0;
     if (r->has_queue && staging_blocks(n)->count > 0) commit_hurry(n, true);

@@ -2,7 +2,7 @@
 /* runner: runs the budget steps that peers have forwarded (origin.h) in this node's turns (turns.h). Private to
  * src/node.
  *
- *  (1) The node offers that while it is healthy and runs steps of its own clients, and declines all steps at other
+ *  (1) The node offers that while it is healthy and runs steps of its own clients, and returns all steps at other
  *      times. It makes no offer while its journal is slow to write, which each turn waits for.
  *  (2) A step runs only in the first turn after the proposal in its latest permit, and once the node holds the origin's
  * earlier writes. It runs before the commands of the node's own clients, which may have arrived after the permit ended.
@@ -31,6 +31,6 @@ void runner_run(struct node *n, struct vote_id turn);
 /* At its end. */
 void runner_report(struct node *n, bool is_confirmed);
 /* Returns the steps that wait for a turn. */
-void runner_decline(struct node *n);
+void runner_return_steps(struct node *n);
 
 #endif

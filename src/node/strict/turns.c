@@ -105,7 +105,7 @@ static void begin_turn(struct node *n, enum strict_refusal refusal)
     t->deadline_ms = 0;
     g->refusal = refusal;
     (void)turn_begin(&g->turns);
-    if (refusal != STRICT_ADMITTED) runner_decline(n);
+    if (refusal != STRICT_ADMITTED) runner_return_steps(n);
 }
 
 static bool has_peer_without_votes(const struct node *n)
