@@ -90,7 +90,7 @@ CLOUD_ROWS: list[Workload] = [
     Cloud("cloud-strict", "`cloud-exact` under `strict` (Redis: with WAITAOF 1 1)", cloud("strict")),
     SlowDisk("cloud-strict-slow", "`cloud-strict` on the other nodes, while one syncs in 100 ms", cloud("strict")),
     MixedLevels("cloud-mixed", "`local` clients beside those of `cloud-strict`", cloud("local")),
-    Ledger("cloud-budgets", "reserve and settle on 10,000 budgets, as `cloud-strict`; targets: rate at least 0.75, CPU "
+    Ledger("cloud-budgets", "reserve and settle on 10,000 budgets, as `cloud-strict`; targets: rate at least 1, CPU "
            "at most 0.65", cloud("strict"), budgets=10_000),
     Ledger("cloud-budget-busy", "`cloud-budgets` on one budget", cloud("strict")),
 ]

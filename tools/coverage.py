@@ -71,6 +71,7 @@ PARSERS = {
     "src/keyspace/hyperloglog/redis_format.c": ["hyperloglog"],
     "src/keyspace/receipts/batch.c": ["receipts"],
     "src/node/identity.c": ["recovery"],
+    "src/command/budget/transfer.c": ["transfer"],
     "src/command/budget/words.c": ["budget"],
     "src/command/glob.c": ["glob"],
     "src/command/meter/calendar.c": ["times"],
