@@ -73,9 +73,13 @@ MUST_USE bool keyspace_expire(struct keyspace *k, uint32_t cells_max);
 
 /* After incarnations of the replica were finalized: drops the before-images that are no longer needed. */
 void keyspace_prune_before_images(struct keyspace *k, uint32_t replica);
+struct provenance_pass {
+    bool is_running; /* false: the next call starts a pass */
+    uint32_t stripe, visited;
+};
 /* After an incarnation has started or was finalized: resolves the provenance of all baselines again (baselines.h), and
- * drops what is no longer needed. Retry after ERR_NOMEM. */
-MUST_USE enum err keyspace_resolve_provenance(struct keyspace *k);
+ * drops what is no longer needed. Each call visits up to cells_max counters. Retry after ERR_NOMEM. */
+MUST_USE enum err keyspace_resolve_provenance(struct keyspace *k, struct provenance_pass *pass, uint64_t cells_max);
 /* Whether, since that call, a foreign baseline for an own entry was ignored (baseline_list_ignore_divergent). */
 bool keyspace_ignores_baselines(const struct keyspace *k);
 /* The own history is final up to this seq, although the journal has yet to record that. Peers may already have dropped

@@ -65,7 +65,7 @@ bool view_ignore_divergent(struct keyspace *k, struct counter_view view, uint32_
         if (x && view.entries[i].replica != own)
             has_ignored_baselines |= baseline_list_ignore_divergent(&x->baselines, own, history, published);
     }
-    k->has_provenance |= has_ignored_baselines;
+    keyspace_note_provenance(k, has_ignored_baselines);
     k->has_ignored_baselines |= has_ignored_baselines;
     return has_ignored_baselines;
 }
@@ -89,7 +89,7 @@ enum err stripe_write_provenance(struct keyspace *k, struct stripe *s, uint32_t 
         struct writing w = { .k = k, .s = s, .number = number, .view = edit.view };
         err = list_write_provenance(&w, &x->baselines);
         mem_free(w.found);
-        k->has_provenance |= x->baselines.has_provenance;
+        keyspace_note_provenance(k, x->baselines.has_provenance);
     }
     if (has_ignored_baselines || has_baselines) stripe_end_invisible_edit(s, number);
     return err;
@@ -113,7 +113,7 @@ static bool extras_resolve_provenance(const struct keyspace *k, struct extras *x
 void entry_resolve_provenance(struct keyspace *k, const struct entry *entry)
 {
     static const struct divergence none;
-    if (extras_resolve_provenance(k, entry->extras, &none)) k->has_provenance = true;
+    keyspace_note_provenance(k, extras_resolve_provenance(k, entry->extras, &none));
 }
 
 void stripe_resolve_provenance(struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
@@ -137,7 +137,7 @@ static bool stripe_has_provenance(const struct stripe *s, uint32_t number)
 }
 
 /* Resolving differently may make a TTL apply to the counter. */
-static enum err stripe_resolve_again(struct keyspace *k, struct stripe *s, uint32_t number, bool *ret_has_provenance)
+static enum err stripe_resolve_again(struct keyspace *k, struct stripe *s, uint32_t number)
 {
     static const struct divergence none;
     if (!stripe_has_provenance(s, number)) return ERR_OK;
@@ -149,27 +149,31 @@ static enum err stripe_resolve_again(struct keyspace *k, struct stripe *s, uint3
     stripe_read(k, s, number, by, &reading);
     stripe_resolve_provenance(k, s, number, by, &none);
     stripe_notify_merged(k, s, number, by, &reading, 0);
-    *ret_has_provenance |= stripe_has_provenance(s, number);
+    keyspace_note_provenance(k, stripe_has_provenance(s, number));
     stripe_serialize(s, number);
     return ERR_OK;
 }
 
-enum err keyspace_resolve_provenance(struct keyspace *k)
+enum err keyspace_resolve_provenance(struct keyspace *k, struct provenance_pass *pass, uint64_t cells_max)
 {
     enum err err = ERR_OK;
-    bool has_provenance = false;
-    k->has_ignored_baselines = false;
-    for (uint32_t i = 0; i < k->count && k->has_provenance; i++) {
-        struct stripe *s = &k->stripes[i];
-        uint32_t number = 1;
-        for (bool has_more = true; err == ERR_OK && has_more;) {
-            spinlock_take(&s->lock);
-            for (uint32_t n = 0; n < SLICE_ITEMS && err == ERR_OK && number <= s->cells.used; n++, number++)
-                err = stripe_resolve_again(k, s, number, &has_provenance);
-            has_more = number <= s->cells.used;
-            spinlock_give(&s->lock);
-        }
+    if (!pass->is_running) {
+        *pass = (struct provenance_pass){ .is_running = true };
+        k->has_ignored_baselines = k->keeps_provenance = false;
     }
-    if (err == ERR_OK) k->has_provenance = has_provenance;
-    return err;
+    while (pass->stripe < k->count && k->has_provenance) {
+        if (cells_max == 0 || err != ERR_OK) return err;
+        struct stripe *s = &k->stripes[pass->stripe];
+        spinlock_take(&s->lock);
+        const uint64_t end = lesser(s->cells.used, pass->visited + lesser(cells_max, SLICE_ITEMS));
+        for (; pass->visited < end; pass->visited++, cells_max--) {
+            err = stripe_resolve_again(k, s, pass->visited + 1);
+            if (err != ERR_OK) break;
+        }
+        if (pass->visited >= s->cells.used) *pass = (struct provenance_pass){ true, .stripe = pass->stripe + 1 };
+        spinlock_give(&s->lock);
+    }
+    k->has_provenance = k->keeps_provenance;
+    pass->is_running = false;
+    return ERR_OK;
 }

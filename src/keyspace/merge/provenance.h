@@ -19,4 +19,9 @@ void stripe_resolve_provenance(struct keyspace *k, struct stripe *s, uint32_t nu
                                const struct divergence *divergence);
 void entry_resolve_provenance(struct keyspace *k, const struct entry *entry);
 
+static inline void keyspace_note_provenance(struct keyspace *k, bool is_found)
+{
+    if (is_found) k->has_provenance = k->keeps_provenance = true;
+}
+
 #endif

@@ -37,7 +37,7 @@ static enum err version_add_baseline(const struct reassignment *reassignment, co
     memcpy(versions + 1, p->kept, p->kept_count * sizeof *versions);
     const struct incarnation_history *history = replicas_history(reassignment->k->replicas, reassignment->from);
     const uint32_t provenance_count = baseline_provenance(&item, history, versions, 1 + p->kept_count, items + 1);
-    reassignment->k->has_provenance |= provenance_count > 0;
+    keyspace_note_provenance(reassignment->k, provenance_count > 0);
     return baseline_list_add(baselines, items, 1 + provenance_count);
 }
 

@@ -81,6 +81,7 @@ struct keyspace {
     atomic_bool has_garbage;             /* some GC queue may not be empty */
     atomic_uint growth_hint;    /* a stripe's expected final size, in sixteenths of its current one; 0: unknown */
     bool has_provenance;        /* some baseline may have provenance; only for the node thread */
+    bool keeps_provenance;      /* the same, since the latest provenance_pass began */
     bool has_ignored_baselines; /* see keyspace_ignores_baselines; only for the node thread */
     uint64_t finalizing;        /* see keyspace_expect_finalization; likewise */
     bool has_recovered;         /* only for the node thread */

@@ -2,15 +2,20 @@
 #include "node/replication/history.h"
 
 #include "keyspace/replica.h"
+#include "node/bulk.h"
 #include "node/context.h"
 #include "node/replication/frame_cache.h"
 
 #define RESOLVE_AGAIN_MS 1000u /* it visits all counters, and a new node learns many incarnations */
+#define RESOLVE_SLICES 16u     /* a visit is cheap */
+#define RESOLVE_SLICE_PERIOD_MS 4u
 
 struct history {
     bool has_changed;        /* an incarnation began or was finalized, so baselines may read differently */
     uint64_t resolve_at_ms;  /* the earliest time to evaluate them again */
     uint64_t before_vote_to; /* this node's entries up to here may have been sent before its vote */
+    struct provenance_pass pass;
+    uint64_t slice_at_ms;
 };
 
 /* The history stays unchanged up to `noted` and up to the highest entry held: either side may not know who wrote those,
@@ -63,12 +68,22 @@ void history_finalize(struct node *n, uint32_t replica, uint64_t finalized)
     n->history->has_changed = true;
 }
 
+/* The first pass under a replica ID runs at once, since clients would otherwise read the results of a partial history.
+ * The slices of a later one do not wait for a timed step, which on a busy node mostly meets an undecided strict turn.
+ */
 void history_step(struct node *n)
 {
-    if (!n->history->has_changed || n->now_ms < n->history->resolve_at_ms) return;
-    node_fail(n, keyspace_resolve_provenance(n->keyspace));
-    n->history->has_changed = false;
-    n->history->resolve_at_ms = n->now_ms + RESOLVE_AGAIN_MS;
+    struct history *h = n->history;
+    if (h->pass.is_running) bulk_continue_at(n, h->slice_at_ms);
+    if (h->pass.is_running ? n->now_ms < h->slice_at_ms : !h->has_changed || n->now_ms < h->resolve_at_ms) return;
+    if (!h->pass.is_running) h->has_changed = false;
+    const uint64_t cells = h->resolve_at_ms == 0 ? UINT64_MAX : (uint64_t)RESOLVE_SLICES * n->config.slice_cells;
+    node_fail(n, keyspace_resolve_provenance(n->keyspace, &h->pass, cells));
+    h->slice_at_ms = n->now_ms + RESOLVE_SLICE_PERIOD_MS;
+    if (h->pass.is_running)
+        bulk_continue_at(n, h->slice_at_ms);
+    else
+        h->resolve_at_ms = n->now_ms + RESOLVE_AGAIN_MS;
 }
 
 uint64_t history_version(const struct node *n)
@@ -78,7 +93,7 @@ uint64_t history_version(const struct node *n)
 
 bool history_is_changing(const struct node *n)
 {
-    return n->history->has_changed || n->syncs[n->own].vote.finalized > 0;
+    return n->history->has_changed || n->history->pass.is_running || n->syncs[n->own].vote.finalized > 0;
 }
 
 /* --- Votes --- */

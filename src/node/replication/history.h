@@ -21,7 +21,7 @@ void history_start(struct node *n);
 void history_restart(struct node *n);
 /* Finalizes the incarnations that begin below `finalized`, and frees their before-images. */
 void history_finalize(struct node *n, uint32_t replica, uint64_t finalized);
-/* After a change, evaluates the baselines of all counters again; at most once a second. */
+/* After a change, evaluates the baselines of all counters again, in slices; at most once a second. */
 void history_step(struct node *n);
 /* Changes with each such evaluation. */
 uint64_t history_version(const struct node *n);

@@ -148,6 +148,14 @@ static void test_a_reset_clears_the_observed_writes_whichever_incarnation_is_rea
     buffer_release(&block);
 }
 
+static uint32_t resolve_in_slices(struct fixture *f)
+{
+    struct provenance_pass pass = { 0 };
+    uint32_t slices = 0;
+    for (; slices == 0 || pass.is_running; slices++) assert_ok(keyspace_resolve_provenance(f->keyspace, &pass, 1));
+    return slices;
+}
+
 /* B's disk was rolled back to the middle of incarnation X, so both histories have seq 6. A has observed seq 7 of X,
  * which no node has any more. That alone proves that Y started from an older state, whether Y or A's reset arrives
  * first. Y is reassigned, and X continues on this node too. */
@@ -169,7 +177,7 @@ static void diverge_within_an_incarnation(bool is_reset_first)
     if (is_reset_first) {
         assert_int_equal(replicas_take_divergence(f.replicas, &divergence), REPLICA_NONE);
         assert_ok(incarnations_extend(replicas_history(f.replicas, B), DIVERGENCE + 1, Y));
-        assert_ok(keyspace_resolve_provenance(f.keyspace));
+        resolve_in_slices(&f);
     }
     assert_int_equal(replicas_take_divergence(f.replicas, &divergence), B);
     assert_int_equal(divergence, DIVERGENCE + 1);
@@ -197,10 +205,11 @@ static void unrecorded_incarnations_prove_nothing(void)
     assert_ok(baseline_list_add(&x->baselines, items, 2));
     assert_ok(try_merge(&f, A, "visits", 1, 0, x));
     assert_ok(incarnations_extend(replicas_history(f.replicas, B), DIVERGENCE + 1, 0));
-    assert_ok(keyspace_resolve_provenance(f.keyspace));
+    resolve_in_slices(&f);
     assert_int_equal(replicas_take_divergence(f.replicas, &divergence), REPLICA_NONE);
     assert_ok(incarnations_extend(replicas_history(f.replicas, B), DIVERGENCE + 3, Y));
-    assert_ok(keyspace_resolve_provenance(f.keyspace));
+    for (char name[] = "a"; name[0] <= 'z'; name[0]++) assert_ok(try_merge(&f, A, name, (uint64_t)name[0], 1, NULL));
+    assert_true(resolve_in_slices(&f) > 26); /* one counter in each */
     assert_int_equal(replicas_take_divergence(f.replicas, &divergence), REPLICA_NONE);
     fixture_release(&f);
 }
@@ -383,10 +392,10 @@ static void test_provenance_is_dropped_when_its_incarnation_is_finalized(void **
     receive(&f, X);
     merge_block(&f, &block);
     const uint32_t before = baseline_item_count(&f);
-    assert_ok(keyspace_resolve_provenance(f.keyspace));
+    resolve_in_slices(&f);
     assert_int_equal(baseline_item_count(&f), before);
     incarnations_set_finalized(replicas_history(f.replicas, B), DIVERGENCE + 1);
-    assert_ok(keyspace_resolve_provenance(f.keyspace));
+    resolve_in_slices(&f);
     assert_int_equal(baseline_item_count(&f), before - 1);
     assert_reads(&f, 0);
     buffer_release(&block);
