@@ -105,6 +105,27 @@ def test_a_woken_runner_does_not_run_a_charge_that_was_refused(cluster):
 
 
 @needs_route
+def test_a_stopping_origin_waits_for_a_late_runner(cluster):
+    runner, _, origin = start_three(cluster, "--barrier-timeout-ms", 5000, "--peer-timeout-ms", 60000)
+    api = prepare(RespBudgets(origin))
+    wait_forwarding(origin, runner)
+    recalled = origin.metric(RECALLED)
+    with ThreadPoolExecutor(1) as pool:
+        runner.freeze()
+        reply = pool.submit(CHARGE.send, api)
+        wait_blocked(origin, 1)
+        if origin.metric(RECALLED) > recalled:
+            raise OtherRoute
+        origin.process.signal(signal.SIGTERM)
+        pass_time(2.5)  # a running origin recalls the step after 2 s
+        runner.thaw()
+        error = reply.exception()
+    assert error is None or "shutting down" in str(error)
+    assert counts(runner, Resending(RespBudgets(runner))) == (PREPARED if error else CHARGE.applied_to(PREPARED))
+    assert origin.wait_end(30) == 0
+
+
+@needs_route
 def test_a_runner_with_a_full_disk_fails_no_step(cluster):
     machines, (runner, _, origin) = start_powered(cluster, "--durability", "async")
     api = prepare(RespBudgets(origin))

@@ -7,7 +7,8 @@
 #include "node/strict/turns.h"
 #include "node/strict/voter.h"
 
-#define LATE_PERIODS 2u /* a recall is always safe, and the node's own turn may need most of a second */
+#define LATE_PERIODS 2u             /* a recall is always safe, and the node's own turn may need most of a second */
+#define LATE_PERIODS_UNWRITABLE 15u /* on a node that is stopping or full, a recall ends in UNCONFIRMED */
 #define AVOID_TIMEOUTS 2u
 
 struct open_step {
@@ -222,7 +223,8 @@ void origin_step(struct node *n)
 uint64_t origin_wake_at_ms(const struct node *n)
 {
     if (n->origin->count == 0) return UINT64_MAX;
-    return n->origin->steps[0].shared->submitted_ms + (uint64_t)LATE_PERIODS * n->config.barrier_period_ms;
+    const uint64_t periods = keyspace_writes_refused(n->keyspace) == ERR_OK ? LATE_PERIODS : LATE_PERIODS_UNWRITABLE;
+    return n->origin->steps[0].shared->submitted_ms + periods * n->config.barrier_period_ms;
 }
 
 struct peer_link *origin_awaited_link(const struct node *n)
