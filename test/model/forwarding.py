@@ -4,7 +4,7 @@
 
 Clients charge, top up and read one balance on three nodes. A refused charge leaves no receipt, so a late copy of it can
 succeed after a top-up. A Paxos value is the list of all executions so far. There is no lock, any node may be a runner,
-and a probe is atomic (strict.py has its phases). Links keep their order, but stall, and close at one end first.
+and a probe with phase 1 is atomic (see strict.py). Links keep their order, but stall, and close at one end first.
 
 Only the order of two links' steps within one turn rests on timers. So even seeds have no timers, and a turn there runs
 the steps of one link. Odd seeds assume that UNCONFIRMED comes at least a timeout after the last permit. The server does
@@ -20,10 +20,11 @@ MAJORITY = 2
 TIMEOUTS = (15, 60, 300)  # in events
 CHARGE, READ, TOP_UP = -1, 0, 1
 # Each with a seed that it fails.
-MUTATIONS = {"no_fence": 0, "ballot_fence": 244, "permits_two_turns": 244, "permits_recalled_steps": 0,
-             "own_clients_first": 0, "runner_never_idles": 31, "unconfirmed_at_once": 69, "noreplicas_after_recall": 0,
-             "returns_failed_turn": 4, "keeps_returned_step": 0, "result_before_chosen": 276,
-             "answers_without_writes": 8, "skips_earlier_writes": 4, "recall_drops_id": 76}
+MUTATIONS = {"no_fence": 0, "ballot_fence": 205, "permits_two_turns": 660, "permit_survives_reads": 877,
+             "permits_recalled_steps": 68, "own_clients_first": 58, "runner_never_idles": 31,
+             "unconfirmed_at_once": 827, "noreplicas_after_recall": 0, "returns_failed_turn": 10,
+             "keeps_returned_step": 0, "result_before_chosen": 30, "answers_without_writes": 5,
+             "skips_earlier_writes": 5, "recall_drops_id": 8}
 
 
 class Number(NamedTuple):
@@ -100,6 +101,7 @@ class Node:
     writes: list[int] = field(default_factory=lambda: [0] * NODES)  # merged from each node, at lower levels
     waiting: list[Request] = field(default_factory=list)
     turn: Turn | None = None
+    probes: list[Number] = field(default_factory=list)  # its own, without phase 1
     own_step_at: int = -max(TIMEOUTS)
 
 
@@ -218,7 +220,10 @@ class World:
             return False
         weaker = {"no_fence": True, "ballot_fence": number.ballot == link.after.ballot,
                   "permits_two_turns": number == link.after.next().next()}
-        return number == link.after.next() or weaker.get(self.mutation, False)
+        permitted = link.after.next()
+        while permitted in node.probes:
+            permitted = permitted.next()
+        return number == permitted or weaker.get(self.mutation, False)
 
     def execute(self, node: Node, turn: Turn, link: Link | None, request: Request) -> None:
         if node.writes[request.origin] < request.earlier_writes:
@@ -239,6 +244,10 @@ class World:
             return
         if node.turn or not node.right:
             return
+        if self.random.random() < 0.2:
+            node.probes.append(node.right)
+            self.propose(node, Turn(node.right, node.log))
+            return
         forwarded: list[tuple[Link | None, Request]] = []
         for link in self.random.sample(self.links, len(self.links)):
             if link.runner == node.index and self.is_permitted(node, link, node.right):
@@ -255,7 +264,13 @@ class World:
             self.execute(node, turn, source, request)
         if own:
             node.own_step_at = self.time
-        node.turn, node.right, node.waiting = turn, None, []
+        if self.mutation == "permit_survives_reads" and not any(run.has_effect for _, run in turn.executions):
+            node.probes.append(turn.number)
+        node.waiting = []
+        self.propose(node, turn)
+
+    def propose(self, node: Node, turn: Turn) -> None:
+        node.turn, node.right = turn, None
         self.see(node, turn.number)
         self.proposals += [(voter, turn) for voter in self.nodes if self.random.random() < 0.95]
 
