@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Mutants of budgets (docs/reference/budgets.md). mutant_list.py describes the fields."""
 from mutant_list import Mutant
+from mutant_list_forwarding import FORWARDING_MUTANTS
 
 CARRIED = "src/command/budget/carried.c"
 CARRIED_HOLDS = "src/command/budget/carried_holds.c"
@@ -99,4 +100,4 @@ PERIOD_ENDS = tuple(Mutant(*fields, scenario="SIM-90c") for fields in (
      "    if (t->credits.carried.held != held) recount_holds(t);\n", ""),
 ))
 
-BUDGET_MUTANTS = ORDERED + MINORITY + PERIOD_ENDS
+BUDGET_MUTANTS = ORDERED + MINORITY + PERIOD_ENDS + FORWARDING_MUTANTS

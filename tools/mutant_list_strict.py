@@ -260,5 +260,24 @@ UNDONE_EFFECTS = tuple(Mutant(*fields, scenario="SIM-43q") for fields in (
      "    return repairs_write_deferred(k);\n", "    repairs_release(k);\n    return ERR_OK;\n"),
 ))
 
+COMPLETE_QUERIES = tuple(Mutant(*fields, scenario="SIM-43w") for fields in (
+    ("poll_skips_open_turn", "a complete query waits for a turn that is being voted on",
+     "src/node/replication/barrier.c", "        in->awaits_proposal = keyspace_is_proposing(n->keyspace);\n", ""),
+    ("poll_skips_orphan", "... and for one whose proposer has gone", "src/node/meters/full_poll.c",
+     " && !announcer_has_seen_orphan(n, p->started_ms)", ""),
+))
+
+DEFERRED_SYNC = tuple(Mutant(*fields, scenario="SIM-43x") for fields in (
+    ("read_precedes_recovery", "after a restart, reads wait for the probe that recovers acknowledged writes",
+     "src/node/replication/catch_up.c", " || atomic_load(&c->status.awaits_probe);", ";"),
+    ("exact_precedes_recovery", "... also those of the level exact", "src/command/admission.c",
+     " && atomic_load(&service->waits->options.admission.catch_up->awaits_probe);", " && r->writes;"),
+    ("recovery_ignores_peers", "... also if only a peer has those writes", "src/node/strict/turns.c",
+     "l->votes.report.flags & REPORT_ORPHAN &&", "n->stopping &&"),
+    ("wait_keeps_sync_deferred", "a client that waits for a strict write's sync ends its deferral",
+     "src/node/replication/acks.c", "if (n->config.durability_sync) staging_expedite(n, n->commits.published);", ""),
+))
+
 STRICT_MUTANTS = (SAFETY + PROPOSALS + FAILED_TURNS + SICK_MEMBERS + LOST_COPY + TAKEOVERS + RACES + JOINS +
-                  MEMBERS + MACHINES + NEW_VOTERS + VOTERS + IDENTITY + PARTIAL_DELTA + UNDONE_VALUES + UNDONE_EFFECTS)
+                  MEMBERS + MACHINES + NEW_VOTERS + VOTERS + IDENTITY + PARTIAL_DELTA + UNDONE_VALUES + UNDONE_EFFECTS +
+                  COMPLETE_QUERIES + DEFERRED_SYNC)

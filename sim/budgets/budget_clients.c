@@ -386,6 +386,9 @@ static void answer(struct budget_clients *c, struct budget_client *client, enum 
 {
     const enum forward_state state = client->session.context.forward.state;
     sim_trace(c->sim, client->session.node, "budget reply: kind, attempt", reply, client->attempt);
+    if (c->attempts.items[client->attempt].copy > 0 && (reply == REPLY_NOREPLICAS || state == FORWARD_RETURNED))
+        oracle_fail(c->sim, client->session.node, "FORWARD_REFUSED",
+                    "attempt %u has run, but its origin rules that out", client->attempt);
     attempts_answer(&c->attempts, client->attempt, reply);
     observe(c, client, &reply);
     if (reply == REPLY_ACKNOWLEDGED) {
@@ -405,6 +408,18 @@ static void await_dispatch(struct budget_client *client)
     client->stage = CLIENT_WAITING;
 }
 
+static enum step_outcome run_here(const struct budget_clients *c, struct budget_client *client, char **ret_reply)
+{
+    struct command_context *context = &client->session.context;
+    struct keyspace *k = context->service->keyspace;
+    const enum err refusal = keyspace_writes_refused(k);
+    if (context->forward.state == FORWARD_UNKNOWN && occurs(c->sim, c->habits.full_one_in))
+        keyspace_refuse_writes(k, ERR_FULL);
+    const enum step_outcome outcome = budget_step_dispatch(context, &client->step, ret_reply);
+    keyspace_refuse_writes(k, refusal);
+    return outcome;
+}
+
 /* A step waits while its node's clock is behind that of an earlier step, since the reference leaves that case open. */
 static void execute(struct budget_clients *c, uint32_t node, struct budget_client *client)
 {
@@ -415,7 +430,7 @@ static void execute(struct budget_clients *c, uint32_t node, struct budget_clien
     if ((has_time && now_ms < c->latest_ms) || gate_is_closed(keyspace_merge_gate(session->service.keyspace))) return;
     const bool gives_up = !has_time || !is_defined(c, step, now_ms);
     char *reply = NULL;
-    const enum step_outcome outcome = gives_up ? STEP_REFUSED : budget_step_dispatch(&session->context, step, &reply);
+    const enum step_outcome outcome = gives_up ? STEP_REFUSED : run_here(c, client, &reply);
     client->stage = CLIENT_HELD;
     if (gives_up)
         end_step(c, client);
@@ -438,6 +453,7 @@ static void forward(struct budget_clients *c, struct budget_client *client)
     if (budget_step_dispatch(context, &client->step, &error) == STEP_BLOCKED) {
         sim_trace(c->sim, client->session.node, "budget step forwarded: attempt, mark", client->attempt, client->mark);
         buffer_u32(&context->forward.step->request, client->attempt);
+        context->forward.step->submitted_ms += c->habits.recall_delay_ms;
         await_dispatch(client);
     } else {
         REQUIRE(client->step.limit_flaw || client->step.meter_flaw);

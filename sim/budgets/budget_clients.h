@@ -21,10 +21,12 @@ struct budget_clients;
 /* They are drawn at first, and a scenario may change them. Odds of 0 mean never. */
 struct budget_habits {
     uint32_t think_ms_max;
-    uint32_t older_nodes;   /* a bit for each node that neither forwards steps nor offers to run them */
-    uint32_t mark_one_in;   /* a write of a lower level comes just before a step */
-    uint32_t return_one_in; /* a runner has no time left for a step */
-    bool only_charges;      /* which are valid and succeed */
+    uint32_t older_nodes;     /* a bit for each node that neither forwards steps nor offers to run them */
+    uint32_t mark_one_in;     /* a write of a lower level comes just before a step */
+    uint32_t return_one_in;   /* a runner has no time left for a step */
+    uint32_t full_one_in;     /* an origin's disk is full just as it runs a recalled step */
+    uint32_t recall_delay_ms; /* an origin waits this much longer for a result */
+    bool only_charges;        /* which are valid and succeed */
 };
 
 /* `has_minority`: they also send the steps of minority.h. `has_written` is called when a step has run, before its node

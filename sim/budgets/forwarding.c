@@ -9,10 +9,13 @@
 
 #define SYNC_MS 12u /* long enough to tell one from two, beside the network */
 #define SLOW_SYNC_MS_MIN 80u
+#define SLOW_WRITE_MS 10u
+#define SLOW_LINK_MS 20u
+#define SPARSE_THINK_MS 120u /* so that a turn mostly has no successor */
 #define SETTLING_MS 1000u
 #define MEASURED_MS 1500u
 #define RECOVERY_MS 90000u /* a node that has used up its replica IDs waits for a minute */
-#define FAULTS_MIN 8u
+#define FAULTS_MIN 6u
 #define FAULTS_MAX 200u
 
 struct forwarding {
@@ -25,7 +28,7 @@ struct forwarding {
 
 static void start(struct forwarding *f, struct sim_options options, struct tally *tally)
 {
-    options.nodes = options.seed % 3 == 0 ? 5 : 3;
+    if (options.nodes == 0) options.nodes = options.seed % 3 == 0 ? 5 : 3;
     options.unchecked = options.has_gc = true;
     options.seeds = 2;
     options.backoff_ms_max = 1000;
@@ -38,13 +41,18 @@ static void start(struct forwarding *f, struct sim_options options, struct tally
 }
 
 /* `nodes` has a bit for each. */
+static uint64_t count(const struct sim *s, uint32_t nodes, enum stats_item item)
+{
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        if (nodes >> i & 1) sum += stats_get(&sim_machine(s, i)->stats, item);
+    }
+    return sum;
+}
+
 static uint64_t count_turns(const struct sim *s, uint32_t nodes)
 {
-    uint64_t turns = 0;
-    for (uint32_t i = 0; i < s->options.nodes; i++) {
-        if (nodes >> i & 1) turns += stats_get(&sim_machine(s, i)->stats, STAT_strict_turns);
-    }
-    return turns;
+    return count(s, nodes, STAT_strict_turns);
 }
 
 /* Serves until several more forwarded steps have been acknowledged, and returns the node with the most turns. */
@@ -71,6 +79,13 @@ static uint32_t draw_other(struct sim *s, uint32_t node)
     return (node + 1 + sim_random(s, s->options.nodes - 2)) % s->options.nodes;
 }
 
+static void delay(struct sim *s, uint32_t from, uint32_t to, uint32_t by_ms, uint32_t for_ms)
+{
+    struct path *path = network_path(s, from, to);
+    path->slow_ms = by_ms;
+    path->slow_until_ms = s->now_ms + for_ms;
+}
+
 /* --- Costs --- */
 
 static void measure(struct strict_clients *c, uint32_t node, uint64_t sent_ms, const enum strict_reply *reply)
@@ -82,11 +97,12 @@ static void measure(struct strict_clients *c, uint32_t node, uint64_t sent_ms, c
     latency->total_ms += c->sim->now_ms - sent_ms;
 }
 
-/* The journal stays in one segment, since a runner declines steps while it starts the next. */
-static void start_measured(struct forwarding *f, uint64_t seed, struct tally *tally)
+/* The journal stays in one segment, since a runner declines steps while it starts the next. With `nodes` 0, the seed
+ * decides their number. */
+static void start_measured(struct forwarding *f, uint64_t seed, uint32_t nodes, struct tally *tally)
 {
     const struct sim_options options = {
-        .seed = seed, .latency_ms_max = 1, .sync_ms_max = 1, .segment_bytes = 4u << 20, .relays = true
+        .seed = seed, .nodes = nodes, .latency_ms_max = 1, .sync_ms_max = 1, .segment_bytes = 4u << 20
     };
     start(f, options, tally);
     *f->habits = (struct budget_habits){ .think_ms_max = SYNC_MS, .only_charges = true };
@@ -121,24 +137,81 @@ static uint32_t expect_one_runner(struct forwarding *f)
 static void run_busy_nodes(uint64_t seed, struct tally *tally)
 {
     struct forwarding f = { 0 };
-    start_measured(&f, seed, tally);
-    for (uint32_t i = 0; i < f.cluster.sim->options.nodes; i++) sim_slow_disk(f.cluster.sim, i, SYNC_MS);
+    start_measured(&f, seed, 0, tally);
+    struct sim *s = f.cluster.sim;
+    const uint32_t nodes = s->options.nodes;
+    for (uint32_t i = 0; i < nodes; i++) sim_slow_disk(s, i, SYNC_MS);
     const uint32_t runner = expect_one_runner(&f);
+    for (uint32_t i = 1; i <= nodes / 2; i++) sim_slow_disk(s, (runner + i) % nodes, SLOW_SYNC_MS_MIN);
+    scenario_expect(s, expect_one_runner(&f) == runner, "the runner goes on when each turn needs its own disk");
+    for (uint32_t i = 0; i < nodes; i++) sim_slow_disk(s, i, SYNC_MS);
     f.cluster.clients.idle_nodes = 1u << runner;
-    scenario_expect(f.cluster.sim, expect_one_runner(&f) != runner, "a node without clients stops running steps");
+    scenario_expect(s, expect_one_runner(&f) != runner, "a node without clients stops running steps");
     availability_finish(&f.cluster);
 }
 
 static void run_slow_disk(uint64_t seed, struct tally *tally, bool is_runner)
 {
     struct forwarding f = { 0 };
-    start_measured(&f, seed, tally);
+    start_measured(&f, seed, 0, tally);
     struct sim *s = f.cluster.sim;
     f.habits->mark_one_in = 2 * sim_random(s, 1);
     const uint32_t runner = await_runner(&f.cluster), node = is_runner ? runner : draw_other(s, runner);
+    if (!is_runner && sim_random(s, 1) == 0) f.habits->think_ms_max = SPARSE_THINK_MS;
     sim_slow_disk(s, node, SLOW_SYNC_MS_MIN << sim_random(s, 2));
-    expect_latency(&f, is_runner ? ~(1u << node) : UINT32_MAX, SLOW_SYNC_MS_MIN / 4,
+    expect_latency(&f, is_runner ? ~(1u << node) : UINT32_MAX, SLOW_SYNC_MS_MIN / 8,
                    "a slow disk delays no forwarded step");
+    availability_finish(&f.cluster);
+}
+
+static void run_slow_writes(uint64_t seed, struct tally *tally)
+{
+    struct forwarding f = { 0 };
+    start_measured(&f, seed, 0, tally);
+    struct sim *s = f.cluster.sim;
+    const uint32_t runner = await_runner(&f.cluster);
+    sim_machine(s, runner)->extra_write_ms = SLOW_WRITE_MS;
+    availability_serve(&f.cluster, SETTLING_MS);
+    const uint64_t served = count(s, 1u << runner, STAT_steps_served);
+    availability_serve(&f.cluster, MEASURED_MS);
+    scenario_expect(s, count(s, 1u << runner, STAT_steps_served) == served,
+                    "a node that writes slowly runs no peer's steps");
+    availability_finish(&f.cluster);
+}
+
+static void run_slow_link(uint64_t seed, struct tally *tally)
+{
+    struct forwarding f = { 0 };
+    start_measured(&f, seed, 0, tally);
+    struct sim *s = f.cluster.sim;
+    f.cluster.clients.idle_nodes = ~3u;
+    (void)await_runner(&f.cluster);
+    delay(s, 0, 1, SLOW_LINK_MS, UINT32_MAX);
+    availability_serve(&f.cluster, 2 * SETTLING_MS);
+    const uint64_t recalled = count(s, UINT32_MAX, STAT_steps_recalled),
+                   served = count(s, UINT32_MAX, STAT_steps_served);
+    availability_serve(&f.cluster, MEASURED_MS);
+    scenario_expect(
+        s, count(s, UINT32_MAX, STAT_steps_recalled) == recalled && count(s, UINT32_MAX, STAT_steps_served) == served,
+        "no step is forwarded over a slow link");
+    availability_finish(&f.cluster);
+}
+
+/* A probe then precedes each turn, and ends before the distant origin can renew its permit. */
+static void run_with_member_down(uint64_t seed, struct tally *tally)
+{
+    struct forwarding f = { 0 };
+    start_measured(&f, seed, 5, tally);
+    struct sim *s = f.cluster.sim;
+    const uint32_t origin = 3;
+    for (uint32_t i = 0; i < origin; i++) delay(s, origin, i, SLOW_LINK_MS / 2, UINT32_MAX);
+    sim_kill(s, origin + 1);
+    sim_run_ms(s, 2 * SETTLING_MS);
+    f.cluster.clients.idle_nodes = ~(1u | 1u << origin);
+    f.habits->think_ms_max = SPARSE_THINK_MS;
+    availability_serve(&f.cluster, 4 * MEASURED_MS);
+    scenario_expect(s, count(s, 1u << origin, STAT_steps_forwarded) > 4 * count(s, 1u << origin, STAT_steps_recalled),
+                    "a distant node forwards steps while a member is down");
     availability_finish(&f.cluster);
 }
 
@@ -147,20 +220,16 @@ void scenario_forwarding_costs(uint64_t seed, struct tally *tally)
     run_busy_nodes(seed, tally);
     run_slow_disk(seed, tally, true);
     run_slow_disk(seed, tally, false);
+    run_slow_writes(seed, tally);
+    run_slow_link(seed, tally);
+    run_with_member_down(seed, tally);
 }
 
 /* --- Faults --- */
 
-static void delay(struct sim *s, uint32_t from, uint32_t to, uint32_t ms)
-{
-    struct path *path = network_path(s, from, to);
-    path->slow_ms = ms;
-    path->slow_until_ms = s->now_ms + ms;
-}
-
 static void delay_link(struct availability *a, uint32_t node, uint32_t ms)
 {
-    delay(a->sim, node, draw_other(a->sim, node), ms);
+    delay(a->sim, node, draw_other(a->sim, node), ms, ms);
     availability_serve(a, ms);
 }
 
@@ -168,7 +237,7 @@ static void delay_link(struct availability *a, uint32_t node, uint32_t ms)
 static void delay_origin(struct availability *a, uint32_t origin, uint32_t ms)
 {
     for (uint32_t peer = 0; peer < a->sim->options.nodes; peer++) {
-        if (peer != origin) delay(a->sim, origin, peer, ms);
+        if (peer != origin) delay(a->sim, origin, peer, ms, ms);
     }
     availability_serve(a, ms);
 }
@@ -215,7 +284,14 @@ static void cut_all_power(struct availability *a, uint32_t node, uint32_t ms)
     sim_start(s, node);
 }
 
-/* It comes just after the acknowledgement of a forwarded step. */
+static void await_copy(struct availability *a)
+{
+    const uint64_t served = count(a->sim, UINT32_MAX, STAT_steps_served);
+    for (uint32_t i = 0; i < WAIT_MS_MAX && count(a->sim, UINT32_MAX, STAT_steps_served) == served; i++)
+        availability_serve(a, 1);
+}
+
+/* It comes just after a forwarded step has run, or has been acknowledged. */
 static void inject_fault(struct availability *a)
 {
     static void (*const faults[])(struct availability *, uint32_t node, uint32_t ms) = {
@@ -223,9 +299,35 @@ static void inject_fault(struct availability *a)
     };
     struct sim *s = a->sim;
     const uint32_t kind = sim_random(s, sizeof faults / sizeof *faults - 1), ms = 50 + sim_random(s, 1500);
-    const uint32_t runner = await_runner(a), node = sim_random(s, 2) == 0 ? runner : draw_other(s, runner);
+    const uint32_t runner = await_runner(a), node = sim_random(s, 1) == 0 ? runner : draw_other(s, runner);
+    if (faults[kind] != cut_all_power && sim_random(s, 3) > 0) await_copy(a);
     sim_trace(s, node, "fault: kind, length", kind, ms);
     faults[kind](a, node, ms);
+}
+
+/* The origins wait for so long that they hear of the failure. */
+static void fail_turn(struct forwarding *f)
+{
+    f->habits->recall_delay_ms = WAIT_MS_MAX;
+    const uint32_t runner = await_runner(&f->cluster);
+    await_copy(&f->cluster);
+    deafen(&f->cluster, runner, WAIT_MS_MAX);
+}
+
+/* Copies that an origin has recalled and answered arrive together with the permit for its next step. */
+static void hold_copies(struct forwarding *f)
+{
+    struct availability *a = &f->cluster;
+    f->habits->recall_delay_ms = 0;
+    const uint32_t runner = await_runner(a), origin = draw_other(a->sim, runner);
+    const struct forward_gate *gate = &node_strict_gate(sim_node(a->sim, origin))->forwarding;
+    for (uint32_t peer = 0; peer < a->sim->options.nodes; peer++) {
+        if (peer != origin) sim_partition_one_way(a->sim, origin, peer);
+    }
+    availability_serve(a, WAIT_MS_MAX);
+    for (uint32_t i = 0; i < WAIT_MS_MAX && atomic_load(&gate->submitted) == atomic_load(&gate->ended); i++)
+        availability_serve(a, 1);
+    sim_heal_all(a->sim);
 }
 
 static bool has_all_outcomes(const struct tally *now, const struct tally *before)
@@ -245,9 +347,16 @@ void scenario_forwarding_faults(uint64_t seed, struct tally *tally)
     a->clients.observe = NULL;
     f.habits->mark_one_in = 2u << sim_random(a->sim, 3);
     f.habits->return_one_in = 32;
+    f.habits->full_one_in = 4;
+    hold_copies(&f);
+    fail_turn(&f);
     for (uint32_t i = 0; i < FAULTS_MIN || !has_all_outcomes(tally, &before); i++) {
         scenario_expect(a->sim, i < FAULTS_MAX, "steps are returned, recalled and left unconfirmed");
-        inject_fault(a);
+        f.habits->recall_delay_ms = sim_random(a->sim, 1) == 0 ? WAIT_MS_MAX : 0;
+        if (i < FAULTS_MIN)
+            inject_fault(a);
+        else
+            hold_copies(&f);
     }
     (void)await_runner(a);
     availability_finish(a);

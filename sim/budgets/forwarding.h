@@ -5,7 +5,8 @@
 
 #include "sim/report.h"
 
-/* Busy nodes settle on one runner, a turn takes one sync, and a slow disk delays no other node's clients. */
+/* Busy nodes settle on one runner, a turn takes one sync, and a slow disk delays no other node's clients.
+ * A runner with slow writes or behind a slow link is avoided. */
 void scenario_forwarding_costs(uint64_t seed, struct tally *tally);
 /* Late and lost messages, crashes and power losses in quick succession, while steps are being forwarded. */
 void scenario_forwarding_faults(uint64_t seed, struct tally *tally);

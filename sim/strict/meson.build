@@ -3,6 +3,7 @@ sim_sources += files(
   'admission.c',
   'availability.c',
   'complete_queries.c',
+  'deferred_sync.c',
   'failed_turns.c',
   'identity.c',
   'increments.c',

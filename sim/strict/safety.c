@@ -213,7 +213,16 @@ static bool is_healed(const struct safety *safety, uint32_t node)
     return is_east(safety, node) && sim_is_up(s, node) && !sim_machine(s, node)->is_excluded;
 }
 
-/* A majority of the voters with their disks, or all of them. */
+static bool are_all_healed(const struct sim *s)
+{
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        if (sim_machine(s, i)->is_excluded) return false;
+    }
+    return true;
+}
+
+/* A majority of the voters with their disks, or all of them. If none has its disk, they also need their configured
+ * peers in other regions (node/strict/founding.h). */
 static bool has_quorum(const struct safety *safety, const struct configuration *c)
 {
     uint32_t intact = 0, present = 0;
@@ -222,6 +231,7 @@ static bool has_quorum(const struct safety *safety, const struct configuration *
         intact += n && is_intact_voter(n, c);
         present += n && configuration_find(c, electorate_own_seat(n).name_hash) != SEAT_NONE;
     }
+    if (c->count > 0 && intact == 0 && !are_all_healed(safety->clients.sim)) return false;
     return 2 * intact > c->count || present == c->count;
 }
 
@@ -238,14 +248,6 @@ static uint32_t find_serving(const struct safety *safety)
         serving |= 1u << i;
     }
     return s->is_unresolvable ? 0 : serving;
-}
-
-static bool are_all_healed(const struct sim *s)
-{
-    for (uint32_t i = 0; i < s->options.nodes; i++) {
-        if (sim_machine(s, i)->is_excluded) return false;
-    }
-    return true;
 }
 
 static void check_recovery(struct run *r)

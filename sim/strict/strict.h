@@ -60,6 +60,8 @@ void scenario_strict_admission(uint64_t seed, struct tally *tally);
 void scenario_strict_undo(uint64_t seed, struct tally *tally);
 /* A complete query of meters covers a turn that has run, but is still being voted on or has lost its proposer. */
 void scenario_strict_complete_queries(uint64_t seed, struct tally *tally);
+/* All nodes lose power just after a reply. Once a majority is back, reads of every level see the write. */
+void scenario_strict_deferred_sync(uint64_t seed, struct tally *tally);
 
 /* Whether the random ones follow the seed's ordinary run. */
 static inline bool strict_has_seed(uint64_t seed)

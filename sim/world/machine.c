@@ -204,7 +204,7 @@ static void schedule_write(struct sim *s, uint32_t node)
     struct machine *m = sim_machine(s, node);
     if (m->write_scheduled) return;
     m->write_scheduled = true;
-    schedule_for(s, node, SIM_TASK_WRITE, sim_random(s, s->options.write_ms_max));
+    schedule_for(s, node, SIM_TASK_WRITE, sim_random(s, s->options.write_ms_max) + m->extra_write_ms);
 }
 
 void machine_job(struct sim *s, uint32_t node, struct action *action)

@@ -64,6 +64,7 @@ struct machine {
     uint64_t marked_boot_id;        /* of the last boot marker that may be in its journal; 0: none */
     bool has_marked;                /* the running process wrote it, and not an earlier one */
     uint32_t extra_sync_ms;         /* of a slow disk */
+    uint32_t extra_write_ms;        /* likewise */
     uint32_t pause_ms;              /* how long a task that syncs blocks the journal (node/journal_pause.h) */
     uint64_t pause_ends_ms;         /* of the task that is running; 0: none is */
     bool is_file_copy;              /* its next start recognizes the directory as a copy */

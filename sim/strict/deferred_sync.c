@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A strict reply precedes the sync of the commit that publishes its turn, so only acceptors have the write on disk. */
+#include "sim/strict/strict.h"
+
+#include "sim/scenarios/scenario_common.h"
+#include "sim/strict/increments.h"
+#include "sim/world/world.h"
+
+#define NODES 3u
+
+/* The node `absent` stays down, unless that is NODES. The reader's node starts last, so that it finds a majority. */
+static void run_power_loss(uint64_t seed, struct tally *tally, enum consistency level, uint32_t absent)
+{
+    struct strict_clients c;
+    struct sim_session reader = { 0 };
+    increments_start(&c, (struct sim_options){ .seed = seed, .nodes = NODES, .sync_ms_max = 8 + level + absent },
+                     tally);
+    struct sim *s = c.sim;
+    const uint32_t node = (absent + 1 + sim_random(s, absent == NODES ? 2 : 1)) % NODES;
+    increments_add(&c, PROPOSER);
+    for (uint32_t i = 0; i < NODES; i++) sim_power_cut(s, i);
+    for (uint32_t i = 0; i < NODES; i++) {
+        if (i != absent && i != node) sim_start(s, i);
+    }
+    sim_run_ms(s, sim_random(s, 1) * sim_random(s, 50));
+ sim_start(s, node);
+    sim_trace(s, node, "read: level, absent", level, absent);
+    increments_admit_session(&c, &reader, node, level);
+    scenario_expect(s, sim_value(s, node, INCREMENTS_KEY) == 2, "the first read sees the acknowledged write");
+    sim_session_end_feed(&reader);
+    sim_session_close(&reader);
+    increments_finish(&c);
+}
+
+static void run_wait(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients c;
+    increments_start(&c, (struct sim_options){ .seed = seed, .sync_ms_max = 1 }, tally);
+    struct sim *s = c.sim;
+    const struct machine *m = sim_machine(s, PROPOSER);
+    const uint64_t written = m->written;
+    const struct ack_wanted wanted = { .commit = c.clients[2 * PROPOSER].session.context.wait_commit, .local = true };
+    sim_event(s, PROPOSER, &(struct event){ .kind = EVENT_ACK, .as.ack.wanted = wanted });
+    sim_run_ms(s, 2 * s->options.sync_ms_max);
+    scenario_expect(s, m->synced >= written, "a client that waits for the disk ends the deferral");
+    increments_finish(&c);
+}
+
+void scenario_strict_deferred_sync(uint64_t seed, struct tally *tally)
+{
+    run_wait(seed, tally);
+    for (enum consistency level = CONSISTENCY_LOCAL; level < CONSISTENCY_STRICT; level++) {
+        for (uint32_t absent = 0; absent <= NODES; absent++) run_power_loss(seed, tally, level, absent);
+    }
+}
