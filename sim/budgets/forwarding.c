@@ -349,6 +349,7 @@ void scenario_forwarding_faults(uint64_t seed, struct tally *tally)
     f.habits->return_one_in = 32;
     f.habits->full_one_in = 4;
     hold_copies(&f);
+    delay_origin(a, draw_other(a->sim, await_runner(a)), WAIT_MS_MAX);
     fail_turn(&f);
     for (uint32_t i = 0; i < FAULTS_MIN || !has_all_outcomes(tally, &before); i++) {
         scenario_expect(a->sim, i < FAULTS_MAX, "steps are returned, recalled and left unconfirmed");
