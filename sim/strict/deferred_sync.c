@@ -23,7 +23,7 @@ static void run_power_loss(uint64_t seed, struct tally *tally, enum consistency 
         if (i != absent && i != node) sim_start(s, i);
     }
     sim_run_ms(s, sim_random(s, 1) * sim_random(s, 50));
- sim_start(s, node);
+    sim_start(s, node);
     sim_trace(s, node, "read: level, absent", level, absent);
     increments_admit_session(&c, &reader, node, level);
     scenario_expect(s, sim_value(s, node, INCREMENTS_KEY) == 2, "the first read sees the acknowledged write");
