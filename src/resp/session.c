@@ -176,14 +176,13 @@ static const struct command *command_resolve(struct resp_session *s, const struc
         parent = c;
         c = command_find_child(parent, request_arg(q, 1));
     }
+    if (command_has_forwarded(&s->context)) return c; /* it has passed the checks below, and may have run */
     if (!c && parent)
         reply_unknown_child(s, q);
     else if (!c)
         reply_unknown(s, q);
     else if (!command_takes(c, q->argc))
         reply_arity(s, parent, c);
-    else if (command_has_forwarded(&s->context)) /* it has passed the checks below, and may have run */
-        return c;
     else if ((s->service->resp->access && !login_permits(s, q, parent, c)) ||
              (s->service->shard_table && redirect_refuses_keys(s, q, c)) ||
              (s->redirect.view && redirect_refuses(s, q, c)))
