@@ -93,7 +93,10 @@ static void run_abandoned(uint64_t seed, struct tally *tally, enum proposer_faul
                      tally);
     struct sim *s = c.sim;
     if (fault == PROPOSER_SNAPSHOTS) write_usage(s, PROPOSER, 30000);
-    if (fault == PROPOSER_LOSES_POWER) sim_slow_disk(s, PROPOSER, SLOW_SYNC_MS);
+    if (fault == PROPOSER_LOSES_POWER) {
+        sim_run_ms(s, 20); /* the first write's commit is synced, since no peer could restore it (SIM-43x) */
+        sim_slow_disk(s, PROPOSER, SLOW_SYNC_MS);
+    }
     const struct strict_client *client = propose_to_one(&c, true);
     const uint64_t began_ms = s->now_ms;
     const struct id128 proposed_as = own_id(sim_node(s, PROPOSER));
