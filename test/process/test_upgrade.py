@@ -20,6 +20,7 @@ from waiting import eventually
 # A busy machine must not look like a failure, after which `fresh` and `exact` promise less.
 TIMEOUTS = "--barrier-timeout-ms", 10_000, "--peer-timeout-ms", 20_000, "--backoff-min-ms", 50, "--backoff-max-ms", 400
 REGION_SIZE = 3
+RESTART_S = 60  # for each stage of a restart, which shares the CPU with up to 11 other nodes and their clients
 PREVIOUS = listed_versions()[-1][0]
 
 
@@ -100,10 +101,10 @@ def load(workloads):
 def restart(node, balancers, plan):
     for balancer in balancers:
         balancer.remove(node)
-    node.stop()
+    node.stop(within=RESTART_S)
     node.program = QUIPU
-    node.start()
-    eventually(lambda: node.http.get(plan.probe).status == 200, 20, f"{node.id} passes {plan.probe}")
+    node.start(within=RESTART_S)
+    eventually(lambda: node.http.get(plan.probe).status == 200, RESTART_S, f"{node.id} passes {plan.probe}")
     for balancer in balancers:
         balancer.add(node)
 
