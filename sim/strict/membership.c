@@ -221,7 +221,7 @@ enum membership_case {
     CASE_KINDS
 };
 
-/* The third address never answers. */
+/* The third machine may have run alone with the same budgets, so the first two have to wait for it. */
 static void grow(struct availability *a)
 {
     struct sim *s = a->sim;
@@ -230,7 +230,14 @@ static void grow(struct availability *a)
     s->options.no_seeds = false;
     s->options.seeds = 3;
     sim_start(s, 0);
+    const uint64_t restarted_ms = s->now_ms;
+    availability_excuse(a, 0, 2 * CATCH_UP_MS_MAX, false);
+    (void)add_node(a);
+    availability_serve(a, WAIT_MS_MAX);
+    for (uint32_t i = 0; i < 2; i++)
+        scenario_expect(s, a->clients.acknowledged_ms[i] <= restarted_ms, "a sole voter waits for its new peers");
     join(a, 1);
+    for (uint32_t i = 0; i < 2; i++) await_service(a, i);
 }
 
 void scenario_strict_membership_cases(uint64_t seed, struct tally *tally)
