@@ -69,7 +69,8 @@ static void review_jump(struct node *n)
     const bool is_return = agree(t->wall_lead_ms, t->previous_lead_ms);
     const bool has_support = agreeing > 0 && 2 * agreeing >= known;
     if (!is_return && !has_support && n->now_ms - t->followed_ms < JUMP_HOLD_MS) return;
-    t->previous_lead_ms = is_return ? t->wall_lead_ms : t->steady_lead_ms;
+    const bool was_wrong = is_return || (has_support && !t->is_confirmed); /* so a jump back is no correction */
+    t->previous_lead_ms = was_wrong ? t->wall_lead_ms : t->steady_lead_ms;
     t->steady_lead_ms = t->wall_lead_ms;
 }
 
