@@ -184,7 +184,7 @@ static enum err survey_sources(struct combiner *c, const struct combination *wha
         *ret_found += key.exists;
         if (key.exists && !combination_accepts(what, key.type)) return ERR_WRONG_TYPE;
         source->length = key.exists ? (uint32_t)key.value : 0;
-        source->stored = key.exists ? key_collection(&o)->members.count : 0;
+        source->stored = key.exists ? cell_set_count(&key_collection(&o)->members) : 0;
     }
     return ERR_OK;
 }

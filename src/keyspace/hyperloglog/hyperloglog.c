@@ -33,7 +33,8 @@ static enum err estimate_key(const struct open_key *o, struct read_result *key)
     const enum err err = read_key(o, key, &h);
     key->value = hll_estimate(&h);
     key->form = VALUE_INTEGER;
-    if (key->type == KEY_HYPERLOGLOG && key->value <= UINT32_MAX) key_collection(o)->estimate = (uint32_t)key->value;
+    if (key->type == KEY_HYPERLOGLOG && key->value <= UINT32_MAX)
+        collection_cache_estimate(key_collection(o), (uint32_t)key->value);
     return err;
 }
 
@@ -41,7 +42,8 @@ enum err keyspace_hll_count(struct keyspace *k, const struct key_ref *key, struc
 {
     const struct open_key o = key_lock(k, key);
     key_read(&o, ret_key);
-    ret_key->value = ret_key->type == KEY_HYPERLOGLOG ? key_collection(&o)->estimate : 0;
+    const bool is_cached = ret_key->type == KEY_HYPERLOGLOG && key_collection(&o)->has_estimate;
+    ret_key->value = is_cached ? key_collection(&o)->estimate : 0;
     const enum err err = ret_key->exists && ret_key->value == 0 ? estimate_key(&o, ret_key) : ERR_OK;
     key_unlock(&o);
     return err;

@@ -6,7 +6,7 @@
 bool hash_is_ordered(const struct open_key *o, const struct read_result *key)
 {
     return key->exists && key->type == KEY_HASH && key->value > 1 && key->value <= ORDERED_FIELDS_MAX &&
-           key_collection(o)->members.count <= STORED_MEMBERS_MAX;
+           cell_set_count(&key_collection(o)->members) <= STORED_MEMBERS_MAX;
 }
 
 static bool precedes(const struct ordered_field *a, const struct ordered_field *b)

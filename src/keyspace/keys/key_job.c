@@ -173,7 +173,7 @@ static struct key_ref key_copy_to(const struct key_ref *key, uint8_t *room)
 static bool slice_takes(struct key_slice *slice, const struct open_key *o)
 {
     struct key_member m;
-    if (o->collection > 0) slice->members += key_collection(o)->members.count;
+    if (o->collection > 0) slice->members += cell_set_count(&key_collection(o)->members);
     for (uint32_t cursor = 0; !slice_is_exceeded(slice) && key_member_next(o, &cursor, &m);)
         slice->text_bytes += key_member_text_bytes(o, &m);
     return !slice_is_exceeded(slice);

@@ -50,7 +50,7 @@ static inline struct collection *key_collection(const struct open_key *o)
 
 static inline bool key_is_large(const struct open_key *o)
 {
-    return o->collection > 0 && key_collection(o)->members.count > KEY_ATOMIC_MEMBERS_MAX;
+    return o->collection > 0 && cell_set_count(&key_collection(o)->members) > KEY_ATOMIC_MEMBERS_MAX;
 }
 
 /* Reads the key, whatever its type. */

@@ -63,10 +63,10 @@ static bool sample_in_one_pass(struct sampling *x)
 static void draw(struct sampling *x)
 {
     const struct cell_set *cells = &key_collection(&x->key)->members;
-    uint32_t cursor = cell_set_at(cells, (uint32_t)random_below(x->sample->random, cells->count)) - 1;
+    uint32_t cursor = cell_set_at(cells, (uint32_t)random_below(x->sample->random, cell_set_count(cells))) - 1;
     struct key_member m;
     struct read_result reading;
-    x->slice.members += cells->runs_count / RUNS_PER_MEMBER;
+    x->slice.members += cell_set_runs(cells) / RUNS_PER_MEMBER;
     bool is_new = key_member_next(&x->key, &cursor, &m) && member_exists(x, &m, &reading);
     for (uint32_t i = 0; i < x->page->count && is_new; i++) is_new = x->sample->drawn[i] != m.cell;
     if (!is_new) return;
@@ -97,8 +97,8 @@ static bool sample_slice(struct sampling *x, const struct read_result *key)
             return true;
         if (sample->wanted <= DRAWN_MEMBERS_MAX && sample->wanted <= x->length / 2) {
             sample->stage = SAMPLE_BY_RANK;
-            sample->left =
-                sample->wanted * DRAWS_PER_MEMBER + key_collection(&x->key)->members.count / MEMBERS_PER_DRAW;
+            sample->left = sample->wanted * DRAWS_PER_MEMBER +
+                           cell_set_count(&key_collection(&x->key)->members) / MEMBERS_PER_DRAW;
         }
     }
     return sample->stage == SAMPLE_BY_RANK ? sample_by_rank(x) : sample_in_one_pass(x);

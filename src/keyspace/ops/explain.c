@@ -71,7 +71,7 @@ static uint64_t collection_bytes(const struct open_key *o)
     uint32_t cursor = 0, count = 0;
     for (struct key_member m; count < KEY_ATOMIC_MEMBERS_MAX && key_member_next(o, &cursor, &m); count++)
         bytes += sizeof m.cell + stripe_counter_bytes(o->s, m.cell);
-    if (count > 0) bytes = bytes * coll->members.count / count;
+    if (count > 0) bytes = bytes * cell_set_count(&coll->members) / count;
     bytes += derived_index_bytes(o->s, coll);
     return bytes + sizeof *coll + coll->key_len + (coll->head > 0 ? stripe_counter_bytes(o->s, coll->head) : 0);
 }

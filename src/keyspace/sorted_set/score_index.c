@@ -236,9 +236,9 @@ static const char *check_member(const struct stripe *s, const struct collection 
     if (!order_tree_find(&index->by_score, &key)) return "the two trees of a sorted set disagree";
     struct counter_room room, head_room;
     const struct counter_view view = cell_view(s, member, &room);
-    const struct reader_view by = { s->keyspace->replicas, coll->since_ms * 1000 };
-    const struct lifetime l =
-        coll->since_ms > 0 ? collection_lifetime(s, coll, by, &head_room) : (struct lifetime){ 0 };
+    const uint64_t since_ms = groups_validity(&coll->groups).since_ms;
+    const struct reader_view by = { s->keyspace->replicas, since_ms * 1000 };
+    const struct lifetime l = since_ms > 0 ? collection_lifetime(s, coll, by, &head_room) : (struct lifetime){ 0 };
     const struct evaluation e = counter_evaluate(by.replicas, view, &l);
     const struct value value = evaluation_value(&e);
     const struct bytes assigned = e.assigned ? assignment_value(e.assigned).text : (struct bytes){ 0 };

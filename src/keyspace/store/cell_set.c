@@ -14,18 +14,49 @@ struct cell_run {
     uint32_t cells[];
 };
 
+/* At least two runs. */
+struct run_list {
+    uint16_t zero; /* where a run has its count, which tells the two apart */
+    uint32_t runs_count, count;
+    struct cell_run *runs[];
+};
+
+static struct cell_set set_of_one(uint32_t number)
+{
+    return (struct cell_set){ .word = (uint64_t)number << 1 | 1 };
+}
+
+uint32_t cell_set_runs(const struct cell_set *set)
+{
+    if (set->word == 0 || cell_set_single(set) > 0) return 0;
+    return *(const uint16_t *)set->only > 0 ? 1 : set->list->runs_count;
+}
+
+uint32_t cell_set_count(const struct cell_set *set)
+{
+    const uint32_t runs = cell_set_runs(set);
+    if (runs == 0) return set->word != 0;
+    return runs == 1 ? set->only->count : set->list->count;
+}
+
+size_t cell_set_bytes(const struct cell_set *set)
+{
+    const size_t count = cell_set_count(set);
+    return count > 1 ? 20 + count * 5 : 0;
+}
+
 static struct cell_run *run_at(const struct cell_set *set, uint32_t index)
 {
-    return set->runs_count > 1 ? set->runs[index] : set->only;
+    return cell_set_runs(set) > 1 ? set->list->runs[index] : set->only;
 }
 
 /* The first run that reaches `number`; otherwise the last. */
 static uint32_t run_find(const struct cell_set *set, uint32_t number)
 {
     uint32_t low = 0;
-    for (uint32_t high = set->runs_count - 1; low < high;) {
+    for (uint32_t high = cell_set_runs(set) - 1; low < high;) {
         const uint32_t middle = (low + high) / 2;
-        const struct cell_run *run = set->runs[middle];
+        const struct cell_run *run = set->list->runs[middle];
         if (run->cells[run->count - 1] < number)
             low = middle + 1;
         else
@@ -66,25 +97,26 @@ static enum err run_split(struct cell_set *set, uint32_t index)
     const uint32_t half = old->count / 2u;
     struct cell_run *low = run_new(old->cells, half), *high = run_new(old->cells + half, old->count - half);
     const size_t each = sizeof(struct cell_run *);
-    struct cell_run **runs = NULL;
-    if (low && high) runs = mem_resize(set->runs_count > 1 ? set->runs : NULL, (set->runs_count + 1) * each);
-    if (!runs) {
+    const uint32_t runs = cell_set_runs(set), count = cell_set_count(set);
+    struct run_list *list = NULL;
+    if (low && high) list = mem_resize(runs > 1 ? set->list : NULL, sizeof *list + (runs + 1) * each);
+    if (!list) {
         mem_free(low);
         mem_free(high);
         return ERR_NOMEM;
     }
-    memmove(runs + index + 2, runs + index + 1, (set->runs_count - index - 1) * each);
-    runs[index] = low;
-    runs[index + 1] = high;
-    set->runs = runs;
-    set->runs_count++;
+    *list = (struct run_list){ .runs_count = runs + 1, .count = count };
+    memmove(list->runs + index + 2, list->runs + index + 1, (runs - index - 1) * each);
+    list->runs[index] = low;
+    list->runs[index + 1] = high;
+    set->list = list;
     mem_free(old);
     return ERR_OK;
 }
 
 static enum err run_make_room(struct cell_set *set, uint32_t index)
 {
-    struct cell_run **run = set->runs_count > 1 ? &set->runs[index] : &set->only;
+    struct cell_run **run = cell_set_runs(set) > 1 ? &set->list->runs[index] : &set->only;
     if ((*run)->count < (*run)->cap) return ERR_OK;
     if ((*run)->count >= RUN_CELLS_MAX) return run_split(set, index);
     struct cell_run *grown = run_new((*run)->cells, (*run)->count);
@@ -96,14 +128,15 @@ static enum err run_make_room(struct cell_set *set, uint32_t index)
 
 enum err cell_set_add(struct cell_set *set, uint32_t number)
 {
-    if (set->count == 0) {
-        *set = (struct cell_set){ .single = number, .count = 1 };
+    if (set->word == 0) {
+        *set = set_of_one(number);
         return ERR_OK;
     }
-    if (set->count == 1) {
-        struct cell_run *first = run_new(&set->single, 1); /* with room for more, so nothing below fails */
+    const uint32_t single = cell_set_single(set);
+    if (single > 0) {
+        struct cell_run *first = run_new(&single, 1); /* with room for more, so nothing below fails */
         if (!first) return ERR_NOMEM;
-        *set = (struct cell_set){ .only = first, .runs_count = 1, .count = 1 };
+        set->only = first;
     }
     const enum err err = run_make_room(set, run_find(set, number));
     if (err != ERR_OK) return err;
@@ -112,7 +145,7 @@ enum err cell_set_add(struct cell_set *set, uint32_t number)
     memmove(run->cells + at + 1, run->cells + at, (run->count - at) * sizeof number);
     run->cells[at] = number;
     run->count++;
-    set->count++;
+    if (run != set->only) set->list->count++;
     return ERR_OK;
 }
 
@@ -124,36 +157,37 @@ static void remove_from_run(struct cell_set *set, uint32_t number)
     const uint32_t at = run_rank(run, number);
     REQUIRE(at < run->count && run->cells[at] == number);
     run->count--;
-    set->count--;
     memmove(run->cells + at, run->cells + at + 1, (run->count - at) * sizeof number);
+    if (run == set->only) return;
+    struct run_list *list = set->list;
+    list->count--;
     if (run->count > 0) return;
     mem_free(run);
-    set->runs_count--;
-    struct cell_run **runs = set->runs;
-    memmove(runs + index, runs + index + 1, (set->runs_count - index) * sizeof(struct cell_run *));
-    if (set->runs_count > 1) return;
-    set->only = runs[0];
-    mem_free(runs);
+    list->runs_count--;
+    memmove(list->runs + index, list->runs + index + 1, (list->runs_count - index) * sizeof(struct cell_run *));
+    if (list->runs_count > 1) return;
+    set->only = list->runs[0];
+    mem_free(list);
 }
 
 void cell_set_remove(struct cell_set *set, uint32_t number)
 {
-    if (set->count == 1) {
-        REQUIRE(set->single == number);
+    if (cell_set_runs(set) == 0) {
+        REQUIRE(cell_set_single(set) == number);
         *set = (struct cell_set){ 0 };
         return;
     }
     remove_from_run(set, number);
-    if (set->count > 1) return;
+    if (cell_set_count(set) > 1) return;
     struct cell_run *last = set->only;
-    *set = (struct cell_set){ .single = last->cells[0], .count = 1 };
+    *set = set_of_one(last->cells[0]);
     mem_free(last);
 }
 
 uint32_t cell_set_next(const struct cell_set *set, uint32_t after)
 {
-    if (set->count == 1) return set->single > after ? set->single : 0;
-    if (set->count == 0 || after == UINT32_MAX) return 0;
+    if (cell_set_runs(set) == 0) return cell_set_single(set) > after ? cell_set_single(set) : 0;
+    if (after == UINT32_MAX) return 0;
     if (after == 0) return run_at(set, 0)->cells[0];
     const struct cell_run *run = run_at(set, run_find(set, after + 1));
     const uint32_t at = run_rank(run, after + 1);
@@ -162,8 +196,8 @@ uint32_t cell_set_next(const struct cell_set *set, uint32_t after)
 
 uint32_t cell_set_at(const struct cell_set *set, uint32_t rank)
 {
-    REQUIRE(rank < set->count);
-    if (set->count == 1) return set->single;
+    REQUIRE(rank < cell_set_count(set));
+    if (cell_set_runs(set) == 0) return cell_set_single(set);
     uint32_t index = 0;
     for (; rank >= run_at(set, index)->count; index++) rank -= run_at(set, index)->count;
     return run_at(set, index)->cells[rank];
@@ -171,7 +205,8 @@ uint32_t cell_set_at(const struct cell_set *set, uint32_t rank)
 
 void cell_set_release(struct cell_set *set)
 {
-    for (uint32_t i = 0; i < set->runs_count; i++) mem_free(run_at(set, i));
-    if (set->runs_count > 1) mem_free(set->runs);
+    const uint32_t runs = cell_set_runs(set);
+    for (uint32_t i = 0; i < runs; i++) mem_free(run_at(set, i));
+    if (runs > 1) mem_free(set->list);
     *set = (struct cell_set){ 0 };
 }

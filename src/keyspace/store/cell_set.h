@@ -12,19 +12,22 @@
 /* Zero-initialised is empty. */
 struct cell_set {
     union {
-        uint32_t single;       /* with a count of 1 */
+        uint64_t word;         /* odd, unlike a pointer: twice the single number, plus 1 */
         struct cell_run *only; /* with one run */
-        struct cell_run **runs;
+        struct run_list *list; /* with several */
     };
-    uint32_t runs_count;
-    uint32_t count;
 };
 
-/* An estimate of its heap memory. */
-static inline size_t cell_set_bytes(const struct cell_set *set)
+/* The number of a set that has exactly one, or else 0. It does not read the heap. */
+static inline uint32_t cell_set_single(const struct cell_set *set)
 {
-    return set->count > 1 ? 20 + (size_t)set->count * 5 : 0;
+    return set->word & 1 ? (uint32_t)(set->word >> 1) : 0;
 }
+
+uint32_t cell_set_count(const struct cell_set *set);
+uint32_t cell_set_runs(const struct cell_set *set);
+/* An estimate of its heap memory. */
+size_t cell_set_bytes(const struct cell_set *set);
 
 void cell_set_release(struct cell_set *set);
 /* The number is above 0 and not in the set. After ERR_NOMEM the set holds the same numbers as before. */

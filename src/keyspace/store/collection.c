@@ -14,7 +14,7 @@ struct lifetime collection_lifetime(const struct stripe *s, const struct collect
     struct lifetime l = {
         .holders = head.entries, .holders_count = head.count, .wall_ms = view_ms(by), .now_ms = view_ms(by)
     };
-    for (const struct group *g = groups_first(&coll->groups); g; g = g->next) lifetime_note_birth(&l, g->generation);
+    FOR_EACH_GROUP (&coll->groups, g) lifetime_note_birth(&l, g->generation);
     for (uint32_t i = 0; i < head.count; i++) {
         if (head.entries[i].entry.extras) lifetime_note_record(&l, &head.entries[i].entry.extras->ttls);
     }
@@ -25,7 +25,7 @@ struct lifetime collection_lifetime(const struct stripe *s, const struct collect
 static struct survey survey_data(const struct collection *coll, const struct lifetime *l)
 {
     struct survey survey = { 0 };
-    for (const struct group *g = groups_first(&coll->groups); g; g = g->next) {
+    FOR_EACH_GROUP (&coll->groups, g) {
         if (g->type != GROUP_METADATA) (void)survey_add(&survey, l, g->generation);
     }
     return survey;
@@ -40,7 +40,7 @@ static bool ends_with(const struct survey *survey, const struct lifetime *l, gen
 struct survey collection_survey(const struct collection *coll, const struct lifetime *l)
 {
     struct survey survey = survey_data(coll, l);
-    for (const struct group *g = groups_first(&coll->groups); g; g = g->next) {
+    FOR_EACH_GROUP (&coll->groups, g) {
         if (g->type == GROUP_METADATA && ends_with(&survey, l, g->generation))
             (void)survey_add(&survey, l, g->generation);
     }
@@ -49,7 +49,7 @@ struct survey collection_survey(const struct collection *coll, const struct life
 
 bool collection_owns_generation(const struct collection *coll, const struct lifetime *l, generation_id generation)
 {
-    for (const struct group *g = groups_first(&coll->groups); g; g = g->next) {
+    FOR_EACH_GROUP (&coll->groups, g) {
         if (g->type != GROUP_METADATA && g->generation == generation) return true;
     }
     const struct survey survey = survey_data(coll, l);
@@ -88,6 +88,7 @@ struct group_summary collection_group(const struct collection *coll, const struc
 
 void collection_release(struct key_index *x, struct collection *coll)
 {
+    if (x->sweeping == coll->number) x->sweeping = 0;
     groups_release(&coll->groups, &x->heap_bytes);
     for (const struct key_type_row *row = key_types; row < key_types + KEY_TYPES; row++)
         if (row->index) row->index->release(x, coll);
@@ -147,20 +148,18 @@ static void evaluate(struct stripe *s, struct collection *coll, struct reader_vi
     if (events.changes_liveness) invalidate_indexes(s, coll);
     if (events.has_ended) {
         coll->is_sweeping = true;
-        coll->sweep = 0;
-        coll->estimate = 0;
+        if (x->sweeping == coll->number) x->sweeping = 0; /* it starts again */
+        collection_drop_estimate(coll);
     }
     const uint32_t length = coll->length;
     update_totals(s, coll, -1);
     coll->length = 0;
     for (uint8_t type = 0; type < KEY_TYPES && coll->length == 0; type++) {
         coll->length = groups_count_live(&coll->groups, (enum key_type)type);
-        if (coll->length > 0) coll->type = type & 0x7fu;
+        if (coll->length > 0) coll->type = type & 7u;
     }
     if (counts_metadata(coll)) coll->length += groups_count_live(&coll->groups, GROUP_METADATA);
-    if (coll->length != length) coll->estimate = 0;
-    coll->since_ms = events.depends_on_time ? view_ms(by) : 0;
-    coll->until_ms = coll->is_ungrouped ? 0 : events.until_ms;
+    if (coll->length != length) collection_drop_estimate(coll);
     update_totals(s, coll, 1);
     expiry_index_schedule(&x->timers, coll->number, collection_due_ms(coll));
 }
@@ -202,7 +201,7 @@ void collection_regroup(struct stripe *s, struct cell *member, struct counter_vi
 {
     struct collection *coll = collection_of(s, member);
     collection_update(s, coll, by);
-    coll->estimate = 0;
+    collection_drop_estimate(coll);
     const uint32_t length = coll->length;
     const struct cell_generation old_mark = cell_generation(member);
     const bool was_grouped = !coll->is_ungrouped, was_counted = is_counted(coll, member);
@@ -231,6 +230,16 @@ void collection_shadow(struct stripe *s, struct collection *coll, bool is_shadow
 }
 
 /* Reading */
+
+void collection_cache_estimate(struct collection *coll, uint32_t estimate)
+{
+    if (coll->is_ungrouped) return;
+    FOR_EACH_GROUP (&coll->groups, g) {
+        if (g->type == KEY_HASH) return;
+    }
+    coll->estimate = estimate;
+    coll->has_estimate = true;
+}
 
 struct evaluation cell_evaluate(const struct stripe *s, const struct cell *c, struct counter_view view,
                                 struct reader_view by)
@@ -282,6 +291,7 @@ const char *collection_check(const struct stripe *s, const struct collection *co
     if (collection_due_ms(coll) < EXPIRY_NEVER &&
         !expiry_index_covers(&x->timers, coll->number, collection_due_ms(coll)))
         return "the expiry timer would miss a collection";
+    if (x->sweeping == coll->number && !coll->is_sweeping) return "a sweep has begun that is not due";
     uint32_t length = 0, grouped = 0;
     for (uint32_t number = 0; (number = cell_set_next(&coll->members, number)) > 0;) {
         const struct cell *member = stripe_cell(s, number);

@@ -7,7 +7,7 @@
  * one, only has to look at the groups.
  *
  *  (1) Every member that holds anything is counted in its groups.
- *  (2) The groups' states, `type` and `length` hold from since_ms until the clock reaches until_ms.
+ *  (2) The groups' states, `type` and `length` hold for the times that groups_validity gives.
  *  (3) It exists for clients if a member with data does and no counter of the same name does.
  *  (4) After a generation ends, a sweep hands this node's entries in it to garbage collection.
  *  (5) A meter's floors, anchor and blocks of ids are metadata. Nodes write those in the background, so a deletion can
@@ -24,17 +24,18 @@ struct collection {
     uint64_t hash;           /* as in struct key_ref */
     struct cell_set members; /* including deleted ones, until they are collected */
     struct groups groups;
-    uint64_t since_ms, until_ms;
-    uint64_t commit;       /* covers the local changes of length and TTL */
-    uint32_t head;         /* its cell, or 0 */
-    uint32_t length;       /* members of `type` that exist; 0 if they are all metadata */
-    uint32_t next;         /* in its bucket, or among the free ones */
-    uint32_t sweep;        /* the member after which the sweep continues */
-    uint32_t estimate;     /* of a HyperLogLog, until a member changes, ends or returns; 0: unknown */
-    uint32_t position_max; /* no live field has a higher one (store/position.h) */
+    uint64_t commit; /* covers the local changes of length and TTL */
+    uint32_t head;   /* its cell, or 0 */
+    uint32_t length; /* members of `type` that exist; 0 if they are all metadata */
+    uint32_t next;   /* in its bucket, or among the free ones */
+    union {
+        uint32_t position_max; /* no live field has a higher one (store/position.h) */
+        uint32_t estimate;     /* of a HyperLogLog, until a member changes, ends or returns */
+    };
     uint32_t number : 24, db : 8;
     uint16_t key_len;
-    uint8_t type : 7;                 /* enum key_type */
+    uint8_t type : 3;                 /* enum key_type */
+    bool has_estimate : 1;            /* selects that member of the union */
     bool may_be_half_deleted : 1;     /* a repair was left out (merge/repairs.h) */
     bool has_live_head : 1;           /* as counted in the index */
     bool is_volatile : 1;             /* the same */
@@ -44,9 +45,9 @@ struct collection {
     bool is_unranked : 1;             /* the order of a sorted set needs repair (sorted_set/score_index.h) */
     bool is_new : 1, was_emptied : 1; /* not yet reported to the change feed */
 };
-_Static_assert(sizeof(struct collection) == 128, "it is most of the memory of a small key");
+_Static_assert(sizeof(struct collection) == 88, "it is most of the memory of a small key");
 
-#define COLLECTIONS_PER_CHUNK 64u
+#define COLLECTIONS_PER_CHUNK 93u /* 8 KiB, which is a size class of the allocator */
 
 /* The collections of a stripe, and the sizes of its databases. key_index.h maintains the table. */
 struct key_index {
@@ -55,6 +56,7 @@ struct key_index {
     struct score_index **score_indexes; /* by the number of the collection; NULL until the stripe has a sorted set */
     uint32_t cap, used, count, free, score_indexes_cap;
     uint32_t live_heads;              /* of collections with a length */
+    uint32_t sweeping, swept_member;  /* the collection whose sweep has begun, or 0, and the last member visited */
     size_t heap_bytes;                /* keys, lists of members, groups and score indexes */
     struct expiry_index timers;       /* by the number of the collection */
     struct range_snapshot *snapshots; /* in use; they outlive their collections */
@@ -104,8 +106,18 @@ static inline uint64_t collection_expires_ms(const struct collection *coll)
 /* When the expiry timer must next visit it. */
 static inline uint64_t collection_due_ms(const struct collection *coll)
 {
-    return coll->is_sweeping ? 0 : coll->until_ms;
+    return coll->is_sweeping || coll->is_ungrouped ? 0 : groups_validity(&coll->groups).until_ms;
 }
+
+/* Call it before a member changes, and before using position_max. */
+static inline void collection_drop_estimate(struct collection *coll)
+{
+    if (coll->has_estimate) coll->position_max = 0;
+    coll->has_estimate = false;
+}
+
+/* Does nothing while a field of a hash holds anything. */
+void collection_cache_estimate(struct collection *coll, uint32_t estimate);
 
 /* An in-memory index that a type derives from its members, such as the order of a sorted set. The store maintains it
  * through the type's row. A collection can hold members of several types, so the last four get every collection. */
@@ -144,7 +156,9 @@ void collection_refresh(struct stripe *s, struct collection *coll, struct reader
 /* Restores (1) and (2). Call it before reading anything but the key and the cells. */
 static inline void collection_update(struct stripe *s, struct collection *coll, struct reader_view by)
 {
-    if (view_ms(by) < coll->since_ms || view_ms(by) >= coll->until_ms) collection_refresh(s, coll, by);
+    const struct groups_validity valid = groups_validity(&coll->groups);
+    if (coll->is_ungrouped || view_ms(by) < valid.since_ms || view_ms(by) >= valid.until_ms)
+        collection_refresh(s, coll, by);
 }
 
 /* It borrows from *room, or from the head. */

@@ -83,7 +83,7 @@ struct gc_subject stripe_gc_subject(struct stripe *s, uint32_t number, struct re
         room->lifetime = collection_lifetime(s, collection_of(s, c), by, &room->head);
     } else {
         room->lifetime = (struct lifetime){ 0 };
-        subject.role = collection_of(s, c)->members.count > 0 ? GC_HEAD_IN_USE : GC_HEAD_NOT_IN_USE;
+        subject.role = cell_set_count(&collection_of(s, c)->members) > 0 ? GC_HEAD_IN_USE : GC_HEAD_NOT_IN_USE;
     }
     return subject;
 }

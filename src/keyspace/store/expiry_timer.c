@@ -45,15 +45,18 @@ static enum err sweep_member(struct stripe *s, const struct collection *coll, ui
 
 static bool collection_expire(struct stripe *s, uint32_t number, struct reader_view by, uint32_t *budget)
 {
-    struct collection *coll = index_at(stripe_index(s->keyspace, s), number);
+    struct key_index *x = stripe_index(s->keyspace, s);
+    struct collection *coll = index_at(x, number);
+    REQUIRE(x->sweeping == 0 || x->sweeping == number);
     collection_update(s, coll, by);
     for (--*budget; coll->is_sweeping && *budget > 0; --*budget) {
-        const uint32_t member = cell_set_next(&coll->members, coll->sweep);
+        const uint32_t member = cell_set_next(&coll->members, x->sweeping > 0 ? x->swept_member : 0);
         if (member > 0 && sweep_member(s, coll, member) != ERR_OK) {
             mem_tolerate_failure();
             return false;
         }
-        coll->sweep = member;
+        x->swept_member = member;
+        x->sweeping = member > 0 ? number : 0;
         coll->is_sweeping = member > 0;
     }
     return collection_due_ms(coll) > view_ms(by);
@@ -94,7 +97,10 @@ uint32_t stripe_expire(const struct keyspace *k, struct stripe *s, uint32_t cell
     uint32_t budget = cells_max;
     expire_due(s, &(struct timer){ keyspace_expiry_index(k, s), s->cells.used, counter_due_ms, counter_expire }, by,
                &budget);
-    expire_due(s, &(struct timer){ &x->timers, x->used, collection_due, collection_expire }, by, &budget);
+    /* The stripe remembers the position of one sweep, so that one ends before another begins. */
+    if (x->sweeping > 0 && budget > 0) (void)collection_expire(s, x->sweeping, by, &budget);
+    if (x->sweeping == 0)
+        expire_due(s, &(struct timer){ &x->timers, x->used, collection_due, collection_expire }, by, &budget);
     stripe_compact_arena(k, s);
     return cells_max - budget;
 }

@@ -22,16 +22,28 @@ struct overlap_table {
 
 /* Groups */
 
-static struct group *first_group(const struct groups *g)
-{
-    return (struct group *)groups_first(g);
-}
-
 static struct group *group_find(const struct groups *g, enum key_type type, generation_id generation)
 {
-    struct group *group = first_group(g);
-    while (group && (group->generation != generation || group->type != type)) group = group->next;
-    return group;
+    FOR_EACH_GROUP (g, group) {
+        if (group->generation == generation && group->type == type) return group;
+    }
+    return NULL;
+}
+
+/* NULL without memory. */
+static struct group *group_allocate(struct groups *g, size_t *heap_bytes)
+{
+    struct group_node *node = mem_alloc(sizeof *node);
+    if (!node) return NULL;
+    if (!g->more) g->more = mem_alloc_zero(1, sizeof *g->more);
+    if (!g->more) {
+        mem_free(node);
+        return NULL;
+    }
+    *heap_bytes += sizeof *node + (g->more->list ? 0 : sizeof *g->more);
+    node->next = g->more->list;
+    g->more->list = node;
+    return &node->group;
 }
 
 /* A new one is empty. NULL without memory, or if it cannot count another member. */
@@ -41,13 +53,9 @@ static struct group *group_for(struct groups *g, enum key_type type, generation_
     struct group *group = group_find(g, type, generation);
     if (group) return group->members < GROUP_COUNT_MAX && group->overlaps < GROUP_COUNT_MAX ? group : NULL;
     REQUIRE(generation != 0);
-    group = g->embedded.generation == 0 ? &g->embedded : mem_alloc(sizeof *group);
+    group = g->embedded.generation == 0 ? &g->embedded : group_allocate(g, change->heap_bytes);
     if (!group) return NULL;
-    *group = (struct group){ .next = g->embedded.next, .generation = generation, .type = type, .state = GROUP_LIVE };
-    if (group != &g->embedded) {
-        g->embedded.next = group;
-        *change->heap_bytes += sizeof *group;
-    }
+    *group = (struct group){ .generation = generation, .type = type, .state = GROUP_LIVE };
     change->needs_evaluation = true;
     return group;
 }
@@ -60,14 +68,25 @@ static void group_free_if_empty(struct groups *g, struct group *group, struct gr
         group->generation = 0;
         return;
     }
-    struct group **link = &g->embedded.next;
-    while (*link != group) link = &(*link)->next;
-    *link = group->next;
-    *change->heap_bytes -= sizeof *group;
+    struct group_node **link = &g->more->list;
+    while (&(*link)->group != group) link = &(*link)->next;
+    *link = (*link)->next;
+    *change->heap_bytes -= sizeof(struct group_node);
     mem_free(group);
+    if (g->more->list) return;
+    REQUIRE(!g->more->overlaps); /* each has at least two groups */
+    *change->heap_bytes -= sizeof *g->more;
+    mem_free(g->more);
+    g->more = NULL;
 }
 
 /* Overlaps */
+
+/* NULL if there is none. */
+static struct overlap_table *overlaps_of(const struct groups *g)
+{
+    return g->more ? g->more->overlaps : NULL;
+}
 
 static size_t table_bytes_for(uint32_t cap)
 {
@@ -101,14 +120,13 @@ static bool overlap_is_live(const struct overlap *o)
     return overlap_summarize(o).state != GROUP_ENDED;
 }
 
-static void overlap_release(struct groups *g, struct overlap *o, struct groups_change *change)
+static void overlap_release(struct groups *g, const struct overlap *o, struct groups_change *change)
 {
     for (uint32_t i = 0; i < o->count; i++) {
         o->groups[i]->overlaps--;
         group_free_if_empty(g, o->groups[i], change);
     }
     mem_free(o->groups);
-    *o = (struct overlap){ 0 };
 }
 
 /* `holdings` is their number. False without memory; release *ret_overlap then. */
@@ -129,15 +147,15 @@ static bool overlap_build(struct groups *g, enum key_type type, struct contents 
 
 static bool table_reserve(struct groups *g, size_t *heap_bytes)
 {
-    const struct overlap_table *old = g->overlaps;
+    const struct overlap_table *old = g->more->overlaps;
     if (old && old->count < old->cap) return true;
     const uint32_t old_cap = old ? old->cap : 0, cap = old ? 2 * old_cap : OVERLAPS_FIRST_CAP;
-    struct overlap_table *t = mem_resize(g->overlaps, table_bytes_for(cap));
+    struct overlap_table *t = mem_resize(g->more->overlaps, table_bytes_for(cap));
     if (!t) return false;
     if (old_cap == 0) *t = (struct overlap_table){ 0 };
     *heap_bytes += table_bytes_for(cap) - (old_cap > 0 ? table_bytes_for(old_cap) : 0);
     t->cap = cap;
-    g->overlaps = t;
+    g->more->overlaps = t;
     return true;
 }
 
@@ -150,7 +168,7 @@ static uint32_t overlap_add(struct groups *g, enum key_type type, struct content
         overlap_release(g, &o, change);
         return 0;
     }
-    struct overlap_table *t = g->overlaps;
+    struct overlap_table *t = g->more->overlaps;
     const uint32_t id = t->free > 0 ? t->free : ++t->used;
     if (t->free > 0) t->free = t->slots[id - 1].next_free;
     t->slots[id - 1] = o;
@@ -162,17 +180,18 @@ static uint32_t overlap_add(struct groups *g, enum key_type type, struct content
 
 static void overlap_remove(struct groups *g, uint32_t id, struct groups_change *change)
 {
-    struct overlap_table *t = g->overlaps;
-    struct overlap *o = &t->slots[id - 1];
-    t->live[o->groups[0]->type] -= overlap_is_live(o);
-    *change->heap_bytes -= o->count * sizeof(struct group *);
-    overlap_release(g, o, change);
-    o->next_free = t->free;
+    struct overlap_table *t = g->more->overlaps;
+    const struct overlap o = t->slots[id - 1];
+    t->live[o.groups[0]->type] -= overlap_is_live(&o);
+    *change->heap_bytes -= o.count * sizeof(struct group *);
+    t->slots[id - 1] = (struct overlap){ .next_free = t->free };
     t->free = id;
-    if (--t->count > 0) return;
-    *change->heap_bytes -= table_bytes_for(t->cap);
-    mem_free(t);
-    g->overlaps = NULL;
+    if (--t->count == 0) {
+        *change->heap_bytes -= table_bytes_for(t->cap);
+        mem_free(t);
+        g->more->overlaps = NULL;
+    }
+    overlap_release(g, &o, change);
 }
 
 /* Members */
@@ -212,10 +231,10 @@ void groups_leave(struct groups *g, enum key_type type, struct cell_generation m
 void groups_release(struct groups *g, size_t *heap_bytes)
 {
     struct groups_change change = { .heap_bytes = heap_bytes };
-    for (uint32_t id = 1; g->overlaps; id++) {
-        if (g->overlaps->slots[id - 1].groups) overlap_remove(g, id, &change);
+    for (uint32_t id = 1; overlaps_of(g); id++) {
+        if (g->more->overlaps->slots[id - 1].groups) overlap_remove(g, id, &change);
     }
-    for (struct group *group; (group = first_group(g));) {
+    for (struct group *group; (group = groups_first(g));) {
         group->members = 0;
         group_free_if_empty(g, group, &change);
     }
@@ -233,35 +252,35 @@ static void count_live_overlaps(const struct overlap_table *t, uint32_t ret_live
 
 struct groups_events groups_evaluate(struct groups *g, const struct lifetime *l, const struct survey *survey)
 {
-    struct groups_events events = { .until_ms = EXPIRY_NEVER };
+    struct groups_events events = { 0 };
     bool changes_overlaps = false;
-    for (struct group *group = first_group(g); group; group = group->next) {
+    FOR_EACH_GROUP (g, group) {
         const bool was_live = group->state != GROUP_ENDED, is_new = was_live && group->end_ms == 0;
         group->end_ms = lifetime_end_ms(l, group->generation);
         const bool is_live = group->end_ms > l->now_ms;
         group->state = is_live ? GROUP_LIVE : GROUP_ENDED;
         if (is_live && survey_allows_write(survey, group->generation, group->end_ms)) group->state = GROUP_CURRENT;
-        if (is_live && group->end_ms < events.until_ms) events.until_ms = group->end_ms;
-        events.depends_on_time |= !is_live;
+        if (!is_live) group->evaluated_ms = l->wall_ms;
         events.has_ended |= was_live && !is_live;
         events.changes_liveness |= was_live != is_live && !is_new;
         changes_overlaps |= was_live != is_live && group->overlaps > 0;
     }
-    if (changes_overlaps) count_live_overlaps(g->overlaps, g->overlaps->live);
+    if (changes_overlaps) count_live_overlaps(g->more->overlaps, g->more->overlaps->live);
     return events;
 }
 
 struct group_summary groups_summarize(const struct groups *g, enum key_type type, struct cell_generation mark)
 {
-    if (mark.kind == HOLDS_SEVERAL && mark.overlap > 0) return overlap_summarize(&g->overlaps->slots[mark.overlap - 1]);
+    if (mark.kind == HOLDS_SEVERAL && mark.overlap > 0)
+        return overlap_summarize(&g->more->overlaps->slots[mark.overlap - 1]);
     const struct group *group = mark.kind == HOLDS_ONE ? group_find(g, type, mark.only) : NULL;
     return group ? (struct group_summary){ group->state, group->end_ms } : (struct group_summary){ GROUP_NONE, 0 };
 }
 
 uint32_t groups_count_live(const struct groups *g, enum key_type type)
 {
-    uint32_t live = g->overlaps ? g->overlaps->live[type] : 0;
-    for (const struct group *group = groups_first(g); group; group = group->next) {
+    uint32_t live = overlaps_of(g) ? g->more->overlaps->live[type] : 0;
+    FOR_EACH_GROUP (g, group) {
         if (group->type == type && group->state != GROUP_ENDED) live += group->members;
     }
     return live;
@@ -281,7 +300,7 @@ bool groups_match(const struct groups *g, enum key_type type, struct cell_genera
                   const struct replicas *replicas, struct counter_view view)
 {
     struct group *only = mark.kind == HOLDS_ONE ? group_find(g, type, mark.only) : NULL;
-    const struct overlap o = mark.kind == HOLDS_SEVERAL ? g->overlaps->slots[mark.overlap - 1]
+    const struct overlap o = mark.kind == HOLDS_SEVERAL ? g->more->overlaps->slots[mark.overlap - 1]
                                                         : (struct overlap){ .groups = &only, .count = only != NULL };
     struct contents contents = contents_of(replicas, view);
     for (uint32_t i = 0; i < o.count; i++) {
@@ -295,13 +314,13 @@ bool groups_match(const struct groups *g, enum key_type type, struct cell_genera
 
 const char *groups_check(const struct groups *g, uint32_t members)
 {
-    uint32_t counted = g->overlaps ? g->overlaps->count : 0, live[GROUP_TYPES];
-    for (const struct group *group = groups_first(g); group; group = group->next) {
+    uint32_t counted = overlaps_of(g) ? g->more->overlaps->count : 0, live[GROUP_TYPES];
+    FOR_EACH_GROUP (g, group) {
         if (group->members == 0 && group->overlaps == 0) return "a group is empty";
         counted += group->members;
     }
     if (counted != members) return "a group has the wrong number of members";
-    if (!g->overlaps) return NULL;
-    count_live_overlaps(g->overlaps, live);
-    return memcmp(live, g->overlaps->live, sizeof live) == 0 ? NULL : "the number of live overlaps is wrong";
+    if (!overlaps_of(g)) return NULL;
+    count_live_overlaps(g->more->overlaps, live);
+    return memcmp(live, g->more->overlaps->live, sizeof live) == 0 ? NULL : "the number of live overlaps is wrong";
 }

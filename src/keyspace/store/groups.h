@@ -26,32 +26,71 @@ enum group_state {
 #define GROUP_COUNT_BITS 29
 
 struct group {
-    struct group *next;
     generation_id generation;
-    uint64_t end_ms;                      /* 0 before its first evaluation */
+    union {
+        uint64_t end_ms;       /* of a live one; 0 before its first evaluation */
+        uint64_t evaluated_ms; /* of an ended one, which could live at an earlier time */
+    };
     uint32_t members : GROUP_COUNT_BITS;  /* that hold only this generation */
     uint32_t type : 3;                    /* enum key_type, or GROUP_METADATA */
     uint32_t overlaps : GROUP_COUNT_BITS; /* members that also hold others */
     uint32_t state : 3;                   /* enum group_state */
 };
 
-/* Zero-initialized is empty. It must not move, since overlaps point to its groups. */
-struct groups {
-    struct group embedded;          /* starts the list, and saves most keys an allocation; vacant with generation 0 */
+struct group_node {
+    struct group group;
+    struct group_node *next;
+};
+
+/* What only a collection with several groups needs. */
+struct more_groups {
+    struct group_node *list;        /* never empty */
     struct overlap_table *overlaps; /* NULL while there is none */
 };
 
-/* NULL if there is none. The list has no particular order. */
-static inline const struct group *groups_first(const struct groups *g)
+/* Zero-initialized is empty. It must not move, since overlaps point to its groups. */
+struct groups {
+    struct group embedded; /* saves most keys an allocation; vacant with generation 0 */
+    struct more_groups *more;
+};
+
+/* NULL after the last. The groups have no particular order. */
+static inline struct group *groups_next(const struct groups *g, const struct group *group)
 {
-    return g->embedded.generation != 0 ? &g->embedded : g->embedded.next;
+    if (!g->more) return NULL;
+    return (struct group *)(group == &g->embedded ? g->more->list : ((const struct group_node *)group)->next);
+}
+
+/* NULL if there is none. */
+static inline struct group *groups_first(const struct groups *g)
+{
+    return g->embedded.generation != 0 ? (struct group *)&g->embedded : groups_next(g, &g->embedded);
+}
+
+#define FOR_EACH_GROUP(g, each) for (struct group *each = groups_first(g); each; each = groups_next(g, each))
+
+/* The last evaluation holds from since_ms until the clock reaches until_ms. */
+struct groups_validity {
+    uint64_t since_ms, until_ms;
+};
+
+static inline struct groups_validity groups_validity(const struct groups *g)
+{
+    struct groups_validity valid = { 0, EXPIRY_NEVER };
+    FOR_EACH_GROUP (g, group) {
+        if (group->state == GROUP_ENDED)
+            valid.since_ms = group->evaluated_ms;
+        else if (group->end_ms < valid.until_ms)
+            valid.until_ms = group->end_ms;
+    }
+    return valid;
 }
 
 /* When the longest live generation of the data ends, as of the last evaluation; 0 if none lives. */
 static inline uint64_t groups_end_ms(const struct groups *g)
 {
     uint64_t end_ms = 0;
-    for (const struct group *group = groups_first(g); group; group = group->next) {
+    FOR_EACH_GROUP (g, group) {
         if (group->type == GROUP_METADATA || group->state == GROUP_ENDED) continue;
         if (group->end_ms > end_ms) end_ms = group->end_ms;
     }
@@ -60,7 +99,7 @@ static inline uint64_t groups_end_ms(const struct groups *g)
 
 struct group_summary {
     enum group_state state;
-    uint64_t end_ms; /* the latest */
+    uint64_t end_ms; /* the latest, unless all have ended */
 };
 
 struct groups_change {
@@ -76,10 +115,8 @@ struct cell_generation groups_enter(struct groups *g, enum key_type type, const 
 void groups_leave(struct groups *g, enum key_type type, struct cell_generation mark, struct groups_change *change);
 void groups_release(struct groups *g, size_t *heap_bytes);
 
-/* The changes since the last evaluation, and the times at which this one holds. */
+/* The changes since the last evaluation. */
 struct groups_events {
-    uint64_t until_ms;     /* the first end of a live generation, or EXPIRY_NEVER */
-    bool depends_on_time;  /* some generation does not live, and would at an earlier time */
     bool has_ended;        /* a generation, which may be a new one */
     bool changes_liveness; /* a group that was evaluated before has ended or returned */
 };

@@ -138,7 +138,9 @@ static bool keeps_generations(const struct cell *c, const struct entry *old, con
 /* Whether the collection's position_max has to rise. */
 static bool has_new_position(const struct stripe *s, const struct cell *c, const struct entry *entry)
 {
-    return entry->position > 0 && (!cell_is_field(c) || entry->position > collection_of(s, c)->position_max);
+    if (entry->position == 0) return false;
+    const struct collection *coll = cell_is_field(c) ? collection_of(s, c) : NULL;
+    return !coll || coll->has_estimate || entry->position > coll->position_max;
 }
 
 static enum err inline_merge(struct stripe *s, uint32_t number, const struct replica_entry *writer,

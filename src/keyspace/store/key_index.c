@@ -100,7 +100,6 @@ static struct collection *index_insert(struct stripe *s, const struct key_ref *k
                                  .number = number & CELL_COLLECTIONS_MAX,
                                  .db = (uint8_t)key->db,
                                  .type = KEY_HASH,
-                                 .until_ms = EXPIRY_NEVER,
                                  .is_shadowed = counter_exists(s, key) };
     list_push(index_bucket(x, coll->hash), coll);
     x->count++;
@@ -114,12 +113,12 @@ static void collection_free(struct key_index *x, struct collection *coll)
     x->heap_bytes -= coll->key_len + cell_set_bytes(&coll->members);
     cell_set_release(&coll->members);
     mem_free(coll->key);
-    *coll = (struct collection){ .number = coll->number, .until_ms = EXPIRY_NEVER };
+    *coll = (struct collection){ .number = coll->number };
 }
 
 static void index_erase_if_unused(struct key_index *x, struct collection *coll)
 {
-    if (coll->members.count > 0 || coll->head > 0) return;
+    if (cell_set_count(&coll->members) > 0 || coll->head > 0) return;
     uint32_t *link = index_bucket(x, coll->hash);
     while (*link != coll->number) link = &index_slot(x, *link)->next;
     *link = coll->next;
@@ -176,7 +175,7 @@ void index_remove_cell(struct stripe *s, uint32_t number)
         x->heap_bytes -= cell_set_bytes(&coll->members);
         cell_set_remove(&coll->members, number);
         x->heap_bytes += cell_set_bytes(&coll->members);
-        if (coll->members.count == 0 && coll->head > 0) gc_queue_add(s, coll->head);
+        if (cell_set_count(&coll->members) == 0 && coll->head > 0) gc_queue_add(s, coll->head);
     }
     index_erase_if_unused(x, coll);
 }
@@ -252,7 +251,7 @@ const char *index_check(const struct stripe *s)
         if (coll->is_shadowed != counter_exists(s, &key)) return "a collection is wrong about the counter of its name";
         keys[coll->db] += collection_is_visible(coll);
         existing += coll->length;
-        members -= coll->members.count;
+        members -= cell_set_count(&coll->members);
     }
     if (members != 0) return "a member is in no collection";
     if (existing != s->existing) return "the number of counters is wrong";

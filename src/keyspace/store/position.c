@@ -24,6 +24,7 @@ static struct live_entries live_entries(const struct stripe *s, struct counter_v
 
 uint32_t position_of_new_field(struct collection *coll)
 {
+    collection_drop_estimate(coll);
     if (coll->length == 0) coll->position_max = 0;
     if (coll->length == 0 || coll->length >= ORDERED_FIELDS_MAX) return 0;
     return coll->position_max < UINT32_MAX ? coll->position_max + 1 : UINT32_MAX;
@@ -31,7 +32,8 @@ uint32_t position_of_new_field(struct collection *coll)
 
 void positions_recount(const struct stripe *s, struct collection *coll)
 {
-    if (coll->members.count > KEY_ATOMIC_MEMBERS_MAX) return;
+    if (cell_set_count(&coll->members) > KEY_ATOMIC_MEMBERS_MAX) return;
+    collection_drop_estimate(coll);
     for (uint32_t number = 0; (number = cell_set_next(&coll->members, number)) > 0;) {
         struct counter_room room;
         const struct counter_view view = stripe_view(s, number, &room);

@@ -87,7 +87,8 @@ static bool chain_step(struct prefetch_batch *a, const struct keyspace *k, const
     const struct collection *coll = w->number > 0 ? index_slot(x, w->number) : NULL;
     if (coll && coll->hash == w->hash) {
         lines_add(&a->lines, coll->key, coll->key_len);
-        if (coll->members.count == 1) batch_add(a, s, cell_ref_of(k, s, cell_set_at(&coll->members, 0)));
+        const uint32_t member = cell_set_single(&coll->members);
+        if (member > 0) batch_add(a, s, cell_ref_of(k, s, member));
         return false;
     }
     w->number = coll ? coll->next : *index_bucket(x, w->hash);

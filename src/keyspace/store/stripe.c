@@ -262,7 +262,7 @@ static bool collection_cell_refresh(struct stripe *s, uint32_t number, struct re
     if (!cell_is_member(c)) {
         (void)expanded_refresh(c->expanded, ROLE_HEAD, by);
         collection_refresh(s, coll, by);
-        return coll->members.count > 0;
+        return cell_set_count(&coll->members) > 0;
     }
     (void)expanded_refresh(c->expanded, ROLE_MEMBER, by);
     collection_regroup(s, c, expanded_view(c->expanded), by);

@@ -25,7 +25,7 @@ static uint64_t timestamp_after(struct reader_view by, uint64_t latest)
 static uint64_t collection_latest_timestamp(const struct collection *coll, const struct lifetime *l)
 {
     uint64_t latest = entries_latest_timestamp(l->holders, l->holders_count);
-    for (const struct group *group = groups_first(&coll->groups); group; group = group->next) {
+    FOR_EACH_GROUP (&coll->groups, group) {
         const uint64_t born = generation_born(group->generation);
         if (born > latest) latest = born;
     }
@@ -209,7 +209,7 @@ static enum err own_replace_text(struct keyspace *k, struct stripe *s, uint32_t 
     enum err err = assignment_set_value(&assigned, &request->value);
     if (err == ERR_OK) err = entry_create(own->entry, own->pending_seq, assigned); /* it has extras, so cannot fail */
     own->has_changed = err == ERR_OK;
-    coll->estimate = 0;
+    collection_drop_estimate(coll);
     derived_index_update(s, c, number, own->by);
     stripe_resized(s, c->expanded);
     if (collection_group(coll, c).state >= GROUP_MIXED || !gc_is_idle(own->view)) gc_queue_add(s, number);

@@ -119,9 +119,12 @@ static void test_a_cell_set_matches_a_bitmap(void **state)
         if (!adds && has[number]) cell_set_remove(&set, number);
         has[number] = adds;
         if (step % 100 != 0) continue;
-        uint32_t at = 0;
-        for (uint32_t i = 1; i <= NUMBERS; i++)
+        uint32_t at = 0, count = 0;
+        for (uint32_t i = 1; i <= NUMBERS; i++) {
             if (has[i]) assert_int_equal(at = cell_set_next(&set, at), i);
+            count += has[i];
+        }
+        assert_int_equal(cell_set_count(&set), count);
         assert_int_equal(cell_set_next(&set, at), 0);
     }
     assert_int_equal(cell_set_next(&set, UINT32_MAX), 0);
@@ -138,7 +141,7 @@ static void test_a_cell_set_of_one_number_allocates_nothing(void **state)
     assert_int_equal(cell_set_at(&set, 0), 1);
     for (uint32_t number = 2; number <= NUMBERS; number++) assert_ok(cell_set_add(&set, number));
     for (uint32_t number = 1; number < NUMBERS; number++) cell_set_remove(&set, number);
-    assert_int_equal(set.runs_count, 0);
+    assert_int_equal(cell_set_runs(&set), 0);
     assert_int_equal(cell_set_next(&set, 0), NUMBERS);
     assert_int_equal(cell_set_next(&set, NUMBERS), 0);
     cell_set_remove(&set, NUMBERS);
@@ -211,7 +214,7 @@ static void test_uncollected_windows_take_one_group_each(void **state)
     const struct key_ref key = key_of(&f, "h");
     const struct open_key open = key_lock(f.keyspace, &key);
     uint32_t groups = 0;
-    for (const struct group *group = groups_first(&key_collection(&open)->groups); group; group = group->next) groups++;
+    FOR_EACH_GROUP (&key_collection(&open)->groups, group) groups++;
     key_unlock(&open);
     assert_in_range(groups, 2, windows);
     check_and_release(&f);
@@ -237,6 +240,20 @@ static void test_expire_writes_one_entry_and_expiry_none(void **state)
     check_and_release(&f);
 }
 
+/* Later keys expire first, so an earlier one becomes due during each sweep. Every member is visited once. */
+static void test_interrupted_sweeps_do_not_start_again(void **state)
+{
+    (void)state;
+    enum { HASHES = 20, FIELDS = 300, STEP = 50 };
+    struct fixture f = with_hash("h", 1, 0);
+    for (uint32_t i = 0; i < HASHES; i++) fill(&f, (char[]){ 'k', (char)('a' + i), 0 }, FIELDS, HASHES - i);
+    uint32_t steps = 0;
+    do set_time(&f, ++steps);
+    while (keyspace_expire(f.keyspace, STEP));
+    assert_in_range(steps, HASHES * FIELDS / STEP, HASHES * FIELDS / STEP * 11 / 10);
+    check_and_release(&f);
+}
+
 static uint64_t bytes_per_field(const char *name)
 {
     enum { FIELDS = 20000 };
@@ -259,7 +276,7 @@ static void test_a_field_takes_at_most_70_bytes_whatever_its_key(void **state)
     assert_in_range(bytes_per_field(memset(name, 'k', NAME_BYTES_MAX)), sizeof(struct cell), 70);
 }
 
-static void test_a_hash_of_one_field_takes_at_most_205_bytes(void **state)
+static void test_a_hash_of_one_field_takes_at_most_165_bytes(void **state)
 {
     (void)state;
     enum { HASHES = 20000 };
@@ -271,7 +288,7 @@ static void test_a_hash_of_one_field_takes_at_most_205_bytes(void **state)
         (void)hincrby(&f, name, 1, 1);
         if (i % 250 == 0) commit_all(&f);
     }
-    assert_in_range((keyspace_bytes(f.keyspace) - before) / HASHES, sizeof(struct collection), 205);
+    assert_in_range((keyspace_bytes(f.keyspace) - before) / HASHES, sizeof(struct collection), 165);
     check_and_release(&f);
 }
 
@@ -659,6 +676,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_cell_set_matches_a_bitmap),
+        cmocka_unit_test(test_interrupted_sweeps_do_not_start_again),
         cmocka_unit_test(test_a_cell_set_of_one_number_allocates_nothing),
         cmocka_unit_test(test_length_and_database_size_follow_expiry_and_return),
         cmocka_unit_test(test_fields_of_concurrent_generations_end_separately),
@@ -668,7 +686,7 @@ int main(void)
         cmocka_unit_test(test_uncollected_windows_take_one_group_each),
         cmocka_unit_test(test_expire_writes_one_entry_and_expiry_none),
         cmocka_unit_test(test_a_field_takes_at_most_70_bytes_whatever_its_key),
-        cmocka_unit_test(test_a_hash_of_one_field_takes_at_most_205_bytes),
+        cmocka_unit_test(test_a_hash_of_one_field_takes_at_most_165_bytes),
         cmocka_unit_test(test_prefetching_many_collections_leaves_them_intact),
         cmocka_unit_test(test_field_names_of_any_length_replicate),
         cmocka_unit_test(test_the_writer_and_its_peer_report_events_of_the_key),

@@ -3,8 +3,10 @@
 #include "test/unit/keyspace/keyspace_cluster.h"
 
 #include "base/alloc.h"
+#include "keyspace/hash/fields.h"
 #include "keyspace/hyperloglog/chunk.h"
 #include "keyspace/hyperloglog/hyperloglog.h"
+#include "keyspace/keys/field_order.h"
 #include "keyspace/set/set.h"
 
 #define SECOND_US UINT64_C(1000000)
@@ -369,6 +371,31 @@ static void test_an_add_to_a_set_survives_a_concurrent_removal(void **state)
     for (struct node *n = a; n <= c; n++) assert_true(write_member(n, "x", remove) && !write_member(n, "y", remove));
 }
 
+/* The cached estimate shares its memory with the highest position of a field. */
+static void test_a_key_alternates_between_a_hash_and_a_sketch(void **state)
+{
+    (void)state;
+    for (uint32_t round = 0; round < 3; round++) {
+        const struct key_ref key = key_on(a, "k");
+        struct read_result reading;
+        for (uint32_t i = 0; i < 5; i++)
+            assert_ok(keyspace_field_add(a->keyspace, &key, bytes_of(&i, sizeof i), 1, &reading));
+        cluster_sync(&cluster);
+        for (struct node *n = a; n <= c; n++) {
+            const struct key_ref same = key_on(n, "k");
+            const struct open_key o = key_lock(n->keyspace, &same);
+            assert_int_equal(position_of_new_field(key_collection(&o)), 5);
+            key_unlock(&o);
+        }
+        expire(a, round % 2); /* expired fields stay in their group, and deleted ones do not */
+        cluster.now_us += 2 * SECOND_US;
+        struct hll expected = { 0 };
+        assert_true(pfadd(a, 0, 50, 10, &expected));
+        assert_everywhere(&expected);
+        expire(a, 0);
+    }
+}
+
 int main(void)
 {
 #define WITH_CLUSTER(test) cmocka_unit_test_setup_teardown(test, start_cluster, free_everything)
@@ -385,6 +412,7 @@ int main(void)
         WITH_CLUSTER(test_an_element_lasts_until_the_reported_expiry_of_a_deleted_generation),
         WITH_CLUSTER(test_garbage_collection_is_idle_until_the_sketch_expires),
         WITH_CLUSTER(test_a_failed_allocation_loses_no_register),
+        WITH_CLUSTER(test_a_key_alternates_between_a_hash_and_a_sketch),
         WITH_CLUSTER(test_an_add_to_a_set_survives_a_concurrent_removal),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

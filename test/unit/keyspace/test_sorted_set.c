@@ -211,7 +211,7 @@ static uint32_t stored_members(const struct node *n)
 {
     const struct key_ref key = key_on(n, "z");
     const struct open_key o = key_lock(n->keyspace, &key);
-    const uint32_t count = key_collection(&o)->members.count;
+    const uint32_t count = cell_set_count(&key_collection(&o)->members);
     key_unlock(&o);
     return count;
 }
