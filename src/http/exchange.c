@@ -206,12 +206,6 @@ bool exchange_permits(struct exchange *x, struct bytes name)
     return exchange_permits_item(x, name) && (!x->service->shard_table || exchange_owns_keys(x));
 }
 
-bool exchange_counter(struct exchange *x, struct bytes encoded, bool plus_is_space, struct name *ret_name)
-{
-    return exchange_decode(x, encoded, plus_is_space, ret_name) &&
-           exchange_permits(x, bytes_of(ret_name->ptr, ret_name->len));
-}
-
 bool exchange_read_object(struct exchange *x, struct json_object *ret_object, json_t **ret_root)
 {
     *ret_root = NULL;

@@ -45,13 +45,14 @@ struct exchange {
     const struct caller *caller;
     bool is_unchecked;            /* there is no user because the password could not be verified in time */
     bool is_admin;                /* set by router_find: the route needs RIGHT_ADMIN */
-    bool is_observer;             /* set by a handler whose keys are not to count as requests in the sample */
+    bool is_observer;             /* set by the router: its keys do not count as requests in the sample */
     bool is_counted, was_counted; /* its keys are in the sample: from this attempt, or from one that was deferred */
     struct key_route keys;        /* of the keys that were authorized; only with a shard table */
     struct buffer *names;         /* of those keys, as strings; the session's */
     const char *login_error;      /* as in struct credentials */
     struct bytes segment;         /* the {name} in the path, still encoded */
     struct bytes field_segment;   /* the {field}, likewise */
+    struct bytes path_key, path_member; /* those two, decoded and authorized; not for a finish handler */
     struct answer *answer;
     struct ack_option *ack;
     struct listing *listing; /* the session's, for a response that takes several slices */
@@ -61,6 +62,7 @@ struct exchange {
     bool calls;              /* set by exchange_call */
     bool preconditions_met;  /* a batch has tested them for all its counters, in its atomic section */
     bool names_key;          /* set by the router: `segment` is a key */
+    bool derives_keys;       /* set by the router: the handler derives its keys from `segment` */
     enum data_use use;       /* set by the router */
     bool parses_first;       /* set by the router: the handler calls exchange_admit */
     bool is_node_local;      /* set by the router: a node that is not ready does not redirect it */
@@ -124,12 +126,16 @@ struct name {
     uint8_t ptr[NAME_BYTES_MAX];
     size_t len;
 };
+
+static inline struct bytes name_view(const struct name *name)
+{
+    return bytes_of(name->ptr, name->len);
+}
+
 /* ERR_TOO_LONG. */
 MUST_USE enum err name_set(struct name *name, struct bytes bytes);
 /* Percent-decodes a part of the request target. False: the exchange was answered. */
 bool exchange_decode(struct exchange *x, struct bytes encoded, bool plus_is_space, struct name *ret_name);
-/* Decodes a counter's name from the path or the query, and authorizes it. False: the exchange was answered. */
-bool exchange_counter(struct exchange *x, struct bytes encoded, bool plus_is_space, struct name *ret_name);
 /* Authorizes a name that is already decoded, and checks that it is this shard's. False: the exchange was answered. */
 bool exchange_permits(struct exchange *x, struct bytes name);
 /* The two halves of that, for a request with several keys: call the first for each key, and then the second. */

@@ -92,8 +92,7 @@ bool exchange_read_types(struct exchange *x, data_types *ret_types)
     const struct bytes encoded = query_find(x->request->query, bytes_of_text("types"), &times);
     *ret_types = 0;
     if (encoded.len == 0 && times <= 1) return true;
-    if (times == 1 && exchange_decode(x, encoded, true, &list) &&
-        data_types_parse(bytes_of(list.ptr, list.len), ret_types))
+    if (times == 1 && exchange_decode(x, encoded, true, &list) && data_types_parse(name_view(&list), ret_types))
         return true;
     answer_fail(x->answer, FAULT_INVALID,
                 "types must be given once, as all or a comma-separated list of " DATA_TYPE_NAMES);

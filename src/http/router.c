@@ -18,6 +18,8 @@ struct route {
     bool parses_first;      /* the handler calls exchange_admit, once it knows its keys and conditions */
     bool runs_commands;     /* the handler calls exchange_call; the commands are admitted instead of the request */
     bool is_node_local;     /* concerns this node's part of a key */
+    bool derives_keys;      /* the name in the path is not itself the key, so the handler authorizes it */
+    bool is_observer;       /* its keys do not count as requests in the sample */
     bool get_writes;        /* for proxies that can only send GET */
     bool has_db;            /* takes ?db= */
     bool repeats;           /* query parameters may repeat */
@@ -36,10 +38,13 @@ static void probe_root(struct exchange *x)
     buffer_clear(&x->answer->body);
 }
 
+#define HEALTH_ROUTE .any_host = true, .read_right = RIGHT_OPEN
+#define READ_ROUTE .has_db = true, .needs_data = true, .read_right = RIGHT_READ
+#define UPDATE_ROUTE .has_db = true, .parses_first = true, .has_acks = true, .write_right = RIGHT_WRITE
+#define KEY_ROUTE READ_ROUTE, .has_acks = true, .write_right = RIGHT_WRITE
 /* Each command checks the right that it needs. */
 #define REDIS_ROUTE .runs_commands = true, .has_db = true, .needs_body = true, .write_right = RIGHT_READ
-#define CONDITIONAL_ROUTE                                                                                              \
-    .needs_data = true, .parses_first = true, .has_db = true, .read_right = RIGHT_READ, .write_right = RIGHT_WRITE
+#define CONDITIONAL_ROUTE READ_ROUTE, .parses_first = true, .derives_keys = true, .write_right = RIGHT_WRITE
 #define BUDGET_STEP .needs_body = true, CONDITIONAL_ROUTE
 #define LIMIT_OPTIONS "force, sync, status, key_header, ipv6_prefix"
 
@@ -47,12 +52,9 @@ static const struct route routes[] = {
     { "/increment", STYLE_BASIC, .post = basic_increment, .parses_first = true, .needs_body = true, .has_acks = true,
       .write_right = RIGHT_WRITE },
     { "/count", STYLE_BASIC, .get = basic_count, .parses_first = true, .needs_data = true, .read_right = RIGHT_READ },
-    { "/v1/counters/{}/increment", STYLE_PROBLEM, .post = route_increment, .parses_first = true, .has_db = true,
-      .has_acks = true, .write_right = RIGHT_WRITE },
-    { "/v1/counters/{}", STYLE_PROBLEM, .get = route_get, .has_db = true, .put = route_set, .delete = route_delete,
-      .needs_data = true, .has_acks = true, .read_right = RIGHT_READ, .write_right = RIGHT_WRITE },
-    { "/v1/increments", STYLE_PROBLEM, .post = route_increments, .parses_first = true, .has_db = true,
-      .needs_body = true, .has_acks = true, .write_right = RIGHT_WRITE },
+    { "/v1/counters/{}/increment", STYLE_PROBLEM, .post = route_increment, UPDATE_ROUTE },
+    { "/v1/counters/{}", STYLE_PROBLEM, .get = route_get, .put = route_set, .delete = route_delete, KEY_ROUTE },
+    { "/v1/increments", STYLE_PROBLEM, .post = route_increments, .needs_body = true, UPDATE_ROUTE },
     { "/v1/redis", STYLE_REDIS, .post = route_redis, REDIS_ROUTE },
     { "/v1/redis/pipeline", STYLE_REDIS, .post = route_redis_pipeline, REDIS_ROUTE },
     { "/v1/redis/multi-exec", STYLE_REDIS, .post = route_redis_transaction, REDIS_ROUTE },
@@ -62,42 +64,29 @@ static const struct route routes[] = {
       CONDITIONAL_ROUTE },
     { "/v1/counters/{}/drain", STYLE_PROBLEM, .post = route_drain, .is_node_local = true, .has_db = true,
       .needs_data = true, .has_acks = true, .write_right = RIGHT_WRITE },
-    { "/v1/counters/{}/explain", STYLE_PROBLEM, .get = route_explain, .is_node_local = true, .has_db = true,
-      .needs_data = true, .read_right = RIGHT_READ },
-    { "/v1/counters", STYLE_PROBLEM, .get = route_list, .has_db = true, .needs_data = true,
-      .query = "prefix, limit, cursor", .read_right = RIGHT_READ },
-    { "/v1/hashes/{}/fields/{}/increment", STYLE_PROBLEM, .post = route_field_increment, .parses_first = true,
-      .has_db = true, .has_acks = true, .write_right = RIGHT_WRITE },
+    { "/v1/counters/{}/explain", STYLE_PROBLEM, .get = route_explain, .is_node_local = true, .is_observer = true,
+      READ_ROUTE },
+    { "/v1/counters", STYLE_PROBLEM, .get = route_list, .query = "prefix, limit, cursor", READ_ROUTE },
+    { "/v1/hashes/{}/fields/{}/increment", STYLE_PROBLEM, .post = route_field_increment, UPDATE_ROUTE },
     { "/v1/hashes/{}/fields/{}", STYLE_PROBLEM, .get = route_field_get, .put = route_field_set,
-      .delete = route_field_delete, .has_db = true, .needs_data = true, .has_acks = true, .read_right = RIGHT_READ,
-      .write_right = RIGHT_WRITE },
+      .delete = route_field_delete, KEY_ROUTE },
     { "/v1/hashes/{}", STYLE_PROBLEM, .get = route_hash_get, .query = "limit, cursor", .delete = route_hash_delete,
-      .has_db = true, .needs_data = true, .has_acks = true, .read_right = RIGHT_READ, .write_right = RIGHT_WRITE },
-    { "/v1/hashes", STYLE_PROBLEM, .get = route_list_hashes, .has_db = true, .needs_data = true,
-      .query = "prefix, limit, cursor", .read_right = RIGHT_READ },
-    { "/v1/keys/{}/increment", STYLE_PROBLEM, .post = route_key_increment, .parses_first = true, .has_db = true,
-      .has_acks = true, .write_right = RIGHT_WRITE },
-    { "/v1/keys/{}/members/{}/increment", STYLE_PROBLEM, .post = route_member_increment, .parses_first = true,
-      .has_db = true, .has_acks = true, .write_right = RIGHT_WRITE },
+      KEY_ROUTE },
+    { "/v1/hashes", STYLE_PROBLEM, .get = route_list_hashes, .query = "prefix, limit, cursor", READ_ROUTE },
+    { "/v1/keys/{}/increment", STYLE_PROBLEM, .post = route_key_increment, UPDATE_ROUTE },
+    { "/v1/keys/{}/members/{}/increment", STYLE_PROBLEM, .post = route_member_increment, UPDATE_ROUTE },
     { "/v1/keys/{}/members/{}", STYLE_PROBLEM, .get = route_member_get, .put = route_member_set,
-      .delete = route_member_delete, .has_db = true, .needs_data = true, .has_acks = true, .read_right = RIGHT_READ,
-      .write_right = RIGHT_WRITE },
-    { "/v1/keys/{}/members", STYLE_PROBLEM, .post = route_members_add, .parses_first = true, .has_db = true,
-      .needs_body = true, .has_acks = true, .write_right = RIGHT_WRITE },
+      .delete = route_member_delete, KEY_ROUTE },
+    { "/v1/keys/{}/members", STYLE_PROBLEM, .post = route_members_add, .needs_body = true, UPDATE_ROUTE },
     { "/v1/keys/{}", STYLE_PROBLEM, .get = route_key_get, .query = "limit, cursor, order", .put = route_key_set,
-      .delete = route_key_delete, .has_db = true, .needs_data = true, .has_acks = true, .read_right = RIGHT_READ,
-      .write_right = RIGHT_WRITE },
-    { "/v1/keys", STYLE_PROBLEM, .get = route_list_keys, .has_db = true, .needs_data = true,
-      .query = "prefix, types, limit, cursor", .read_right = RIGHT_READ },
-    { "/v1/meters/{}/record", STYLE_PROBLEM, .post = route_record, .parses_first = true, .has_db = true,
-      .has_acks = true, .write_right = RIGHT_WRITE },
-    { "/v1/records", STYLE_PROBLEM, .post = route_records, .parses_first = true, .has_db = true, .needs_body = true,
-      .has_acks = true, .write_right = RIGHT_WRITE },
+      .delete = route_key_delete, KEY_ROUTE },
+    { "/v1/keys", STYLE_PROBLEM, .get = route_list_keys, .query = "prefix, types, limit, cursor", READ_ROUTE },
+    { "/v1/meters/{}/record", STYLE_PROBLEM, .post = route_record, UPDATE_ROUTE },
+    { "/v1/records", STYLE_PROBLEM, .post = route_records, .needs_body = true, UPDATE_ROUTE },
     { "/v1/meters/{}", STYLE_PROBLEM, .get = route_meter_get, .query = "from, to, step, tz, round",
-      .delete = route_meter_delete, .has_db = true, .needs_data = true, .has_acks = true, .read_right = RIGHT_READ,
-      .write_right = RIGHT_WRITE },
-    { "/v1/meters", STYLE_PROBLEM, .get = route_list_meters, .has_db = true, .needs_data = true,
-      .query = "match, from, to, step, tz, round, limit, cursor", .read_right = RIGHT_READ },
+      .delete = route_meter_delete, KEY_ROUTE },
+    { "/v1/meters", STYLE_PROBLEM, .get = route_list_meters, .query = "match, from, to, step, tz, round, limit, cursor",
+      READ_ROUTE },
     { "/v1/budgets/{}/reserve", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
     { "/v1/budgets/{}/settle", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
     { "/v1/budgets/{}/renew", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
@@ -110,11 +99,11 @@ static const struct route routes[] = {
     { "/v1/budgets/{}", STYLE_PROBLEM, .get = route_budget, .put = route_budget, .delete = route_budget, .query = "cap",
       CONDITIONAL_ROUTE },
     { "/v1/budgets", STYLE_PROBLEM, .get = route_budget, .query = "match, prefix, limit, cursor", CONDITIONAL_ROUTE },
-    { "/v1/watch", STYLE_PROBLEM, .get = watch_get, .has_db = true, .needs_data = true, .query = "name, prefix, types",
-      .repeats = true, .read_right = RIGHT_READ },
+    { "/v1/watch", STYLE_PROBLEM, .get = watch_get, .query = "name, prefix, types", .repeats = true,
+      .is_observer = true, READ_ROUTE },
     { "/v1/top", STYLE_PROBLEM, .get = route_top, .parses_first = true, .has_db = true,
       .query = "sort, match, types, limit, prefixes_under, omit", .repeats = true, .read_right = RIGHT_READ },
-    { "/ping", STYLE_BASIC, .get = basic_ping, .any_host = true, .read_right = RIGHT_OPEN },
+    { "/ping", STYLE_BASIC, .get = basic_ping, HEALTH_ROUTE },
     { "/peers", STYLE_BASIC, .get = basic_peers, .read_right = RIGHT_READ },
     { "/join", STYLE_BASIC, .post = basic_join, .needs_body = true, .write_right = RIGHT_ADMIN },
     { "/v1/cluster", STYLE_PROBLEM, .get = cluster_get, .read_right = RIGHT_READ },
@@ -123,14 +112,11 @@ static const struct route routes[] = {
     { "/v1/shards", STYLE_PROBLEM, .get = shards_get, .read_right = RIGHT_READ },
     { "/v1/verify", STYLE_PROBLEM, .get = verify_get, .read_right = RIGHT_READ_ALL },
     { "/v1/backup", STYLE_PROBLEM, .get = backup_get, .needs_data = true, .read_right = RIGHT_ADMIN },
-    { "/livez", STYLE_PROBLEM, .get = live_get, .any_host = true, .read_right = RIGHT_OPEN },
-    { "/readyz", STYLE_PROBLEM, .get = ready_get, .probe = ready_get, .any_host = true, .read_right = RIGHT_OPEN },
-    { "/readyz/synced", STYLE_PROBLEM, .get = synced_get, .probe = synced_get, .any_host = true,
-      .read_right = RIGHT_OPEN },
-    { "/readyz/strict", STYLE_PROBLEM, .get = strict_get, .probe = strict_get, .any_host = true,
-      .read_right = RIGHT_OPEN },
-    { "/readyz/primary", STYLE_PROBLEM, .get = primary_get, .probe = primary_get, .any_host = true,
-      .read_right = RIGHT_OPEN },
+    { "/livez", STYLE_PROBLEM, .get = live_get, HEALTH_ROUTE },
+    { "/readyz", STYLE_PROBLEM, .get = ready_get, .probe = ready_get, HEALTH_ROUTE },
+    { "/readyz/synced", STYLE_PROBLEM, .get = synced_get, .probe = synced_get, HEALTH_ROUTE },
+    { "/readyz/strict", STYLE_PROBLEM, .get = strict_get, .probe = strict_get, HEALTH_ROUTE },
+    { "/readyz/primary", STYLE_PROBLEM, .get = primary_get, .probe = primary_get, HEALTH_ROUTE },
     { "/metrics", STYLE_PROBLEM, .get = metrics_get, .any_host = true, .read_right = RIGHT_READ },
     { "/", STYLE_PROBLEM, .get = dashboard_get, .probe = probe_root, .read_right = RIGHT_OPEN }, /* a static page */
     { "/openapi.json", STYLE_PROBLEM, .get = openapi_get, .read_right = RIGHT_READ },
@@ -376,6 +362,8 @@ handler *router_find(struct exchange *x)
     x->parses_first = route->parses_first;
     x->is_node_local = route->is_node_local;
     x->names_key = route->has_db && x->segment.len > 0;
+    x->derives_keys = route->derives_keys;
+    x->is_observer = route->is_observer;
     x->ack->is_given = false;
     if (r->method == METHOD_OPTIONS && route->probe && r->origin.len == 0) {
         x->answer->allow = methods_of(route);

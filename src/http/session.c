@@ -306,27 +306,51 @@ static void session_begin_call(struct http_session *s, struct exchange *x, struc
     if (!exchange_succeeded(x, err)) session_answer(s, f);
 }
 
-/* Authorizes and routes the key in the path, unless admission has no use for it. False: the exchange was answered. */
-static bool read_key(struct exchange *x)
+/* Holds the bytes of exchange.path_key and exchange.path_member. */
+struct path_names {
+    struct name key, member;
+};
+
+/* Decodes, authorizes and routes the key in the path. False: the exchange was answered. */
+static bool read_path_key(struct exchange *x, struct name *ret_key)
+{
+    return exchange_decode(x, x->segment, false, ret_key) && exchange_permits(x, name_view(ret_key));
+}
+
+/* The same before admission, unless that has no use for the key. */
+static bool read_key_early(struct exchange *x)
 {
     const struct service *service = x->service;
     if (!x->names_key || !(service->shard_table || key_locks_are_on(service) || key_claims_exist(service))) return true;
     struct name name;
-    x->is_observer = true; /* the handler counts the request */
-    const bool is_valid = exchange_counter(x, x->segment, false, &name);
-    x->is_observer = false;
+    const bool is_observer = x->is_observer;
+    x->is_observer = true; /* read_path counts the request */
+    const bool is_valid = read_path_key(x, &name);
+    x->is_observer = is_observer;
     return is_valid;
 }
 
+/* Sets path_key and path_member for the handler. False: the exchange was answered. */
+static bool read_path(struct exchange *x, struct path_names *names)
+{
+    if (!x->names_key || x->derives_keys) return true;
+    if (!read_path_key(x, &names->key)) return false;
+    x->path_key = name_view(&names->key);
+    if (x->field_segment.len == 0) return true;
+    if (!exchange_decode(x, x->field_segment, false, &names->member)) return false;
+    x->path_member = name_view(&names->member);
+    return true;
+}
+
 /* Produces a response, or sets x->is_deferred. */
-static void session_handle(struct http_session *s, struct exchange *x, handler *handle)
+static void session_handle(struct http_session *s, struct exchange *x, handler *handle, struct path_names *names)
 {
     buffer_clear(&s->names);
     /* An abandoned write is refused whatever its body holds. */
     const bool is_described = !x->parses_first || x->service->input == INPUT_ABANDONED;
-    if (x->use != USES_NO_DATA && is_described && !(read_key(x) && exchange_admit(x, false))) return;
+    if (x->use != USES_NO_DATA && is_described && !(read_key_early(x) && exchange_admit(x, false))) return;
     if (x->is_admin) audit(s);
-    handle(x);
+    if (read_path(x, names)) handle(x);
     REQUIRE(x->use == USES_NO_DATA || x->is_admitted || x->is_deferred || s->answer.status >= 300);
     if (s->context.jobs || reads_in_slices(s, x)) exchange_hold_keys(x);
     if (s->answer.is_fenced) x->is_deferred = command_await_unfenced(&s->context);
@@ -340,7 +364,8 @@ static void session_execute(struct http_session *s, struct feed_state *f)
     x.is_followed = f->rest.len > 0;
     x.was_counted = s->was_counted;
     handler *handle = router_find(&x);
-    if (handle) session_handle(s, &x, handle);
+    struct path_names names;
+    if (handle) session_handle(s, &x, handle, &names);
     if (x.is_deferred) {
         s->was_counted |= x.is_counted;
         session_defer(s, f);

@@ -89,7 +89,7 @@ static bool increment_complete(struct exchange *x, struct basic_increment *i, st
     const struct bytes query = x->request->query;
     if (i->counter.len == 0 && query_has_value(query, "counter")) {
         if (!query_read_counter(x, room)) return false;
-        i->counter = bytes_of(room->ptr, room->len);
+        i->counter = name_view(room);
     }
     if (i->count == 0 && query_has_value(query, "increment_count")) {
         uint32_t times;
@@ -156,7 +156,7 @@ void basic_count(struct exchange *x)
 {
     struct name name;
     if (!query_read_counter(x, &name)) return;
-    const struct bytes counter = name.len > 0 ? bytes_of(name.ptr, name.len) : bytes_of_text(name_default);
+    const struct bytes counter = name.len > 0 ? name_view(&name) : bytes_of_text(name_default);
     struct read_result reading;
     if (!exchange_permits(x, counter) || !exchange_admit(x, true)) return;
     if (!exchange_succeeded(x, command_get(x->context, command_lock_key(x->context, counter), &reading))) return;

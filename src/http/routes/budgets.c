@@ -277,7 +277,7 @@ static bool read_parameter(struct exchange *x, const char *name, struct name *ro
     const struct bytes encoded = query_find(x->request->query, bytes_of_text(name), &times);
     if (encoded.len == 0) return true;
     if (!exchange_decode(x, encoded, strcmp(name, "cap") != 0, room)) return false;
-    *value = bytes_of(room->ptr, room->len);
+    *value = name_view(room);
     return true;
 }
 
@@ -317,7 +317,7 @@ void route_budget(struct exchange *x)
     x->names_key = false; /* the call authorizes and claims the budget's keys */
     if (call.step->names != NAMES_NONE) {
         if (!exchange_decode(x, x->segment, false, &name)) return;
-        call.budgets[call.count++].name = bytes_of(name.ptr, name.len);
+        call.budgets[call.count++].name = name_view(&name);
         if (x->service->shard_table && budget_is_permitted(x->context, call.budgets[0].name))
             key_route_add(&x->keys, x->service->shard_table, call.budgets[0].name);
         if (!command_has_forwarded(x->context) && !exchange_owns_keys(x)) return;

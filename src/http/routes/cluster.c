@@ -201,8 +201,7 @@ static void admin_request_submit(struct exchange *x, enum admin_request_kind kin
 void cluster_forget(struct exchange *x)
 {
     struct name node;
-    if (exchange_decode(x, x->segment, false, &node))
-        admin_request_submit(x, ADMIN_FORGET, bytes_of(node.ptr, node.len));
+    if (exchange_decode(x, x->segment, false, &node)) admin_request_submit(x, ADMIN_FORGET, name_view(&node));
 }
 
 void cluster_leave(struct exchange *x)

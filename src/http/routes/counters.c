@@ -37,40 +37,33 @@ static void write_counter(struct exchange *x, struct bytes name, const struct re
 
 void route_get(struct exchange *x)
 {
-    struct name name;
-    if (!exchange_counter(x, x->segment, false, &name)) return;
     struct read_result reading;
-    if (!exchange_succeeded(
-            x, command_get(x->context, command_lock_key(x->context, bytes_of(name.ptr, name.len)), &reading)))
-        return;
+    if (!exchange_succeeded(x, command_get(x->context, command_lock_key(x->context, x->path_key), &reading))) return;
     if (reading.form != VALUE_INTEGER)
         refuse(x, FAULT_NOT_INTEGER);
     else if (reading.exists)
-        write_counter(x, bytes_of(name.ptr, name.len), &reading);
+        write_counter(x, x->path_key, &reading);
     else
         answer_fail(x->answer, FAULT_NOT_FOUND, DETAIL_MISSING);
 }
 
 void route_set(struct exchange *x)
 {
-    struct name name;
     struct request_body args;
     struct changed changed;
-    if (!exchange_counter(x, x->segment, false, &name) || !exchange_read_body(x, MEMBERS_SET, &args)) return;
+    if (!exchange_read_body(x, MEMBERS_SET, &args)) return;
     const struct change change = request_body_to_change(&args);
-    enum fault fault = precondition_apply(x, bytes_of(name.ptr, name.len), &change, &changed);
+    enum fault fault = precondition_apply(x, x->path_key, &change, &changed);
     if (fault == FAULT_NONE)
-        write_counter(x, bytes_of(name.ptr, name.len), &changed.after);
+        write_counter(x, x->path_key, &changed.after);
     else
         refuse(x, fault);
 }
 
 void delete_key(struct exchange *x, const struct change *change, const char *detail_missing)
 {
-    struct name name;
     struct changed changed;
-    if (!exchange_counter(x, x->segment, false, &name)) return;
-    enum fault fault = precondition_apply(x, bytes_of(name.ptr, name.len), change, &changed);
+    enum fault fault = precondition_apply(x, x->path_key, change, &changed);
     if (fault == FAULT_PRECONDITION && !changed.before.exists) fault = FAULT_NONE; /* 404 wins: RFC 9110, 13.2.1 */
     if (fault != FAULT_NONE)
         refuse(x, fault);
@@ -89,14 +82,13 @@ void route_delete(struct exchange *x)
 void route_drain(struct exchange *x)
 {
     static const struct change change = { .kind = CHANGE_DRAIN };
-    struct name name;
     struct request_body args;
     struct changed changed;
-    if (!exchange_counter(x, x->segment, false, &name) || !exchange_read_body(x, MEMBERS_NONE, &args)) return;
+    if (!exchange_read_body(x, MEMBERS_NONE, &args)) return;
     struct amount remainder;
-    const struct key key = command_lock_key(x->context, bytes_of(name.ptr, name.len));
+    const struct key key = command_lock_key(x->context, x->path_key);
     if (!exchange_succeeded(x, command_find_remainder(x->context, key, &remainder))) return;
-    enum fault fault = precondition_apply(x, bytes_of(name.ptr, name.len), &change, &changed);
+    enum fault fault = precondition_apply(x, x->path_key, &change, &changed);
     if (fault != FAULT_NONE) {
         refuse(x, fault);
         return;
@@ -105,7 +97,7 @@ void route_drain(struct exchange *x)
     command_record_remainder(x->context, remainder);
     struct buffer *body = &x->answer->body;
     buffer_u8(body, '{');
-    json_write_name(body, bytes_of(name.ptr, name.len));
+    json_write_name(body, x->path_key);
     buffer_text(body, ",\"drained\":");
     buffer_decimal(body, changed.applied);
     remainder_write(body, remainder);
@@ -155,9 +147,8 @@ static enum fault increment(struct exchange *x, struct request_body *args, struc
 
 void route_increment(struct exchange *x)
 {
-    struct name name;
     struct request_body args;
-    if (!exchange_counter(x, x->segment, false, &name) || !exchange_read_body(x, MEMBERS_INCREMENT, &args)) return;
+    if (!exchange_read_body(x, MEMBERS_INCREMENT, &args)) return;
     if (!exchange_admit(x, has_condition(&args))) return;
     if (x->request->key.state != KEY_ABSENT) {
         if (!exchange_check_key(x)) return;
@@ -166,7 +157,7 @@ void route_increment(struct exchange *x)
             return;
         }
     }
-    enum fault fault = increment(x, &args, bytes_of(name.ptr, name.len));
+    enum fault fault = increment(x, &args, x->path_key);
     if (fault != FAULT_NONE) refuse(x, fault);
 }
 
@@ -217,7 +208,7 @@ static bool batch_check(struct batch *batch)
     for (size_t at = 0; at < json_array_size(items); at++) {
         struct request_body args;
         if (item_read(json_array_get(items, at), &args) && request_body_default_id(&args, exchange_header_id(x))) {
-            const struct bytes name = bytes_of(args.name.ptr, args.name.len);
+            const struct bytes name = name_view(&args.name);
             if (!exchange_permits_item(x, name)) return false;
             if (derives_id(x, &args) && !exchange_succeeded(x, batch_ids_add(&batch->ids, at, name))) return false;
             uses_values |= has_condition(&args);
@@ -239,7 +230,7 @@ static void batch_item(const struct batch *batch, size_t at)
     struct exchange *x = batch->exchange;
     struct request_body args;
     batch_read_item(batch, at, &args);
-    const struct bytes name = bytes_of(args.name.ptr, args.name.len);
+    const struct bytes name = name_view(&args.name);
     enum fault fault = increment(x, &args, name);
     if (fault == FAULT_NONE) return;
     struct buffer *body = &x->answer->body;
@@ -267,7 +258,7 @@ static enum err batch_preflight(void *context, struct write_limits limits)
     for (size_t at = 0; at < json_array_size(batch->items); at++) {
         struct request_body args;
         REQUIRE(item_read(json_array_get(batch->items, at), &args));
-        const struct bytes name = bytes_of(args.name.ptr, args.name.len);
+        const struct bytes name = name_view(&args.name);
         if (limits.refuses_ttls && args.given & MEMBER_TTL_MS) return ERR_SKEWED;
         if (limits.refuses_new_keys && command_would_create(batch->exchange->context, name)) return ERR_NOMEM;
     }
@@ -282,7 +273,7 @@ static bool batch_meets_preconditions(const struct batch *batch)
         struct request_body args;
         struct read_result reading;
         batch_read_item(batch, at, &args);
-        const struct key key = command_lock_key(x->context, bytes_of(args.name.ptr, args.name.len));
+        const struct key key = command_lock_key(x->context, name_view(&args.name));
         if (!exchange_succeeded(x, command_get(x->context, key, &reading))) return false;
         if (precondition_holds(x->request, reading.exists)) continue;
         const struct change change = request_body_to_change(&args);

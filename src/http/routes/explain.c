@@ -46,12 +46,12 @@ static void write_part(struct buffer *out, const struct view *view, const struct
     buffer_printf(out, ",\"seq\":%" PRIu64 "}", part->seq);
 }
 
-static void write_explanation(struct exchange *x, struct bytes name, const struct explanation *e)
+static void write_explanation(struct exchange *x, const struct explanation *e)
 {
     struct buffer *body = &x->answer->body;
     const struct view *view = x->service->ops->view(x->service->server);
     buffer_u8(body, '{');
-    json_write_name(body, name);
+    json_write_name(body, x->path_key);
     char room[AMOUNT_TEXT_BYTES];
     const char *value = amount_text(e->value, room);
     buffer_printf(body, ",\"value\":%s,\"value_string\":\"%s\"", value, value);
@@ -73,14 +73,10 @@ static void write_explanation(struct exchange *x, struct bytes name, const struc
 
 void route_explain(struct exchange *x)
 {
-    struct name decoded;
     struct explanation e;
-    x->is_observer = true;
-    if (!exchange_counter(x, x->segment, false, &decoded)) return;
-    const struct bytes name = bytes_of(decoded.ptr, decoded.len);
-    if (!exchange_succeeded(x, command_explain(x->context, command_lock_key(x->context, name), &e))) return;
+    if (!exchange_succeeded(x, command_explain(x->context, command_lock_key(x->context, x->path_key), &e))) return;
     if (explanation_is_of_number(&e))
-        write_explanation(x, name, &e);
+        write_explanation(x, &e);
     else if (e.reading.exists)
         answer_fail(x->answer, FAULT_WRONG_TYPE, NULL);
     else

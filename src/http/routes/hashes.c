@@ -6,11 +6,6 @@
 
 #define DETAIL_NO_FIELD "there is no such field"
 
-static struct key key_of(const struct exchange *x, const struct name *name)
-{
-    return command_lock_key(x->context, bytes_of(name->ptr, name->len));
-}
-
 void route_hash_delete(struct exchange *x)
 {
     delete_key(x, &(struct change){ .kind = CHANGE_DELETE, .any_type = true, .only_type = KEY_HASH },
@@ -20,27 +15,17 @@ void route_hash_delete(struct exchange *x)
 /* Fields */
 
 struct target {
-    struct name hash_name, field_name;
     struct member_value field;
     struct read_result hash;
 };
 
-/* These two return false if they have answered the exchange. */
-static bool target_read(struct exchange *x, struct target *t)
-{
-    if (!exchange_counter(x, x->segment, false, &t->hash_name)) return false;
-    if (!exchange_decode(x, x->field_segment, false, &t->field_name)) return false;
-    t->field = (struct member_value){ .name = bytes_of(t->field_name.ptr, t->field_name.len) };
-    return true;
-}
-
+/* False: the exchange was answered. */
 static bool target_write(struct exchange *x, struct target *t, struct field_write write)
 {
     if (!precondition_holds(x->request, true)) write.conditions |= IF_ABSENT;
     if (!precondition_holds(x->request, false)) write.conditions |= IF_PRESENT;
-    if (!exchange_succeeded(x,
-                            command_fields_write(x->context, key_of(x, &t->hash_name), &write, &t->field, 1, &t->hash)))
-        return false;
+    const struct key key = command_lock_key(x->context, x->path_key);
+    if (!exchange_succeeded(x, command_fields_write(x->context, key, &write, &t->field, 1, &t->hash))) return false;
     if (write.kind == CHANGE_DELETE && !t->field.exists)
         answer_fail(x->answer, FAULT_NOT_FOUND, DETAIL_NO_FIELD);
     else if (!precondition_holds(x->request, t->field.exists))
@@ -60,10 +45,9 @@ static void answer_field(struct exchange *x, const struct target *t)
 
 void route_field_get(struct exchange *x)
 {
-    struct target t;
-    if (!target_read(x, &t)) return;
-    if (!exchange_succeeded(x, command_fields_read(x->context, key_of(x, &t.hash_name), &t.field, 1, NULL, &t.hash)))
-        return;
+    struct target t = { .field.name = x->path_member };
+    const struct key key = command_lock_key(x->context, x->path_key);
+    if (!exchange_succeeded(x, command_fields_read(x->context, key, &t.field, 1, NULL, &t.hash))) return;
     if (t.field.form != VALUE_INTEGER)
         answer_fail(x->answer, FAULT_NOT_INTEGER, NULL);
     else if (t.field.exists)
@@ -74,9 +58,9 @@ void route_field_get(struct exchange *x)
 
 static void change_field(struct exchange *x, uint32_t members)
 {
-    struct target t;
+    struct target t = { .field.name = x->path_member };
     struct request_body args;
-    if (!target_read(x, &t) || !exchange_read_body(x, members, &args)) return;
+    if (!exchange_read_body(x, members, &args)) return;
     if (!exchange_admit(x, args.only_new)) return;
     const struct change change = request_body_to_change(&args);
     t.field.value = change.amount;
@@ -98,7 +82,6 @@ void route_field_increment(struct exchange *x)
 
 void route_field_delete(struct exchange *x)
 {
-    struct target t;
-    if (target_read(x, &t) && target_write(x, &t, (struct field_write){ .kind = CHANGE_DELETE }))
-        x->answer->status = 204;
+    struct target t = { .field.name = x->path_member };
+    if (target_write(x, &t, (struct field_write){ .kind = CHANGE_DELETE })) x->answer->status = 204;
 }

@@ -121,12 +121,9 @@ static void write_ranked(const struct key_page *page)
 
 void route_key_get(struct exchange *x)
 {
-    struct name name;
     struct key_page page = { .exchange = x, .limit = PAGE_LIMIT_DEFAULT };
-    if (!exchange_counter(x, x->segment, false, &name) || !paging_read(x, &page.limit, &page.cursor) ||
-        !read_order(&page))
-        return;
-    page.key = command_lock_key(x->context, bytes_of(name.ptr, name.len));
+    if (!paging_read(x, &page.limit, &page.cursor) || !read_order(&page)) return;
+    page.key = command_lock_key(x->context, x->path_key);
     struct read_result reading = { 0 };
     struct buffer text = { 0 };
     struct decimal_text room;
@@ -181,10 +178,8 @@ static void set_value(struct exchange *x, struct bytes name, struct key_body *b)
 
 void route_key_set(struct exchange *x)
 {
-    struct name name;
     struct key_body body;
-    if (!exchange_counter(x, x->segment, false, &name)) return;
-    if (key_body_read(x, "value, value_base64, ttl_ms", &body)) set_value(x, bytes_of(name.ptr, name.len), &body);
+    if (key_body_read(x, "value, value_base64, ttl_ms", &body)) set_value(x, x->path_key, &body);
     key_body_release(&body);
 }
 
@@ -238,10 +233,8 @@ static void increment(struct exchange *x, struct bytes name, struct key_body *b)
 
 void route_key_increment(struct exchange *x)
 {
-    struct name name;
     struct key_body body;
-    if (!exchange_counter(x, x->segment, false, &name)) return;
     if (key_body_read(x, "delta, lower, upper, saturate, ttl_ms, only_new, id", &body))
-        increment(x, bytes_of(name.ptr, name.len), &body);
+        increment(x, x->path_key, &body);
     key_body_release(&body);
 }

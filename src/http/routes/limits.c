@@ -62,7 +62,7 @@ static bool read_key(struct exchange *x, struct name *name)
         for (size_t i = 0; i < 2 * sizeof r->client; i++)
             name->ptr[name->len++] = (uint8_t) "0123456789abcdef"[r->client[i / 2] >> (i % 2 ? 0 : 4) & 15];
     }
-    return exchange_permits_item(x, bytes_of(name->ptr, name->len));
+    return exchange_permits_item(x, name_view(name));
 }
 
 /* Returns how often the parameter occurs. */
@@ -124,7 +124,7 @@ static bool read_item(struct exchange *x, json_t *item, struct name *name, struc
     if (!read_key(x, name)) return false;
     const struct limit_arguments arguments = { text_of(limit, rooms[0]), text_of(window, rooms[1]),
                                                text_of(cost, rooms[2]) };
-    const char *error = limit_batch_add(batch, bytes_of(name->ptr, name->len), arguments);
+    const char *error = limit_batch_add(batch, name_view(name), arguments);
     return !error || refuse_item(x, FAULT_INVALID, batch->count, error);
 }
 
@@ -190,7 +190,7 @@ void route_limit(struct exchange *x)
     struct limit_call call = { 0 };
     struct name name;
     if (exchange_decode(x, x->segment, false, &name) && read_key(x, &name) && read_options(x, &call) &&
-        read_query(x, bytes_of(name.ptr, name.len), &call.batch))
+        read_query(x, name_view(&name), &call.batch))
         run_call(x, &call);
 }
 

@@ -79,7 +79,7 @@ static void list_keys(struct exchange *x, enum list_kind kind, data_types types)
     struct page page = { .limit = 100, .scan.cells_left = PAGE_CELLS_MAX, .exchange = x, .kind = kind, .types = types };
     if (!(types & DATA_TYPES_SCALAR)) page.scan.cursor = WALK_FIRST_COLLECTION;
     if (!page_read(x, &page)) return;
-    page.scan.prefix = bytes_of(page.prefix.ptr, page.prefix.len);
+    page.scan.prefix = name_view(&page.prefix);
     if (!paging_has_resumed(x, command_resume_scan(x->context, page.from, PAGE_CELLS_MAX, &page.scan))) return;
     buffer_text(&x->answer->body, openings[kind]);
     if (command_scan(x->context, &page.scan, page_add, &page)) page.next = command_scan_cursor(x->context, &page.scan);
@@ -171,10 +171,9 @@ static void read_page_of_fields(struct exchange *x, struct key key, struct page 
 void route_hash_get(struct exchange *x)
 {
     struct page page = { .limit = PAGE_LIMIT_MAX, .exchange = x };
-    struct name name;
     uint32_t times;
-    if (!exchange_counter(x, x->segment, false, &name) || !page_read(x, &page)) return;
-    const struct key key = command_lock_key(x->context, bytes_of(name.ptr, name.len));
+    if (!page_read(x, &page)) return;
+    const struct key key = command_lock_key(x->context, x->path_key);
     struct member_page fields = { 0 };
     const uint32_t count = (uint32_t)page.limit + 1; /* to see whether more follow */
     if (!paging_has_resumed(x, command_resume_members(x->context, key, KEY_HASH, page.from, count, &fields))) return;

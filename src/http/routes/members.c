@@ -26,7 +26,6 @@ struct item {
 
 struct member_request {
     struct exchange *exchange;
-    struct name key_name, member_name;
     struct key key;
     enum data_type type;
     struct field_write write;
@@ -122,14 +121,10 @@ static enum err read_one(struct member_request *r, struct item *item, struct buf
 
 /* Requests. Functions that return false have answered the exchange. */
 
-static bool read_path(struct exchange *x, bool has_member, struct member_request *r)
+static void member_request_init(struct member_request *r, struct exchange *x)
 {
-    *r = (struct member_request){ .exchange = x, .items = &r->one, .count = 1 };
-    if (!exchange_counter(x, x->segment, false, &r->key_name)) return false;
-    if (has_member && !exchange_decode(x, x->field_segment, false, &r->member_name)) return false;
-    r->key = command_lock_key(x->context, bytes_of(r->key_name.ptr, r->key_name.len));
-    r->one.name = bytes_of(r->member_name.ptr, r->member_name.len);
-    return true;
+    *r = (struct member_request){ .exchange = x, .one.name = x->path_member, .items = &r->one, .count = 1 };
+    r->key = command_lock_key(x->context, x->path_key);
 }
 
 /* For a request that does not name the type. */
@@ -262,7 +257,8 @@ void route_member_get(struct exchange *x)
 {
     struct member_request r;
     struct buffer text = { 0 };
-    if (read_path(x, true, &r) && find_type(&r) && exchange_succeeded(x, read_one(&r, &r.one, &text))) {
+    member_request_init(&r, x);
+    if (find_type(&r) && exchange_succeeded(x, read_one(&r, &r.one, &text))) {
         if (r.one.exists)
             answer_one(&r, TEXT_BYTES_MAX);
         else
@@ -274,7 +270,8 @@ void route_member_get(struct exchange *x)
 void route_member_delete(struct exchange *x)
 {
     struct member_request r;
-    if (!read_path(x, true, &r) || !find_type(&r)) return;
+    member_request_init(&r, x);
+    if (!find_type(&r)) return;
     r.write.kind = CHANGE_DELETE;
     if (!apply(&r)) return;
     if (r.one.exists)
@@ -287,7 +284,7 @@ void route_member_set(struct exchange *x)
 {
     struct member_request r;
     struct key_body body;
-    if (!read_path(x, true, &r)) return;
+    member_request_init(&r, x);
     if (key_body_read(x, "type, value, value_base64, ttl_ms, only_new", &body) &&
         read_options(&r, &body, CHANGE_SET, TYPES_WITH_MEMBERS) && read_value(&r, &body, body.root, &r.one) &&
         apply(&r))
@@ -299,7 +296,7 @@ void route_member_increment(struct exchange *x)
 {
     struct member_request r;
     struct key_body body;
-    if (!read_path(x, true, &r)) return;
+    member_request_init(&r, x);
     if (key_body_read(x, "type, delta, ttl_ms, only_new", &body) &&
         read_options(&r, &body, CHANGE_ADD, TYPES_WITH_VALUES) && read_delta(&r, &body) && apply(&r)) {
         exchange_ignore_key(x);
@@ -312,7 +309,7 @@ void route_members_add(struct exchange *x)
 {
     struct member_request r;
     struct key_body body;
-    if (!read_path(x, false, &r)) return;
+    member_request_init(&r, x);
     r.items = NULL;
     if (key_body_read(x, "type, members, ttl_ms, only_new", &body) &&
         read_options(&r, &body, CHANGE_SET, TYPES_WITH_MEMBERS | 1U << DATA_HYPERLOGLOG) && read_items(&r, &body) &&

@@ -52,8 +52,7 @@ static struct meter_task *meter_task_new(struct exchange *x)
 
 static enum err read_slice(struct exchange *x, struct meter_task *task)
 {
-    return command_usage(x->context, command_lock_key(x->context, bytes_of(task->name.ptr, task->name.len)),
-                         &task->query);
+    return command_usage(x->context, command_lock_key(x->context, name_view(&task->name)), &task->query);
 }
 
 /* Functions that return false have answered or deferred the exchange. */
@@ -65,7 +64,7 @@ static bool read_parameter(struct exchange *x, const char *name, struct name *ro
     const struct bytes encoded = query_find(x->request->query, bytes_of_text(name), &times);
     if (encoded.len == 0) return true;
     if (!exchange_decode(x, encoded, true, room)) return false;
-    *ret_value = bytes_of(room->ptr, room->len);
+    *ret_value = name_view(room);
     return true;
 }
 
@@ -157,7 +156,7 @@ static void answer_usage(struct exchange *x)
     if (err == ERR_PARTIAL || !query_succeeded(x, err, q)) return;
     const struct meter_scan *scan = &q->usage.scan;
     buffer_u8(out, '{');
-    json_write_name(out, bytes_of(task->name.ptr, task->name.len));
+    json_write_name(out, name_view(&task->name));
     buffer_text(out, scan->exists ? ",\"exists\":true" : ",\"exists\":false");
     write_range(out, &q->range);
     write_sum(out, ",\"total", q->usage.total);
@@ -172,7 +171,7 @@ static void answer_usage(struct exchange *x)
 void route_meter_get(struct exchange *x)
 {
     struct meter_task *task = meter_task_new(x);
-    if (task && exchange_counter(x, x->segment, false, &task->name) && query_begin(x, false, &task->query))
+    if (task && exchange_succeeded(x, name_set(&task->name, x->path_key)) && query_begin(x, false, &task->query))
         answer_usage(x);
 }
 

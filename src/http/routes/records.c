@@ -107,7 +107,7 @@ static void take_header_id(const struct exchange *x, struct item *item, struct r
 /* Writes the result, unless there is an error. *ret_detail is NULL, static or in *result. */
 static enum fault record(struct exchange *x, struct item *item, struct record_result *result, const char **ret_detail)
 {
-    const struct key key = command_lock_key(x->context, bytes_of(item->name.ptr, item->name.len));
+    const struct key key = command_lock_key(x->context, name_view(&item->name));
     enum err err = command_record(x->context, key, &item->event, result);
     if (err == ERR_IDS_FULL && item->has_optional_id) {
         item->event.has_id = false;
@@ -142,7 +142,7 @@ static bool meets_precondition(struct exchange *x, const struct item *item)
 {
     struct read_result reading;
     if (!request_is_conditional(x->request)) return true;
-    const struct key key = command_lock_key(x->context, bytes_of(item->name.ptr, item->name.len));
+    const struct key key = command_lock_key(x->context, name_view(&item->name));
     if (!exchange_succeeded(x, command_stat(x->context, key, &reading))) return false;
     if (precondition_holds(x->request, reading.exists)) return true;
     answer_fail(x->answer, FAULT_PRECONDITION, NULL);
@@ -154,7 +154,8 @@ void route_record(struct exchange *x)
     struct item item;
     struct record_result result;
     const char *detail;
-    if (!exchange_counter(x, x->segment, false, &item.name) || !read_body(x, &item) || !exchange_check_key(x)) return;
+    REQUIRE(name_set(&item.name, x->path_key) == ERR_OK);
+    if (!read_body(x, &item) || !exchange_check_key(x)) return;
     if (uses_header_id(x, &item)) take_header_id(x, &item, x->request->key.id);
     if (!exchange_admit(x, event_is_remembered(x->service, &item.event)) || !meets_precondition(x, &item)) return;
     const enum fault fault = record(x, &item, &result, &detail);
@@ -182,7 +183,7 @@ static bool check_batch(struct exchange *x, json_t *items, struct batch_ids *ids
             answer_fail(x->answer, FAULT_INVALID, detail);
             return false;
         }
-        const struct bytes name = bytes_of(item.name.ptr, item.name.len);
+        const struct bytes name = name_view(&item.name);
         if (!exchange_permits_item(x, name) ||
             (uses_header_id(x, &item) && !exchange_succeeded(x, batch_ids_add(ids, at, name))))
             return false;
@@ -210,7 +211,7 @@ static void apply_batch(struct exchange *x, json_t *items, const struct batch_id
         const enum fault fault = record(x, &item, &result, &detail);
         if (fault == FAULT_NONE) continue;
         buffer_u8(body, '{');
-        json_write_name(body, bytes_of(item.name.ptr, item.name.len));
+        json_write_name(body, name_view(&item.name));
         buffer_text(body, ",\"error\":");
         json_write_text(body, bytes_of_text(detail ? detail : fault_title(fault)));
         buffer_u8(body, '}');

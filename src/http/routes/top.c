@@ -94,7 +94,7 @@ static bool read_globs(struct exchange *x, struct top *t)
         struct name *glob = &t->globs[t->match.count];
         if (!exchange_decode(x, p.value, true, glob))
             return refuse(x, "match must be a percent-encoded glob pattern of at most 1,024 bytes");
-        t->match.globs[t->match.count++] = bytes_of(glob->ptr, glob->len);
+        t->match.globs[t->match.count++] = name_view(glob);
     }
     return true;
 }
@@ -108,7 +108,7 @@ static bool read_parent(struct exchange *x, struct top *t)
     if (times > 1 || (text.len > 0 && !exchange_decode(x, text, true, &t->parent)))
         return refuse(x, "prefixes_under must be one percent-encoded prefix of at most 1,024 bytes");
     t->counts_prefixes = true;
-    t->prefixes.parent = bytes_of(t->parent.ptr, t->parent.len);
+    t->prefixes.parent = name_view(&t->parent);
     return true;
 }
 

@@ -90,8 +90,8 @@ static bool watch_read(struct exchange *x, struct watch *w)
         struct name text = { .len = 0 };
         const bool is_all = is_prefix && parameter.value.len == 0;
         if (!is_all && !exchange_decode(x, parameter.value, true, &text)) return false;
-        if (!is_prefix && !exchange_permits_item(x, bytes_of(text.ptr, text.len))) return false;
-        if (watch_add(w, bytes_of(text.ptr, text.len), is_prefix) == ERR_OK) continue;
+        if (!is_prefix && !exchange_permits_item(x, name_view(&text))) return false;
+        if (watch_add(w, name_view(&text), is_prefix) == ERR_OK) continue;
         answer_fail(x->answer, FAULT_MEMORY, NULL);
         return false;
     }
@@ -101,7 +101,6 @@ static bool watch_read(struct exchange *x, struct watch *w)
 
 void watch_get(struct exchange *x)
 {
-    x->is_observer = true;
     struct watch *w = mem_alloc_zero(1, sizeof *w);
     if (!w) {
         answer_fail(x->answer, FAULT_MEMORY, NULL);
