@@ -58,19 +58,18 @@ static bool is_header_name(struct bytes name)
 enum fault client_key_read(struct request *r, struct bytes head)
 {
     if (!bytes_starts_with(r->path, "/v1/limits")) return FAULT_NONE;
-    uint32_t names, prefixes;
     int64_t bits = 0;
-    const struct bytes name = query_find(r->query, bytes_of_text("key_header"), &names);
-    const struct bytes prefix = query_find(r->query, bytes_of_text("ipv6_prefix"), &prefixes);
-    if (names > 1 || (names == 1 && !is_header_name(name)))
+    const struct query_value name = query_find(r->query, bytes_of_text("key_header"));
+    if (name.times > 1 || (name.times == 1 && !is_header_name(name.text)))
         return request_refuse(r, FAULT_INVALID, "key_header must be the name of one header, such as X-Api-Key");
-    if (prefixes > 1 || (prefixes == 1 && (bytes_to_int64(prefix, &bits) != ERR_OK || bits < 1 || bits > 128)))
+    if (!query_integer(query_find(r->query, bytes_of_text("ipv6_prefix")), 1, 128, &bits))
         return request_refuse(r, FAULT_INVALID, "ipv6_prefix must be one integer from 1 to 128, such as 64");
     struct bytes value = bytes_of_text("");
-    const uint32_t times = find_header(head, names > 0 ? name : bytes_of_text("Quipu-Key"), &value);
+    const uint32_t times = find_header(head, name.times > 0 ? name.text : bytes_of_text("Quipu-Key"), &value);
     if (times > 1)
-        return request_refuse(r, FAULT_MALFORMED, names > 0 ? "duplicate key header" : "duplicate Quipu-Key header");
-    r->has_client = times > 0 || names > 0; /* visitors without the named header share one limit */
+        return request_refuse(r, FAULT_MALFORMED,
+                              name.times > 0 ? "duplicate key header" : "duplicate Quipu-Key header");
+    r->has_client = times > 0 || name.times > 0; /* visitors without the named header share one limit */
     if (!r->has_client)
         return bits == 0 ? FAULT_NONE : request_refuse(r, FAULT_INVALID, "ipv6_prefix needs Quipu-Key or key_header");
     char room[NETWORK_BYTES];

@@ -4,7 +4,9 @@
 #include "base/random.h"
 #include "command/memory.h"
 
+#include <stdarg.h>
 #include <stdatomic.h>
+#include <stdio.h>
 
 #define BATCH_ITEM_BYTES_MIN 32u /* of JSON, approximately */
 
@@ -77,8 +79,7 @@ bool exchange_check_key(struct exchange *x)
 {
     if (x->request->key.state == KEY_ABSENT || x->service->ignores_id_header) return true;
     if (x->request->key.state == KEY_VALID || !x->service->is_id_header_strict) return true;
-    answer_fail(x->answer, FAULT_INVALID, "Idempotency-Key must be one id of 1 to 255 bytes, bare or in double quotes");
-    return false;
+    return exchange_refuse(x, "Idempotency-Key must be one id of 1 to 255 bytes, bare or in double quotes");
 }
 
 struct increment_id exchange_header_id(const struct exchange *x)
@@ -94,10 +95,19 @@ void exchange_ignore_key(struct exchange *x)
     stats_add(x->service->stats, STAT_ids_ignored, 1);
 }
 
+bool exchange_refuse(struct exchange *x, const char *format, ...)
+{
+    char detail[512];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(detail, sizeof detail, format, args);
+    va_end(args);
+    return exchange_fail(x, FAULT_INVALID, detail);
+}
+
 bool exchange_succeeded(struct exchange *x, enum err err)
 {
-    if (err != ERR_OK) answer_fail(x->answer, fault_of_err(err), NULL);
-    return err == ERR_OK;
+    return err == ERR_OK || exchange_fail(x, fault_of_err(err), NULL);
 }
 
 void exchange_block(struct exchange *x, enum err started, handler *finish)
@@ -137,21 +147,28 @@ static int decode_byte(struct reader *r, bool plus_is_space)
 
 bool exchange_decode(struct exchange *x, struct bytes encoded, bool plus_is_space, struct name *ret_name)
 {
-    const char *error = encoded.len == 0 ? "the counter's name is empty" : NULL;
-    struct reader r = reader_of(encoded);
     ret_name->len = 0;
-    while (!error && reader_left(&r) > 0) {
-        int byte = decode_byte(&r, plus_is_space);
-        if (byte < 0) {
-            error = "invalid percent-encoding; write a literal % as %25";
-        } else if (ret_name->len == NAME_BYTES_MAX) {
-            error = "the counter's name is longer than 1,024 bytes";
-        } else {
-            ret_name->ptr[ret_name->len++] = (uint8_t)byte;
-        }
+    for (struct reader r = reader_of(encoded); reader_left(&r) > 0;) {
+        const int byte = decode_byte(&r, plus_is_space);
+        if (byte < 0) return exchange_fail(x, FAULT_INVALID, "invalid percent-encoding; write a literal % as %25");
+        if (ret_name->len == NAME_BYTES_MAX) return exchange_refuse(x, "the counter's name is longer than 1,024 bytes");
+        ret_name->ptr[ret_name->len++] = (uint8_t)byte;
     }
-    if (error) answer_fail(x->answer, FAULT_INVALID, error);
-    return !error;
+    return ret_name->len > 0 || exchange_refuse(x, "the counter's name is empty");
+}
+
+struct query_value exchange_parameter(const struct exchange *x, const char *name)
+{
+    return query_find(x->request->query, bytes_of_text(name));
+}
+
+bool exchange_decode_parameter(struct exchange *x, const char *name, struct name *room, struct bytes *value)
+{
+    const struct bytes encoded = exchange_parameter(x, name).text;
+    if (encoded.len == 0) return true;
+    if (!exchange_decode(x, encoded, true, room)) return false;
+    *value = name_view(room);
+    return true;
 }
 
 static void count_request(struct exchange *x, struct bytes name)
@@ -221,8 +238,7 @@ bool exchange_read_object(struct exchange *x, struct json_object *ret_object, js
     json_decref(root);
     char room[JSON_DETAIL_BYTES];
     if (x->answer->style == STYLE_PROBLEM) detail = json_locate_error(x->request->body, detail, room);
-    answer_fail(x->answer, fault_of_err(err), err == ERR_NOMEM ? NULL : detail);
-    return false;
+    return exchange_fail(x, fault_of_err(err), err == ERR_NOMEM ? NULL : detail);
 }
 
 json_t *exchange_read_tree(struct exchange *x, struct bytes body, bool quotes_reals)

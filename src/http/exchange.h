@@ -9,6 +9,7 @@
 #include "command/status.h"
 #include "http/answer.h"
 #include "http/json.h"
+#include "http/query.h"
 #include "http/redis_call.h"
 #include "http/request.h"
 #include "http/site.h"
@@ -118,6 +119,14 @@ bool exchange_check_key(struct exchange *x);
 struct increment_id exchange_header_id(const struct exchange *x);
 /* Call after applying a write that a retry would repeat. If it had an Idempotency-Key, reports that as ignored. */
 void exchange_ignore_key(struct exchange *x);
+/* As answer_fail. Returns false. */
+static inline bool exchange_fail(struct exchange *x, enum fault fault, const char *detail)
+{
+    answer_fail(x->answer, fault, detail);
+    return false;
+}
+/* The same for FAULT_INVALID, with a formatted detail. */
+bool exchange_refuse(struct exchange *x, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Answers with the error, if there is one. */
 bool exchange_succeeded(struct exchange *x, enum err err);
 
@@ -136,6 +145,9 @@ static inline struct bytes name_view(const struct name *name)
 MUST_USE enum err name_set(struct name *name, struct bytes bytes);
 /* Percent-decodes a part of the request target. False: the exchange was answered. */
 bool exchange_decode(struct exchange *x, struct bytes encoded, bool plus_is_space, struct name *ret_name);
+struct query_value exchange_parameter(const struct exchange *x, const char *name);
+/* Decodes a query parameter into *room, and points *value at it, unless it is absent or empty. False: as above. */
+bool exchange_decode_parameter(struct exchange *x, const char *name, struct name *room, struct bytes *value);
 /* Authorizes a name that is already decoded, and checks that it is this shard's. False: the exchange was answered. */
 bool exchange_permits(struct exchange *x, struct bytes name);
 /* The two halves of that, for a request with several keys: call the first for each key, and then the second. */

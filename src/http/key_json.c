@@ -87,14 +87,12 @@ void skipped_write(struct buffer *out, uint64_t count)
 
 bool exchange_read_types(struct exchange *x, data_types *ret_types)
 {
-    uint32_t times;
     struct name list;
-    const struct bytes encoded = query_find(x->request->query, bytes_of_text("types"), &times);
+    const struct query_value types = exchange_parameter(x, "types");
     *ret_types = 0;
-    if (encoded.len == 0 && times <= 1) return true;
-    if (times == 1 && exchange_decode(x, encoded, true, &list) && data_types_parse(name_view(&list), ret_types))
+    if (types.text.len == 0 && types.times <= 1) return true;
+    if (types.times == 1 && exchange_decode(x, types.text, true, &list) &&
+        data_types_parse(name_view(&list), ret_types))
         return true;
-    answer_fail(x->answer, FAULT_INVALID,
-                "types must be given once, as all or a comma-separated list of " DATA_TYPE_NAMES);
-    return false;
+    return exchange_refuse(x, "types must be given once, as all or a comma-separated list of " DATA_TYPE_NAMES);
 }

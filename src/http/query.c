@@ -1,48 +1,41 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "http/query.h"
 
-/* Removes the text up to and including the separator, and returns it without the separator. */
-static struct bytes take_until(struct bytes *text, uint8_t separator)
-{
-    size_t len = 0;
-    while (len < text->len && text->ptr[len] != separator) len++;
-    const struct bytes front = bytes_of(text->ptr, len);
-    const size_t step = len < text->len ? len + 1 : len;
-    *text = bytes_of(text->ptr + step, text->len - step);
-    return front;
-}
+#include "http/grammar.h"
 
 bool query_next(struct bytes *query, struct parameter *ret_parameter)
 {
     while (query->len > 0) {
-        struct bytes value = take_until(query, '&');
+        struct bytes value = bytes_take_until(query, '&');
         if (value.len == 0) continue;
-        ret_parameter->name = take_until(&value, '=');
+        ret_parameter->name = bytes_take_until(&value, '=');
         ret_parameter->value = value;
         return true;
     }
     return false;
 }
 
-struct bytes query_find(struct bytes query, struct bytes name, uint32_t *ret_times)
+struct query_value query_find(struct bytes query, struct bytes name)
 {
-    struct bytes found = bytes_of(NULL, 0);
-    struct parameter parameter;
-    *ret_times = 0;
-    while (query_next(&query, &parameter)) {
-        if (!bytes_equal(parameter.name, name)) continue;
-        found = parameter.value;
-        ++*ret_times;
+    struct query_value found = { 0 };
+    for (struct parameter parameter; query_next(&query, &parameter);) {
+        if (bytes_equal(parameter.name, name)) found = (struct query_value){ parameter.value, found.times + 1 };
     }
     return found;
+}
+
+bool query_integer(struct query_value value, int64_t min, int64_t max, int64_t *number)
+{
+    if (value.times == 0) return true;
+    return value.times == 1 && bytes_to_int64(value.text, number) == ERR_OK && *number >= min && *number <= max;
 }
 
 bool name_is_listed(struct bytes name, const char *names)
 {
     struct bytes rest = bytes_of_text(names ? names : "");
     while (rest.len > 0) {
-        if (bytes_equal(take_until(&rest, ','), name)) return true;
-        (void)take_until(&rest, ' ');
+        if (bytes_equal(bytes_take_until(&rest, ','), name)) return true;
+        (void)bytes_take_until(&rest, ' ');
     }
     return false;
 }

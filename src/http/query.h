@@ -14,8 +14,14 @@ struct parameter {
 
 /* Takes the next parameter off the front. False when there is none. */
 bool query_next(struct bytes *query, struct parameter *ret_parameter);
-/* The value of the last parameter with this name; *ret_times is the number of occurrences. */
-struct bytes query_find(struct bytes query, struct bytes name, uint32_t *ret_times);
+
+struct query_value {
+    struct bytes text; /* of the last occurrence; empty if there is none */
+    uint32_t times;
+};
+struct query_value query_find(struct bytes query, struct bytes name);
+/* False if the parameter is repeated, or is not an integer from min to max. Leaves *number as it is if it is absent. */
+bool query_integer(struct query_value value, int64_t min, int64_t max, int64_t *number);
 /* `names` are separated by ", ", and may be NULL. */
 bool name_is_listed(struct bytes name, const char *names);
 

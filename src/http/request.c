@@ -65,11 +65,7 @@ static enum fault take_coding(struct request *r, struct bytes value)
 static bool parameters_are_utf8(struct bytes parameters)
 {
     while (parameters.len > 0) {
-        const uint8_t *end = memchr(parameters.ptr, ';', parameters.len);
-        size_t len = end ? (size_t)(end - parameters.ptr) : parameters.len;
-        struct bytes one = bytes_trim(bytes_of(parameters.ptr, len));
-        size_t step = end ? len + 1 : len;
-        parameters = bytes_of(parameters.ptr + step, parameters.len - step);
+        const struct bytes one = bytes_trim(bytes_take_until(&parameters, ';'));
         if (one.len < 8 || !bytes_equal_folded(bytes_of(one.ptr, 8), "charset=")) continue;
         struct bytes set = bytes_of(one.ptr + 8, one.len - 8);
         if (!bytes_equal_folded(set, "utf-8") && !bytes_equal_folded(set, "\"utf-8\"")) return false;
@@ -81,14 +77,11 @@ static enum fault take_media(struct request *r, struct bytes value)
 {
     if (r->has_media) return request_refuse(r, FAULT_MALFORMED, "duplicate Content-Type header");
     r->has_media = true;
-    const uint8_t *end = value.len > 0 ? memchr(value.ptr, ';', value.len) : NULL;
-    size_t len = end ? (size_t)(end - value.ptr) : value.len;
-    struct bytes type = bytes_trim(bytes_of(value.ptr, len));
-    struct bytes parameters = end ? bytes_of(end + 1, value.len - len - 1) : bytes_of(NULL, 0);
+    const struct bytes type = bytes_trim(bytes_take_until(&value, ';'));
     enum media media = MEDIA_OTHER;
     if (bytes_equal_folded(type, "application/json")) media = MEDIA_JSON;
     if (bytes_equal_folded(type, "application/x-www-form-urlencoded")) media = MEDIA_FORM;
-    if (!parameters_are_utf8(parameters)) media = MEDIA_OTHER;
+    if (!parameters_are_utf8(value)) media = MEDIA_OTHER;
     if (r->media != MEDIA_OTHER) r->media = media; /* an earlier Content-Encoding takes precedence */
     return FAULT_NONE;
 }

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "http/router.h"
 
+#include "http/grammar.h"
 #include "http/precondition.h"
 #include "http/query.h"
 #include "http/routes/meters.h"
-
-#include <stdio.h>
 
 struct route {
     const char *path; /* {} is one segment that is not empty */
@@ -166,9 +165,8 @@ static const struct route *route_find(struct exchange *x)
 
 enum style router_refusal_style(const struct request *r)
 {
-    struct bytes path = r->path.len > 0 ? r->path : r->target; /* a refused head leaves the target unsplit */
-    const uint8_t *mark = path.len > 0 ? memchr(path.ptr, '?', path.len) : NULL;
-    if (mark) path.len = (size_t)(mark - path.ptr);
+    struct bytes target = r->path.len > 0 ? r->path : r->target; /* a refused head leaves the target unsplit */
+    const struct bytes path = bytes_take_until(&target, '?');
     for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
         if (routes[i].style == STYLE_REDIS && bytes_equal(path, bytes_of_text(routes[i].path))) return STYLE_REDIS;
     }
@@ -220,25 +218,17 @@ static bool check_query(struct exchange *x, const struct route *route)
     const char *common = route->has_db ? "db, consistency" : uses_counters(route) ? "consistency" : NULL;
     struct bytes rest = query;
     struct parameter parameter;
-    char detail[192];
     while (strncmp(route->path, "/v1/", 4) == 0 && query_next(&rest, &parameter)) {
         const struct bytes name = parameter.name;
         const int shown = name.len < 40 ? (int)name.len : 40;
-        const bool is_known = name_is_listed(name, allowed) || name_is_listed(name, common);
-        uint32_t times = 1;
-        if (!route->repeats) (void)query_find(query, name, &times); /* skipped for long repeated lists */
-        if (is_known && times == 1) continue;
-        if (is_known)
-            snprintf(detail, sizeof detail, "duplicate query parameter %.*s", shown, (const char *)name.ptr);
-        else
-            snprintf(detail, sizeof detail, "unknown query parameter \"%.*s\"; allowed: %s%s%s", shown,
-                     (const char *)name.ptr,
-                     allowed  ? allowed
-                     : common ? ""
-                              : "none",
-                     allowed && common ? ", " : "", common ? common : "");
-        (void)refuse(x, FAULT_INVALID, detail);
-        return false;
+        if (!name_is_listed(name, allowed) && !name_is_listed(name, common))
+            return exchange_refuse(x, "unknown query parameter \"%.*s\"; allowed: %s%s%s", shown,
+                                   (const char *)name.ptr, allowed ? allowed : "", allowed && common ? ", " : "",
+                                   common    ? common
+                                   : allowed ? ""
+                                             : "none");
+        if (!route->repeats && query_find(query, name).times > 1)
+            return exchange_refuse(x, "duplicate query parameter %.*s", shown, (const char *)name.ptr);
     }
     return true;
 }
@@ -246,27 +236,20 @@ static bool check_query(struct exchange *x, const struct route *route)
 /* False: answered. */
 static bool select_db(struct exchange *x)
 {
-    uint32_t times;
     int64_t db = 0;
-    const struct bytes text = query_find(x->request->query, bytes_of_text("db"), &times);
-    const bool is_valid =
-        times == 0 || (times == 1 && bytes_to_int64(text, &db) == ERR_OK && db >= 0 && db < DATABASES);
-    if (is_valid)
-        x->context->db = (uint32_t)db;
-    else
-        (void)refuse(x, FAULT_INVALID, "db must be one integer from 0 to 15");
-    return is_valid;
+    if (!query_integer(exchange_parameter(x, "db"), 0, DATABASES - 1, &db))
+        return exchange_refuse(x, "db must be one integer from 0 to 15");
+    x->context->db = (uint32_t)db;
+    return true;
 }
 
 /* False: answered. */
 static bool select_consistency(struct exchange *x)
 {
-    uint32_t times;
-    const struct bytes text = query_find(x->request->query, bytes_of_text("consistency"), &times);
-    x->context->has_chosen_level = times > 0;
-    if (times == 0 || (times == 1 && consistency_parse(text, &x->level))) return true;
-    (void)refuse(x, FAULT_INVALID, "consistency must be given once, as strict, exact, fresh or local");
-    return false;
+    const struct query_value level = exchange_parameter(x, "consistency");
+    x->context->has_chosen_level = level.times > 0;
+    if (level.times == 0 || (level.times == 1 && consistency_parse(level.text, &x->level))) return true;
+    return exchange_refuse(x, "consistency must be given once, as strict, exact, fresh or local");
 }
 
 /* NULL: the route does not take this method. */
@@ -306,9 +289,10 @@ static bool check_caller(struct exchange *x, const struct route *route)
     x->answer->origin = caller->origin;
     x->answer->has_users = x->service->site->access != NULL;
     if (!is_host_allowed)
-        (void)refuse(x, FAULT_HOST, "this host name is not allowed; use an IP address or add it to --allow-host");
+        answer_fail(x->answer, FAULT_HOST,
+                    "this host name is not allowed; use an IP address or add it to --allow-host");
     else if (!caller->origin_is_known)
-        (void)refuse(x, FAULT_ORIGIN, "this origin is not allowed; add it to --allow-origin");
+        answer_fail(x->answer, FAULT_ORIGIN, "this origin is not allowed; add it to --allow-origin");
     return is_host_allowed && caller->origin_is_known;
 }
 
@@ -319,14 +303,10 @@ static bool check_user(struct exchange *x, const struct route *route)
     const enum right right = is_read ? route->read_right : route->write_right;
     const bool is_allowed = command_authorize(x->context, right);
     x->is_admin = right == RIGHT_ADMIN;
-    if (!is_allowed && route->style == STYLE_BASIC) x->answer->style = STYLE_PROBLEM; /* it has no such error */
-    if (!is_allowed)
-        (void)refuse(x,
-                     x->context->user  ? FAULT_FORBIDDEN
-                     : x->is_unchecked ? FAULT_LOGINS
-                                       : FAULT_UNAUTHENTICATED,
-                     x->login_error);
-    return is_allowed;
+    if (is_allowed) return true;
+    if (route->style == STYLE_BASIC) x->answer->style = STYLE_PROBLEM; /* it has no such error */
+    const enum fault without_user = x->is_unchecked ? FAULT_LOGINS : FAULT_UNAUTHENTICATED;
+    return exchange_fail(x, x->context->user ? FAULT_FORBIDDEN : without_user, x->login_error);
 }
 
 /* Answers OPTIONS, including CORS preflights. */

@@ -17,11 +17,8 @@ static struct bytes find(const char *list, struct bytes wanted)
 {
     struct bytes rest = bytes_of_text(list ? list : "");
     while (rest.len > 0) {
-        const uint8_t *comma = memchr(rest.ptr, ',', rest.len);
-        const struct bytes item = bytes_of(rest.ptr, comma ? (size_t)(comma - rest.ptr) : rest.len);
+        const struct bytes item = bytes_take_until(&rest, ',');
         if (is_same(item, wanted)) return item;
-        const size_t taken = comma ? item.len + 1 : item.len;
-        rest = bytes_of(rest.ptr + taken, rest.len - taken);
     }
     return rest;
 }

@@ -5,28 +5,16 @@
 
 #define TIMEOUT_MS_DEFAULT 5000
 
-/* False if the parameter is repeated, or is not an integer from 0 to max. */
-static bool read_number(struct bytes query, const char *name, int64_t max, int64_t *ret_number, bool *ret_given)
-{
-    uint32_t times;
-    const struct bytes text = query_find(query, bytes_of_text(name), &times);
-    *ret_given = times > 0;
-    if (times == 0) return true;
-    return times == 1 && bytes_to_int64(text, ret_number) == ERR_OK && *ret_number >= 0 && *ret_number <= max;
-}
-
 bool ack_read(struct exchange *x)
 {
-    const struct bytes query = x->request->query;
+    const struct query_value ack = exchange_parameter(x, "ack");
     int64_t peers = 0, timeout_ms = TIMEOUT_MS_DEFAULT;
-    bool has_timeout;
-    const char *error = NULL;
-    if (!read_number(query, "ack", UINT32_MAX, &peers, &x->ack->is_given)) error = "ack must be a number of peers";
-    if (!read_number(query, "timeout_ms", UINT32_MAX, &timeout_ms, &has_timeout))
-        error = "timeout_ms must be a number of milliseconds below 2^32; 0 waits indefinitely";
-    if (error) answer_fail(x->answer, FAULT_INVALID, error);
+    if (!query_integer(exchange_parameter(x, "timeout_ms"), 0, UINT32_MAX, &timeout_ms))
+        return exchange_refuse(x, "timeout_ms must be a number of milliseconds below 2^32; 0 waits indefinitely");
+    if (!query_integer(ack, 0, UINT32_MAX, &peers)) return exchange_refuse(x, "ack must be a number of peers");
+    x->ack->is_given = ack.times > 0;
     x->ack->wanted = (struct ack_wanted){ .peers = (uint32_t)peers, .timeout_ms = (uint64_t)timeout_ms };
-    return !error;
+    return true;
 }
 
 /* Adds "acked" to the write's response object, or creates the object for a DELETE. */

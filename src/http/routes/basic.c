@@ -34,29 +34,31 @@ static bool key_is(const struct json_field *field, const char *key)
     return bytes_equal(field->key, bytes_of_text(key));
 }
 
-/* Asks the node to connect to the address in the object. Returns the validation error, or NULL. */
+/* Passes the body to a function that returns a validation error, or NULL. */
+static void handle_object(struct exchange *x, const char *(*handle)(struct exchange *, const struct json_object *))
+{
+    struct json_object object;
+    json_t *root;
+    if (!exchange_read_object(x, &object, &root)) return;
+    const char *error = handle(x, &object);
+    json_decref(root);
+    if (error) answer_fail(x->answer, FAULT_INVALID, error);
+}
+
+/* Asks the node to connect to the address in the object. */
 static const char *join(struct exchange *x, const struct json_object *object)
 {
     if (object->count != 1 || !key_is(&object->fields[0], "id")) return "the body must have exactly one field, id";
     if (object->fields[0].kind != JSON_KIND_TEXT) return "id must be a string";
     enum err err = command_join(x->context, object->fields[0].text);
     if (err == ERR_INVALID) return "id must be host:port";
-    if (err == ERR_OK) {
-        basic_peers(x);
-    } else {
-        answer_fail(x->answer, fault_of_err(err), NULL);
-    }
+    if (exchange_succeeded(x, err)) basic_peers(x);
     return NULL;
 }
 
 void basic_join(struct exchange *x)
 {
-    struct json_object object;
-    json_t *root;
-    if (!exchange_read_object(x, &object, &root)) return;
-    const char *error = join(x, &object);
-    json_decref(root);
-    if (error) answer_fail(x->answer, FAULT_INVALID, error);
+    handle_object(x, join);
 }
 
 /* Reads ?counter=; the name is empty if there is none. False: the exchange was answered. */
@@ -64,10 +66,9 @@ static bool query_read_counter(struct exchange *x, struct name *ret_name)
 {
     ret_name->len = 0;
     if (x->request->query.len == 0) return true;
-    uint32_t times;
-    const struct bytes encoded = query_find(x->request->query, bytes_of_text("counter"), &times);
-    if (times > 1) answer_fail(x->answer, FAULT_INVALID, "duplicate query parameter counter");
-    return times == 0 || (times == 1 && exchange_decode(x, encoded, true, ret_name));
+    const struct query_value counter = exchange_parameter(x, "counter");
+    if (counter.times > 1) return exchange_refuse(x, "duplicate query parameter counter");
+    return counter.times == 0 || exchange_decode(x, counter.text, true, ret_name);
 }
 
 /* Zero and empty mean not given. */
@@ -78,8 +79,7 @@ struct basic_increment {
 
 static bool query_has_value(struct bytes query, const char *name)
 {
-    uint32_t times;
-    return query.len > 0 && query_find(query, bytes_of_text(name), &times).len > 0;
+    return query.len > 0 && query_find(query, bytes_of_text(name)).text.len > 0;
 }
 
 /* Fills in the values missing from the body. Release 0.2.0 ignores the query, so the body takes precedence and empty or
@@ -92,12 +92,8 @@ static bool increment_complete(struct exchange *x, struct basic_increment *i, st
         i->counter = name_view(room);
     }
     if (i->count == 0 && query_has_value(query, "increment_count")) {
-        uint32_t times;
-        const struct bytes text = query_find(query, bytes_of_text("increment_count"), &times);
-        if (times > 1 || bytes_to_int64(text, &i->count) != ERR_OK || i->count == 0) {
-            answer_fail(x->answer, FAULT_INVALID, "increment_count in the query must be one integer other than 0");
-            return false;
-        }
+        if (!query_integer(exchange_parameter(x, "increment_count"), INT64_MIN, INT64_MAX, &i->count) || i->count == 0)
+            return exchange_refuse(x, "increment_count in the query must be one integer other than 0");
     }
     if (i->counter.len == 0) i->counter = bytes_of_text(name_default);
     if (i->count == 0) i->count = 1;
@@ -144,12 +140,7 @@ static const char *increment(struct exchange *x, const struct json_object *objec
 
 void basic_increment(struct exchange *x)
 {
-    struct json_object object;
-    json_t *root;
-    if (!exchange_read_object(x, &object, &root)) return;
-    const char *error = increment(x, &object);
-    json_decref(root);
-    if (error) answer_fail(x->answer, FAULT_INVALID, error);
+    handle_object(x, increment);
 }
 
 void basic_count(struct exchange *x)

@@ -155,9 +155,7 @@ static void run_slice(struct exchange *x)
 /* False: the exchange was answered or deferred. */
 static bool admit_call(struct exchange *x, struct budget_call *call)
 {
-    uint32_t times;
-    (void)query_find(x->request->query, bytes_of_text("consistency"), &times);
-    if (times == 0) x->level = CONSISTENCY_STRICT;
+    if (!x->context->has_chosen_level) x->level = CONSISTENCY_STRICT;
     call->level = x->level;
     x->may_forward = budget_step_has_id(call->step);
     if (!exchange_admit(x, true)) return false;
@@ -270,26 +268,14 @@ static bool read_body(struct exchange *x, struct key_body *b, struct budget_call
     return true;
 }
 
-/* An empty parameter counts as absent. */
-static bool read_parameter(struct exchange *x, const char *name, struct name *room, struct bytes *value)
-{
-    uint32_t times;
-    const struct bytes encoded = query_find(x->request->query, bytes_of_text(name), &times);
-    if (encoded.len == 0) return true;
-    if (!exchange_decode(x, encoded, strcmp(name, "cap") != 0, room)) return false;
-    *value = name_view(room);
-    return true;
-}
-
 static bool read_query(struct exchange *x, struct name rooms[PARAMETERS_MAX], struct budget_call *call)
 {
-    uint32_t times;
-    const struct bytes cap = query_find(x->request->query, bytes_of_text("cap"), &times);
-    if (times > 0) call->budgets[0].cap = bytes_of_text("");
-    if (cap.len > 0 && !read_parameter(x, "cap", rooms++, &call->budgets[0].cap)) return false;
+    const struct query_value cap = exchange_parameter(x, "cap");
+    if (cap.text.len > 0 && !exchange_decode(x, cap.text, false, rooms)) return false; /* a + is part of the number */
+    if (cap.times > 0) call->budgets[0].cap = cap.text.len > 0 ? name_view(rooms++) : bytes_of_text("");
     for (enum budget_argument i = 0; i < ARGUMENT_COUNT; i++) {
         if (budget_step_takes(call->step, i) &&
-            !read_parameter(x, budget_argument_names[i], rooms++, &call->arguments[i]))
+            !exchange_decode_parameter(x, budget_argument_names[i], rooms++, &call->arguments[i]))
             return false;
     }
     return true;

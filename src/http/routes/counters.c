@@ -19,8 +19,7 @@ bool exchange_read_body(struct exchange *x, uint32_t allowed, struct request_bod
     if (x->request->body.len > 0 && !exchange_read_object(x, &object, &root)) return false;
     const bool is_valid = request_body_parse(&object, allowed, ret_args);
     json_decref(root);
-    if (!is_valid) answer_fail(x->answer, FAULT_INVALID, ret_args->error);
-    return is_valid;
+    return is_valid || exchange_fail(x, FAULT_INVALID, ret_args->error);
 }
 
 static void refuse(struct exchange *x, enum fault fault)
@@ -197,10 +196,7 @@ static bool batch_check(struct batch *batch)
 {
     struct exchange *x = batch->exchange;
     json_t *items = batch->items;
-    if (!json_is_array(items)) {
-        answer_fail(x->answer, FAULT_INVALID, "the body must be a JSON array");
-        return false;
-    }
+    if (!json_is_array(items)) return exchange_refuse(x, "the body must be a JSON array");
     if (x->request->key.state == KEY_VALID &&
         !exchange_succeeded(x, batch_ids_init(&batch->ids, json_array_size(items))))
         return false;
@@ -216,8 +212,7 @@ static bool batch_check(struct batch *batch)
         }
         char detail[sizeof args.error + 64];
         snprintf(detail, sizeof detail, "item %zu: %s; nothing was applied", at, args.error);
-        answer_fail(x->answer, FAULT_INVALID, detail);
-        return false;
+        return exchange_fail(x, FAULT_INVALID, detail);
     }
     if (!exchange_owns_keys(x) || !exchange_admit(x, uses_values)) return false;
     enum err refused = status_writes_refused(x->service);
@@ -280,8 +275,7 @@ static bool batch_meets_preconditions(const struct batch *batch)
         if (precondition_is_waived(x, key, &change, &args.id)) continue;
         char detail[96];
         snprintf(detail, sizeof detail, "item %zu: the precondition is false; nothing was applied", at);
-        answer_fail(x->answer, FAULT_PRECONDITION, detail);
-        return false;
+        return exchange_fail(x, FAULT_PRECONDITION, detail);
     }
     return true;
 }

@@ -26,13 +26,8 @@ static bool target_write(struct exchange *x, struct target *t, struct field_writ
     if (!precondition_holds(x->request, false)) write.conditions |= IF_PRESENT;
     const struct key key = command_lock_key(x->context, x->path_key);
     if (!exchange_succeeded(x, command_fields_write(x->context, key, &write, &t->field, 1, &t->hash))) return false;
-    if (write.kind == CHANGE_DELETE && !t->field.exists)
-        answer_fail(x->answer, FAULT_NOT_FOUND, DETAIL_NO_FIELD);
-    else if (!precondition_holds(x->request, t->field.exists))
-        answer_fail(x->answer, FAULT_PRECONDITION, NULL);
-    else
-        return true;
-    return false;
+    if (write.kind == CHANGE_DELETE && !t->field.exists) return exchange_fail(x, FAULT_NOT_FOUND, DETAIL_NO_FIELD);
+    return precondition_holds(x->request, t->field.exists) || exchange_fail(x, FAULT_PRECONDITION, NULL);
 }
 
 static void answer_field(struct exchange *x, const struct target *t)

@@ -17,8 +17,7 @@ bool key_body_fail(const struct key_body *b, const char *format, ...)
     va_start(args, format);
     vsnprintf(detail + len, sizeof detail - (size_t)len, format, args);
     va_end(args);
-    answer_fail(b->exchange->answer, FAULT_INVALID, detail);
-    return false;
+    return exchange_fail(b->exchange, FAULT_INVALID, detail);
 }
 
 bool key_body_check_fields(struct key_body *b, json_t *object, const char *fields)

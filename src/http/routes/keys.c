@@ -4,7 +4,6 @@
 #include "http/key_json.h"
 #include "http/limit_json.h"
 #include "http/precondition.h"
-#include "http/query.h"
 #include "http/routes/key_body.h"
 #include "http/routes/paging.h"
 
@@ -23,12 +22,10 @@ struct key_page {
 
 static bool read_order(struct key_page *page)
 {
-    uint32_t times;
-    const struct bytes order = query_find(page->exchange->request->query, bytes_of_text("order"), &times);
+    const struct bytes order = exchange_parameter(page->exchange, "order").text;
     page->is_ascending = bytes_equal_folded(order, "asc");
     if (order.len == 0 || page->is_ascending || bytes_equal_folded(order, "desc")) return true;
-    answer_fail(page->exchange->answer, FAULT_INVALID, "order must be asc or desc");
-    return false;
+    return exchange_refuse(page->exchange, "order must be asc or desc");
 }
 
 /* False: the exchange was answered with an error. */
@@ -36,10 +33,7 @@ static bool begin_key(const struct key_page *page, enum err err, const struct re
 {
     struct exchange *x = page->exchange;
     if (!exchange_succeeded(x, err)) return false;
-    if (!reading->exists) {
-        answer_fail(x->answer, FAULT_NOT_FOUND, DETAIL_NO_KEY);
-        return false;
-    }
+    if (!reading->exists) return exchange_fail(x, FAULT_NOT_FOUND, DETAIL_NO_KEY);
     buffer_u8(&x->answer->body, '{');
     key_write(&x->answer->body, page->key.name, reading, value, TEXT_BYTES_MAX);
     const bool may_be_limit = reading->type == KEY_HASH && reading->expires_ms > 0;

@@ -17,30 +17,20 @@ struct limit_call {
 
 /* --- Requests. The functions return false after answering. --- */
 
-static bool refuse(struct exchange *x, const char *detail)
-{
-    answer_fail(x->answer, FAULT_INVALID, detail);
-    return false;
-}
-
 static bool refuse_item(struct exchange *x, enum fault fault, uint32_t index, const char *cause)
 {
     char detail[256];
     snprintf(detail, sizeof detail, "limits[%u]: %s", index, cause);
-    answer_fail(x->answer, fault, detail);
-    return false;
+    return exchange_fail(x, fault, detail);
 }
 
 /* A parameter with two possible values. `usual` is the default. */
 static bool read_choice(struct exchange *x, const char *name, const char *usual, const char *other, bool *is_other)
 {
-    uint32_t times;
-    char detail[64];
-    const struct bytes value = query_find(x->request->query, bytes_of_text(name), &times);
-    *is_other = bytes_equal_folded(value, other);
-    if (times == 0 || (times == 1 && (*is_other || bytes_equal_folded(value, usual)))) return true;
-    snprintf(detail, sizeof detail, "%s must be %s or %s, and be given once", name, usual, other);
-    return refuse(x, detail);
+    const struct query_value value = exchange_parameter(x, name);
+    *is_other = bytes_equal_folded(value.text, other);
+    if (value.times == 0 || (value.times == 1 && (*is_other || bytes_equal_folded(value.text, usual)))) return true;
+    return exchange_refuse(x, "%s must be %s or %s, and be given once", name, usual, other);
 }
 
 static bool read_options(struct exchange *x, struct limit_call *call)
@@ -57,7 +47,7 @@ static bool read_key(struct exchange *x, struct name *name)
     const struct request *r = x->request;
     if (r->has_client) {
         if (name->len + 1 + 2 * sizeof r->client > sizeof name->ptr)
-            return refuse(x, "with Quipu-Key or key_header, a limit's name has at most 991 bytes");
+            return exchange_refuse(x, "with Quipu-Key or key_header, a limit's name has at most 991 bytes");
         name->ptr[name->len++] = ':';
         for (size_t i = 0; i < 2 * sizeof r->client; i++)
             name->ptr[name->len++] = (uint8_t) "0123456789abcdef"[r->client[i / 2] >> (i % 2 ? 0 : 4) & 15];
@@ -83,19 +73,22 @@ static bool read_query(struct exchange *x, struct bytes key, struct limit_batch 
     struct bytes limits[LIMITS_MAX], windows[LIMITS_MAX], costs[LIMITS_MAX] = { 0 };
     const uint32_t count = query_values(x, "limit", limits), costs_count = query_values(x, "cost", costs);
     if (r->method == METHOD_POST && r->body.len > 0 && !bytes_equal(r->body, bytes_of_text("{}")))
-        return refuse(x, "this route takes no body; use the query, as in ?limit=100&window=60s, or POST /v1/limits");
-    if (count == 0) return refuse(x, "limit must be given; use the query, as in ?limit=100&window=60s");
-    if (count > LIMITS_MAX) return refuse(x, LIMITS_COUNT_TEXT);
+        return exchange_refuse(
+            x, "this route takes no body; use the query, as in ?limit=100&window=60s, or POST /v1/limits");
+    if (count == 0) return exchange_refuse(x, "limit must be given; use the query, as in ?limit=100&window=60s");
+    if (count > LIMITS_MAX) return exchange_refuse(x, LIMITS_COUNT_TEXT);
     if (query_values(x, "window", windows) != count)
-        return refuse(x, "window must be in the query once for each limit");
-    if (costs_count > 1 && costs_count != count) return refuse(x, "cost must be given once, or once for each limit");
+        return exchange_refuse(x, "window must be in the query once for each limit");
+    if (costs_count > 1 && costs_count != count)
+        return exchange_refuse(x, "cost must be given once, or once for each limit");
     for (uint32_t i = 0; i < count; i++) {
         const struct limit_arguments arguments = { limits[i], windows[i], costs[costs_count > 1 ? i : 0] };
         const char *error = limit_batch_add(batch, key, arguments);
-        if (error) return count > 1 ? refuse_item(x, FAULT_INVALID, i, error) : refuse(x, error);
+        if (error) return count > 1 ? refuse_item(x, FAULT_INVALID, i, error) : exchange_fail(x, FAULT_INVALID, error);
         /* To read instead would admit every visitor for which a proxy sends no key. */
         if (r->method != METHOD_POST && !r->has_client && batch->items[i].request.cost != 0)
-            return refuse(x, "GET counts only with Quipu-Key or key_header; use POST, or read the limit with cost=0");
+            return exchange_refuse(
+                x, "GET counts only with Quipu-Key or key_header; use POST, or read the limit with cost=0");
     }
     return true;
 }
@@ -134,8 +127,8 @@ static bool read_body(struct exchange *x, json_t *root, struct name names[LIMITS
     int is_forced = batch->is_forced, syncs = !batch->skips_sync;
     if (json_unpack(root, "{s:o, s?b, s?b !}", "limits", &list, "force", &is_forced, "sync", &syncs) != 0 ||
         !json_is_array(list))
-        return refuse(x, BODY_TEXT);
-    if (json_array_size(list) == 0 || json_array_size(list) > LIMITS_MAX) return refuse(x, LIMITS_COUNT_TEXT);
+        return exchange_refuse(x, BODY_TEXT);
+    if (json_array_size(list) == 0 || json_array_size(list) > LIMITS_MAX) return exchange_refuse(x, LIMITS_COUNT_TEXT);
     batch->is_forced = is_forced;
     batch->skips_sync = !syncs;
     for (size_t i = 0; i < json_array_size(list); i++) {
@@ -162,8 +155,7 @@ static bool admit_call(struct exchange *x, const struct limit_call *call)
     const bool has_waited = x->was_counted;
     if (has_waited && (call->serves_proxy || call->batch.skips_sync) && command_client_has_closed(x->context)) {
         stats_add(x->service->stats, STAT_requests_discarded, 1);
-        answer_fail(x->answer, FAULT_CLOSING, command_refusal_text(x->context, ADMIT_ABANDONED));
-        return false;
+        return exchange_fail(x, FAULT_CLOSING, command_refusal_text(x->context, ADMIT_ABANDONED));
     }
     x->is_deferred = call->batch.skips_sync && command_await_skipped(x->context);
     return !x->is_deferred && exchange_admit(x, true);
@@ -180,7 +172,7 @@ static void run_call(struct exchange *x, struct limit_call *call)
     else if (call->has_list && (err == ERR_WRONG_TYPE || err == ERR_WINDOWS))
         refuse_item(x, fault_of_err(err), call->batch.decisive, err_text(err));
     else if (err == ERR_WINDOWS)
-        refuse(x, err_text(err));
+        exchange_fail(x, FAULT_INVALID, err_text(err));
     else if (exchange_succeeded(x, err))
         answer_result(x, call);
 }

@@ -5,7 +5,6 @@
 #include "command/listing.h"
 #include "command/scan.h"
 #include "http/key_json.h"
-#include "http/query.h"
 #include "http/routes/paging.h"
 
 #define PAGE_CELLS_MAX 16384u          /* a few milliseconds if each is a cache miss */
@@ -16,7 +15,6 @@
 enum list_kind { LIST_COUNTERS, LIST_HASHES, LIST_KEYS };
 
 struct page {
-    struct name prefix;
     int64_t limit;
     struct cursor from, next;
     struct key_scan scan;
@@ -27,15 +25,6 @@ struct page {
     uint64_t skipped; /* keys or fields that only /v1/keys can show */
     size_t read_bytes;
 };
-
-/* An empty parameter counts as absent. False: the exchange was answered. */
-static bool page_read(struct exchange *x, struct page *page)
-{
-    uint32_t times;
-    const struct bytes prefix = query_find(x->request->query, bytes_of_text("prefix"), &times);
-    if (prefix.len > 0 && !exchange_decode(x, prefix, true, &page->prefix)) return false;
-    return paging_read(x, &page->limit, &page->from);
-}
 
 static bool page_add(void *context, struct bytes name, const struct read_result *reading)
 {
@@ -78,8 +67,9 @@ static void list_keys(struct exchange *x, enum list_kind kind, data_types types)
     };
     struct page page = { .limit = 100, .scan.cells_left = PAGE_CELLS_MAX, .exchange = x, .kind = kind, .types = types };
     if (!(types & DATA_TYPES_SCALAR)) page.scan.cursor = WALK_FIRST_COLLECTION;
-    if (!page_read(x, &page)) return;
-    page.scan.prefix = name_view(&page.prefix);
+    struct name prefix;
+    if (!exchange_decode_parameter(x, "prefix", &prefix, &page.scan.prefix)) return;
+    if (!paging_read(x, &page.limit, &page.from)) return;
     if (!paging_has_resumed(x, command_resume_scan(x->context, page.from, PAGE_CELLS_MAX, &page.scan))) return;
     buffer_text(&x->answer->body, openings[kind]);
     if (command_scan(x->context, &page.scan, page_add, &page)) page.next = command_scan_cursor(x->context, &page.scan);
@@ -111,8 +101,7 @@ void route_list_keys(struct exchange *x)
 static bool hash_is_read(struct exchange *x, enum err err, const struct read_result *hash)
 {
     if (!exchange_succeeded(x, err)) return false;
-    if (!hash->exists) answer_fail(x->answer, FAULT_NOT_FOUND, "there is no such hash");
-    return hash->exists;
+    return hash->exists || exchange_fail(x, FAULT_NOT_FOUND, "there is no such hash");
 }
 
 static bool begin_hash(struct exchange *x, enum err err, struct bytes name, const struct read_result *hash)
@@ -171,13 +160,12 @@ static void read_page_of_fields(struct exchange *x, struct key key, struct page 
 void route_hash_get(struct exchange *x)
 {
     struct page page = { .limit = PAGE_LIMIT_MAX, .exchange = x };
-    uint32_t times;
-    if (!page_read(x, &page)) return;
+    if (!paging_read(x, &page.limit, &page.from)) return;
     const struct key key = command_lock_key(x->context, x->path_key);
     struct member_page fields = { 0 };
     const uint32_t count = (uint32_t)page.limit + 1; /* to see whether more follow */
     if (!paging_has_resumed(x, command_resume_members(x->context, key, KEY_HASH, page.from, count, &fields))) return;
-    if (fields.listed.is_given || query_find(x->request->query, bytes_of_text("limit"), &times).len > 0) {
+    if (fields.listed.is_given || exchange_parameter(x, "limit").text.len > 0) {
         read_page_of_fields(x, key, &page, &fields);
         return;
     }

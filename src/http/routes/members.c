@@ -135,8 +135,7 @@ static bool find_type(struct member_request *r)
     /* In a missing key, a lookup of any type finds nothing. */
     r->type = r->reading.exists ? data_type_of_key(&r->reading) : DATA_HASH;
     if (data_types_have(TYPES_WITH_MEMBERS, r->type)) return true;
-    answer_fail(x->answer, FAULT_WRONG_TYPE, "the key is not a hash, sorted set or set");
-    return false;
+    return exchange_fail(x, FAULT_WRONG_TYPE, "the key is not a hash, sorted set or set");
 }
 
 static enum err preflight(void *context, struct write_limits limits)
@@ -157,8 +156,7 @@ static bool meets_preconditions(struct member_request *r)
         return false;
     const bool exists = has_member ? present.exists : r->reading.exists;
     if (precondition_holds(x->request, exists) || (!exists && r->write.kind == CHANGE_DELETE)) return true;
-    answer_fail(x->answer, FAULT_PRECONDITION, NULL);
-    return false;
+    return exchange_fail(x, FAULT_PRECONDITION, NULL);
 }
 
 static bool apply(struct member_request *r)

@@ -6,7 +6,6 @@
 #include "command/glob.h"
 #include "command/meter/meters.h"
 #include "command/scan.h"
-#include "http/query.h"
 #include "http/routes/change.h"
 #include "http/routes/paging.h"
 
@@ -57,22 +56,10 @@ static enum err read_slice(struct exchange *x, struct meter_task *task)
 
 /* Functions that return false have answered or deferred the exchange. */
 
-/* An empty parameter counts as absent, and leaves *ret_value unchanged. */
-static bool read_parameter(struct exchange *x, const char *name, struct name *room, struct bytes *ret_value)
-{
-    uint32_t times;
-    const struct bytes encoded = query_find(x->request->query, bytes_of_text(name), &times);
-    if (encoded.len == 0) return true;
-    if (!exchange_decode(x, encoded, true, room)) return false;
-    *ret_value = name_view(room);
-    return true;
-}
-
 static bool query_succeeded(struct exchange *x, enum err err, const struct meter_query *q)
 {
     if (err != ERR_STALE && err != ERR_INVALID) return exchange_succeeded(x, err);
-    answer_fail(x->answer, FAULT_INVALID, q->detail);
-    return false;
+    return exchange_fail(x, FAULT_INVALID, q->detail);
 }
 
 /* A listing may have no range; its count is then 0. */
@@ -80,16 +67,15 @@ static bool query_begin(struct exchange *x, bool is_listing, struct meter_query 
 {
     struct name from, to, step, zone, round;
     struct range_words words = { .prefers_total = is_listing };
-    if (!read_parameter(x, "from", &from, &words.from) || !read_parameter(x, "to", &to, &words.to) ||
-        !read_parameter(x, "step", &step, &words.step) || !read_parameter(x, "tz", &zone, &words.zone) ||
-        !read_parameter(x, "round", &round, &words.round))
+    if (!exchange_decode_parameter(x, "from", &from, &words.from) ||
+        !exchange_decode_parameter(x, "to", &to, &words.to) ||
+        !exchange_decode_parameter(x, "step", &step, &words.step) ||
+        !exchange_decode_parameter(x, "tz", &zone, &words.zone) ||
+        !exchange_decode_parameter(x, "round", &round, &words.round))
         return false;
     if (is_listing && !words.from.ptr && !words.to.ptr && !words.step.ptr && !words.zone.ptr && !words.round.ptr)
         return true;
-    if (!words.from.ptr) {
-        answer_fail(x->answer, FAULT_INVALID, "from is missing; allowed: " TIME_ALLOWED);
-        return false;
-    }
+    if (!words.from.ptr) return exchange_fail(x, FAULT_INVALID, "from is missing; allowed: " TIME_ALLOWED);
     enum err err = command_read_range(x->context, &words, &q->range, q->detail);
     if (err == ERR_OK) err = command_confirm_range(x->context, &q->range, &q->completeness);
     x->is_deferred = err == ERR_PARTIAL;
@@ -276,7 +262,7 @@ void route_list_meters(struct exchange *x)
     if (!task) return;
     task->limit = 100;
     task->scan = (struct key_scan){ .cursor = WALK_FIRST_COLLECTION, .cells_left = PAGE_KEYS_MAX };
-    if (!read_parameter(x, "match", &pattern, &page.pattern) || !paging_read(x, &task->limit, &from) ||
+    if (!exchange_decode_parameter(x, "match", &pattern, &page.pattern) || !paging_read(x, &task->limit, &from) ||
         !query_begin(x, true, &task->query) ||
         !paging_has_resumed(x, command_resume_scan(x->context, from, PAGE_KEYS_MAX, &task->scan)))
         return;

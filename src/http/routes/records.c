@@ -145,8 +145,7 @@ static bool meets_precondition(struct exchange *x, const struct item *item)
     const struct key key = command_lock_key(x->context, name_view(&item->name));
     if (!exchange_succeeded(x, command_stat(x->context, key, &reading))) return false;
     if (precondition_holds(x->request, reading.exists)) return true;
-    answer_fail(x->answer, FAULT_PRECONDITION, NULL);
-    return false;
+    return exchange_fail(x, FAULT_PRECONDITION, NULL);
 }
 
 void route_record(struct exchange *x)
@@ -167,10 +166,7 @@ void route_record(struct exchange *x)
 /* Every item is validated before any is applied. False: the exchange was answered or deferred. */
 static bool check_batch(struct exchange *x, json_t *items, struct batch_ids *ids)
 {
-    if (!json_is_array(items)) {
-        answer_fail(x->answer, FAULT_INVALID, "the body must be a JSON array");
-        return false;
-    }
+    if (!json_is_array(items)) return exchange_refuse(x, "the body must be a JSON array");
     if (x->request->key.state == KEY_VALID && !exchange_succeeded(x, batch_ids_init(ids, json_array_size(items))))
         return false;
     bool needs_ids = false;
@@ -180,8 +176,7 @@ static bool check_batch(struct exchange *x, json_t *items, struct batch_ids *ids
         if (error) {
             char detail[METER_DETAIL_BYTES];
             snprintf(detail, sizeof detail, "item %zu: %s; nothing was applied", at, error);
-            answer_fail(x->answer, FAULT_INVALID, detail);
-            return false;
+            return exchange_fail(x, FAULT_INVALID, detail);
         }
         const struct bytes name = name_view(&item.name);
         if (!exchange_permits_item(x, name) ||
@@ -192,8 +187,7 @@ static bool check_batch(struct exchange *x, json_t *items, struct batch_ids *ids
     }
     if (!exchange_owns_keys(x) || !exchange_admit(x, needs_ids)) return false;
     if (!request_is_conditional(x->request)) return exchange_succeeded(x, status_writes_refused(x->service));
-    answer_fail(x->answer, FAULT_PRECONDITION, "a batch of events takes neither If-Match nor If-None-Match");
-    return false;
+    return exchange_fail(x, FAULT_PRECONDITION, "a batch of events takes neither If-Match nor If-None-Match");
 }
 
 static void apply_batch(struct exchange *x, json_t *items, const struct batch_ids *ids)

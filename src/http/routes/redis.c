@@ -5,8 +5,6 @@
 #include "base/alloc.h"
 #include "http/redis_error.h"
 
-#include <stdio.h>
-
 #define SLICE_BYTES (192u << 10) /* of JSON, written before other clients are served; a multiple of 3, for base64 */
 #define DEPTH_MAX 160u           /* of arrays; more than a script may return inside a transaction */
 #define COMMANDS_MAX 100000u
@@ -36,18 +34,10 @@ struct parse {
 
 /* --- Requests. The functions return false after answering. --- */
 
-static bool refuse(struct exchange *x, const char *detail)
-{
-    answer_fail(x->answer, FAULT_INVALID, detail);
-    return false;
-}
-
 static bool refuse_syntax(struct parse *p, const char *expected)
 {
     const size_t offset = p->x->request->body.len - reader_left(&p->r);
-    char detail[128];
-    snprintf(detail, sizeof detail, "ERR invalid body at byte %zu: expected %s", offset, expected);
-    return refuse(p->x, detail);
+    return exchange_refuse(p->x, "ERR invalid body at byte %zu: expected %s", offset, expected);
 }
 
 /* Without a command such as MULTI, SELECT or AUTH, the others would do something that the client did not ask for. */
@@ -64,15 +54,14 @@ static bool can_fail_alone(struct bytes name)
 
 static bool check_name(struct parse *p, struct bytes name)
 {
-    char detail[160];
     if (!p->x->service->site->executor->needs_connection(name)) return true;
     p->refusal = NEEDS_CONNECTION;
     if (p->is_pipeline && can_fail_alone(name)) return true;
-    snprintf(detail, sizeof detail,
-             "ERR %.*s needs a connection, so it is not available over HTTP; nothing has run (see /multi-exec, ?db= "
-             "and ?consistency=)",
-             (int)name.len, (const char *)name.ptr);
-    return refuse(p->x, detail);
+    return exchange_refuse(
+        p->x,
+        "ERR %.*s needs a connection, so it is not available over HTTP; nothing has run (see /multi-exec, ?db= "
+        "and ?consistency=)",
+        (int)name.len, (const char *)name.ptr);
 }
 
 static bool read_word(struct parse *p, bool is_name)
@@ -81,7 +70,7 @@ static bool read_word(struct parse *p, bool is_name)
     const enum json_value value = json_take_value(&p->r, &p->store, &text);
     if (!exchange_succeeded(p->x, buffer_end(&p->store))) return false;
     if (value == JSON_VALUE_MALFORMED) return refuse_syntax(p, "a JSON value");
-    if (++p->words > WORDS_MAX) return refuse(p->x, "ERR the body has more than 1,048,576 arguments");
+    if (++p->words > WORDS_MAX) return exchange_refuse(p->x, "ERR the body has more than 1,048,576 arguments");
     if (p->refusal == ACCEPTED) p->refusal = (uint8_t)value;
     if (p->refusal == ACCEPTED && text.len > WORD_BYTES_MAX) p->refusal = TOO_LONG;
     if (p->refusal != ACCEPTED) return true;
@@ -103,7 +92,7 @@ static bool read_command(struct parse *p)
         if (!json_take(&p->r, ']')) return refuse_syntax(p, "a comma or ]");
     }
     (p->refusal == ACCEPTED ? redis_call_end_command : redis_call_cancel_command)(call);
-    if (!p->is_pipeline) return p->refusal == ACCEPTED || refuse(p->x, refusals[p->refusal]);
+    if (!p->is_pipeline) return p->refusal == ACCEPTED || exchange_fail(p->x, FAULT_INVALID, refusals[p->refusal]);
     buffer_u8(&call->refusals, p->refusal);
     return exchange_succeeded(p->x, buffer_end(&call->refusals));
 }
@@ -113,7 +102,7 @@ static bool read_commands(struct parse *p)
     if (!json_take(&p->r, '[')) return refuse_syntax(p, "an array of commands, as in [[\"INCR\",\"key\"]]");
     uint32_t count = 0;
     do {
-        if (++count > COMMANDS_MAX) return refuse(p->x, "ERR the body has more than 100,000 commands");
+        if (++count > COMMANDS_MAX) return exchange_refuse(p->x, "ERR the body has more than 100,000 commands");
         if (!read_command(p)) return false;
     } while (json_take(&p->r, ','));
     return json_take(&p->r, ']') || refuse_syntax(p, "a comma or ]");

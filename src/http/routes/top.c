@@ -57,30 +57,23 @@ static void top_free(void *state)
 
 /* Parameters. These return false once they have answered with an error. */
 
-static bool refuse(struct exchange *x, const char *detail)
-{
-    answer_fail(x->answer, FAULT_INVALID, detail);
-    return false;
-}
-
 static bool read_sort(struct exchange *x, struct top *t)
 {
-    uint32_t times;
-    const struct bytes text = query_find(x->request->query, bytes_of_text("sort"), &times);
-    for (size_t i = 0; i < sizeof sorts / sizeof *sorts && times <= 1; i++) {
+    const struct query_value value = exchange_parameter(x, "sort");
+    for (size_t i = 0; i < sizeof sorts / sizeof *sorts && value.times <= 1; i++) {
         t->sort = &sorts[i];
-        if (text.len == 0 || bytes_equal(text, bytes_of_text(t->sort->name))) return true;
+        if (value.text.len == 0 || bytes_equal(value.text, bytes_of_text(t->sort->name))) return true;
     }
-    return refuse(x, "sort must be given once, as requests, rejections, largest, smallest, name, ttl or undrained");
+    return exchange_refuse(
+        x, "sort must be given once, as requests, rejections, largest, smallest, name, ttl or undrained");
 }
 
 static bool read_limit(struct exchange *x, struct top *t)
 {
-    uint32_t times;
     int64_t limit = ROWS_DEFAULT;
-    const struct bytes text = query_find(x->request->query, bytes_of_text("limit"), &times);
-    if (times > 1 || (text.len > 0 && bytes_to_int64(text, &limit) != ERR_OK) || limit < 1 || limit > RANKING_ROWS_MAX)
-        return refuse(x, "limit must be one integer from 1 to 1,000");
+    const struct query_value value = exchange_parameter(x, "limit");
+    if (value.times > 1 || (value.text.len > 0 && !query_integer(value, 1, RANKING_ROWS_MAX, &limit)))
+        return exchange_refuse(x, "limit must be one integer from 1 to 1,000");
     t->limit = (uint32_t)limit;
     return true;
 }
@@ -90,10 +83,10 @@ static bool read_globs(struct exchange *x, struct top *t)
     struct bytes query = x->request->query;
     for (struct parameter p; query_next(&query, &p);) {
         if (!bytes_equal(p.name, bytes_of_text("match")) || p.value.len == 0) continue;
-        if (t->match.count == GLOB_SET_MAX) return refuse(x, "match can be given at most 32 times");
+        if (t->match.count == GLOB_SET_MAX) return exchange_refuse(x, "match can be given at most 32 times");
         struct name *glob = &t->globs[t->match.count];
         if (!exchange_decode(x, p.value, true, glob))
-            return refuse(x, "match must be a percent-encoded glob pattern of at most 1,024 bytes");
+            return exchange_refuse(x, "match must be a percent-encoded glob pattern of at most 1,024 bytes");
         t->match.globs[t->match.count++] = name_view(glob);
     }
     return true;
@@ -101,12 +94,12 @@ static bool read_globs(struct exchange *x, struct top *t)
 
 static bool read_parent(struct exchange *x, struct top *t)
 {
-    uint32_t times;
-    const struct bytes text = query_find(x->request->query, bytes_of_text("prefixes_under"), &times);
-    if (times == 0) return true;
-    if (t->sort->source != FROM_SCAN) return refuse(x, "prefixes_under needs another sort than requests or rejections");
-    if (times > 1 || (text.len > 0 && !exchange_decode(x, text, true, &t->parent)))
-        return refuse(x, "prefixes_under must be one percent-encoded prefix of at most 1,024 bytes");
+    const struct query_value value = exchange_parameter(x, "prefixes_under");
+    if (value.times == 0) return true;
+    if (t->sort->source != FROM_SCAN)
+        return exchange_refuse(x, "prefixes_under needs another sort than requests or rejections");
+    if (value.times > 1 || (value.text.len > 0 && !exchange_decode(x, value.text, true, &t->parent)))
+        return exchange_refuse(x, "prefixes_under must be one percent-encoded prefix of at most 1,024 bytes");
     t->counts_prefixes = true;
     t->prefixes.parent = name_view(&t->parent);
     return true;
@@ -114,10 +107,9 @@ static bool read_parent(struct exchange *x, struct top *t)
 
 static bool read_omit(struct exchange *x, struct top *t)
 {
-    uint32_t times;
-    const struct bytes text = query_find(x->request->query, bytes_of_text("omit"), &times);
-    t->omits_budgets = times == 1 && bytes_equal(text, bytes_of_text("budgets"));
-    return times == 0 || t->omits_budgets || refuse(x, "omit must be given once, as budgets");
+    const struct query_value value = exchange_parameter(x, "omit");
+    t->omits_budgets = value.times == 1 && bytes_equal(value.text, bytes_of_text("budgets"));
+    return value.times == 0 || t->omits_budgets || exchange_refuse(x, "omit must be given once, as budgets");
 }
 
 /* Rows */

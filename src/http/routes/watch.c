@@ -91,12 +91,10 @@ static bool watch_read(struct exchange *x, struct watch *w)
         const bool is_all = is_prefix && parameter.value.len == 0;
         if (!is_all && !exchange_decode(x, parameter.value, true, &text)) return false;
         if (!is_prefix && !exchange_permits_item(x, name_view(&text))) return false;
-        if (watch_add(w, name_view(&text), is_prefix) == ERR_OK) continue;
-        answer_fail(x->answer, FAULT_MEMORY, NULL);
-        return false;
+        if (!exchange_succeeded(x, watch_add(w, name_view(&text), is_prefix))) return false;
     }
-    if (w->count == 0) answer_fail(x->answer, FAULT_INVALID, "at least one name or prefix query parameter is required");
-    return w->count > 0 && exchange_owns_keys(x);
+    if (w->count == 0) return exchange_refuse(x, "at least one name or prefix query parameter is required");
+    return exchange_owns_keys(x);
 }
 
 void watch_get(struct exchange *x)
