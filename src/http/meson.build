@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 http_sources = files(
   'answer.c',
-  'batch_ids.c',
   'client_key.c',
   'credentials.c',
   'exchange.c',

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "http/redis_error.h"
 
+#include "http/grammar.h"
 #include "node/routing.h"
 
 #define ERROR_BYTES_MAX (64u << 10) /* the rest is cut off, because this text is not converted in slices */
@@ -37,11 +38,11 @@ static enum fault fault_of_error(struct bytes error)
 static bool moved_parse(struct bytes error, uint16_t *ret_slot, struct bytes *ret_node)
 {
     int64_t slot;
-    const uint8_t *space = take_prefix(&error, "MOVED ") ? memchr(error.ptr, ' ', error.len) : NULL;
-    const size_t digits = space ? (size_t)(space - error.ptr) : 0;
-    if (bytes_to_int64(bytes_of(error.ptr, digits), &slot) != ERR_OK || slot < 0 || slot >= ROUTING_SLOTS) return false;
+    if (!take_prefix(&error, "MOVED ") || !memchr(error.ptr, ' ', error.len)) return false;
+    if (bytes_to_int64(bytes_take_until(&error, ' '), &slot) != ERR_OK || slot < 0 || slot >= ROUTING_SLOTS)
+        return false;
     *ret_slot = (uint16_t)slot;
-    *ret_node = bytes_after(error, digits + 1);
+    *ret_node = error;
     return true;
 }
 

@@ -246,11 +246,10 @@ static void session_watch(struct http_session *s, struct watch *watch, struct fe
     s->phase = PHASE_WATCH;
 }
 
-static void session_defer(struct http_session *s, struct feed_state *f)
+/* Enters a phase that blocks. `fault` is the result of copying what the request still needs from the input. */
+static void session_suspend(struct http_session *s, enum phase phase, enum fault fault, struct feed_state *f)
 {
-    s->phase = PHASE_DEFERRED;
-    waits_drop_outcome(&s->context); /* this attempt has changed nothing */
-    const enum fault fault = request_keep_whole(&s->request);
+    s->phase = phase;
     if (fault == FAULT_NONE) return;
     blocked_cancel(&s->context.blocked);
     session_refuse(s, fault, f);
@@ -368,7 +367,8 @@ static void session_execute(struct http_session *s, struct feed_state *f)
     if (handle) session_handle(s, &x, handle, &names);
     if (x.is_deferred) {
         s->was_counted |= x.is_counted;
-        session_defer(s, f);
+        waits_drop_outcome(&s->context); /* this attempt has changed nothing */
+        session_suspend(s, PHASE_DEFERRED, request_keep_whole(&s->request), f);
         return;
     }
     if (x.calls) {
@@ -429,15 +429,10 @@ static void session_begin_login(struct http_session *s, struct feed_state *f)
     const struct bytes field = router_needs_user(&x) ? s->request.authorization : bytes_of(NULL, 0);
     const bool is_blocked = credentials_take(&s->credentials, access, &s->context, field);
     s->request.authorization = bytes_of(NULL, 0);
-    if (!is_blocked) {
+    if (is_blocked)
+        session_suspend(s, PHASE_LOGIN, request_keep(&s->request), f);
+    else
         session_begin_body(s, f);
-        return;
-    }
-    s->phase = PHASE_LOGIN;
-    enum fault fault = request_keep(&s->request);
-    if (fault == FAULT_NONE) return;
-    blocked_cancel(&s->context.blocked);
-    session_refuse(s, fault, f);
 }
 
 /* Each step returns whether it made progress. If not, it needs more input or waits. */

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The basic API, which defaults to the counter named `default`. Its responses are kept compatible byte for byte. */
 #include "command/admin.h"
-#include "http/exchange.h"
 #include "http/precondition.h"
 #include "http/query.h"
+#include "http/routes/change.h"
 
 static const char name_default[] = "default";
 
@@ -149,12 +149,8 @@ void basic_count(struct exchange *x)
     if (!query_read_counter(x, &name)) return;
     const struct bytes counter = name.len > 0 ? name_view(&name) : bytes_of_text(name_default);
     struct read_result reading;
-    if (!exchange_permits(x, counter) || !exchange_admit(x, true)) return;
-    if (!exchange_succeeded(x, command_get(x->context, command_lock_key(x->context, counter), &reading))) return;
-    if (reading.form != VALUE_INTEGER) {
-        answer_fail(x->answer, FAULT_NOT_INTEGER, NULL);
+    if (!exchange_permits(x, counter) || !exchange_admit(x, true) || !exchange_read_counter(x, counter, &reading))
         return;
-    }
     buffer_text(&x->answer->body, "{\"count\":");
     buffer_decimal(&x->answer->body, reading.exists ? reading.value : 0);
     buffer_u8(&x->answer->body, '}');

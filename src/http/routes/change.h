@@ -46,6 +46,11 @@ struct change request_body_to_change(const struct request_body *args);
 
 /* counters.c. Reads the body, which may be missing if no member is required. False: the exchange was answered. */
 bool exchange_read_body(struct exchange *x, uint32_t allowed, struct request_body *ret_args);
+/* Gives an increment the id in the Idempotency-Key, unless it has its own. False: as above. */
+bool exchange_take_header_id(struct exchange *x, struct request_body *args);
+/* Reads a key that must be an integer or missing. False: as above. */
+bool exchange_read_counter(struct exchange *x, struct bytes name, struct read_result *ret_reading);
+void exchange_answer_counter(struct exchange *x, struct bytes name, const struct read_result *reading);
 /* Applies a CHANGE_DELETE to the key in the path, and answers. */
 void delete_key(struct exchange *x, const struct change *change, const char *detail_missing);
 

@@ -6,6 +6,13 @@
 
 #include <inttypes.h>
 
+/* Adds a member to an object that already has one. */
+static void write_text(struct buffer *out, const char *key, const char *text)
+{
+    buffer_printf(out, ",\"%s\":", key);
+    json_write_text(out, bytes_of_text(text));
+}
+
 static void write_id(struct buffer *out, const struct id128 *id)
 {
     char hex[33];
@@ -23,9 +30,7 @@ static void write_status(struct buffer *out, const struct member_status *status,
     buffer_printf(out, ",\"memory_bytes\":%" PRIu64 ",\"disk_bytes\":%" PRIu64 ",\"disk_free_bytes\":%" PRIu64,
                   usage->memory_bytes, usage->disk_bytes, usage->disk_free_bytes);
     if (status->has_consistency) buffer_printf(out, ",\"consistency\":\"%s\"", consistency_name(status->consistency));
-    if (!status->region[0]) return;
-    buffer_text(out, ",\"region\":");
-    json_write_text(out, bytes_of_text(status->region));
+    if (status->region[0]) write_text(out, "region", status->region);
 }
 
 static void write_differing_settings(struct buffer *out, uint32_t differing)
@@ -43,17 +48,12 @@ static void write_member(struct buffer *out, const struct view *view, const stru
 {
     buffer_text(out, "{\"node\":");
     json_write_text(out, bytes_of_text(member->node));
-    buffer_text(out, ",\"state\":");
-    json_write_text(out, bytes_of_text(member_state_text(member->state)));
-    buffer_text(out, ",\"address\":");
-    json_write_text(out, bytes_of_text(member->address));
+    write_text(out, "state", member_state_text(member->state));
+    write_text(out, "address", member->address);
     buffer_printf(out, ",\"rtt_ms\":%" PRIu64 ".%03" PRIu64, member->rtt_us / 1000, member->rtt_us % 1000);
     buffer_printf(out, ",\"last_heard_ms\":%" PRIu64, member->last_heard_ms);
     buffer_printf(out, ",\"ever_heard\":%s", member->ever_heard ? "true" : "false");
-    if (member->relay[0]) {
-        buffer_text(out, ",\"relay\":");
-        json_write_text(out, bytes_of_text(member->relay));
-    }
+    if (member->relay[0]) write_text(out, "relay", member->relay);
     if (member->is_excused) buffer_text(out, ",\"excused\":true");
     if (member->is_replaced) buffer_text(out, ",\"replaced\":true");
     if (member->is_foreign) buffer_text(out, ",\"other_region\":true");
@@ -89,10 +89,7 @@ static void write_waits(struct buffer *out, const struct view *view)
         json_write_text(out, bytes_of_text(wait->member));
         buffer_printf(out, ",\"total_ms\":%" PRIu64 ",\"recent_ms\":%" PRIu64, wait->waited_us / 1000,
                       wait->recent_us / 1000);
-        if (wait->warning[0]) {
-            buffer_text(out, ",\"warning\":");
-            json_write_text(out, bytes_of_text(wait->warning));
-        }
+        if (wait->warning[0]) write_text(out, "warning", wait->warning);
         buffer_u8(out, '}');
     }
     buffer_u8(out, ']');
@@ -102,8 +99,7 @@ static void write_figures(struct buffer *out, const struct service *service, con
 {
     struct service_info info = { 0 };
     service->ops->info(service->server, &info);
-    buffer_text(out, ",\"version\":");
-    json_write_text(out, bytes_of_text(info.version));
+    write_text(out, "version", info.version);
     buffer_printf(out, ",\"counters\":%" PRIu64 ",\"memory_bytes\":%" PRIu64, status_key_count(service),
                   info.memory_bytes);
     uint64_t keys = 0, with_ttl;
@@ -116,10 +112,7 @@ static void write_figures(struct buffer *out, const struct service *service, con
     buffer_printf(out, ",\"id_memory_high\":%s,\"connections_high\":%s",
                   ids.bytes - ids.exempt_bytes > ids.bytes_max / 10 * 9 ? "true" : "false",
                   info.clients_max > 0 && info.clients * 10 > info.clients_max * 9 ? "true" : "false");
-    if (info.missing_zone[0]) {
-        buffer_text(out, ",\"missing_zone\":");
-        json_write_text(out, bytes_of_text(info.missing_zone));
-    }
+    if (info.missing_zone[0]) write_text(out, "missing_zone", info.missing_zone);
     if (info.certificate) buffer_printf(out, ",\"certificate\":\"%s\"", info.certificate);
     buffer_printf(out, ",\"initial_sync\":{\"state\":\"%s\",\"percent\":%" PRIu32 "}",
                   sync_state_text(view->sync_state), view->sync_percent);
@@ -133,10 +126,7 @@ static void write_strict(struct buffer *out, const struct view_strict *strict, c
                   strict->voters, strict->reachable, strict->spare);
     if (strict->needs_node) buffer_text(out, ",\"leave_ends_majority\":true");
     if (strict->warning) buffer_printf(out, ",\"warning\":\"%s\"", strict->warning);
-    if (obstacle) {
-        buffer_text(out, ",\"reason\":");
-        json_write_text(out, bytes_of_text(obstacle));
-    }
+    if (obstacle) write_text(out, "reason", obstacle);
     buffer_u8(out, '}');
 }
 
@@ -148,8 +138,7 @@ void cluster_get(struct exchange *x)
     json_write_text(body, bytes_of_text(view->node));
     buffer_text(body, ",\"replica\":");
     write_id(body, &view->replica);
-    buffer_text(body, ",\"cluster\":");
-    json_write_text(body, bytes_of_text(view->cluster));
+    write_text(body, "cluster", view->cluster);
     buffer_printf(body, ",\"clock_ahead_ms\":%" PRId64 ",\"clock\":\"%s\",\"members\":[", view->clock.ahead_ms,
                   view->clock.is_off ? "off" : "ok");
     for (uint32_t i = 0; i < view->members_count; i++) {
@@ -239,12 +228,6 @@ void verify_get(struct exchange *x)
 
 /* Health */
 
-void live_get(struct exchange *x)
-{
-    x->answer->media = "text/plain; charset=utf-8";
-    buffer_text(&x->answer->body, "ok\n"); /* liveness only needs a responsive event loop */
-}
-
 /* NULL: the node is ready. is_ready is view->ready, or more lenient. */
 static const char *unready_reason(const struct service *service, const struct view *view, bool is_ready)
 {
@@ -266,6 +249,11 @@ static void answer_health(struct exchange *x, const char *prefix, const char *re
     buffer_printf(&x->answer->body, "%s%s\n", prefix, reason ? reason : "ok");
 }
 
+void live_get(struct exchange *x)
+{
+    answer_health(x, "", NULL); /* liveness only needs a responsive event loop */
+}
+
 void ready_get(struct exchange *x)
 {
     const struct view *view = x->service->ops->view(x->service->server);
@@ -275,18 +263,14 @@ void ready_get(struct exchange *x)
 
 static void ready_to_route(struct exchange *x, bool must_be_primary)
 {
-    ready_get(x);
-    if (x->answer->status != 200) return;
     const struct view *view = x->service->ops->view(x->service->server);
     const char *reason = NULL;
-    if (must_be_primary && view->primary != view->self) reason = "not the primary\n";
-    if (view->self->status.rank == 0) reason = "not synced: catching up, no majority reachable, or clock skewed\n";
-    if (view->awaits_first_peer) reason = "not synced: no configured peer has been reached\n";
+    if (must_be_primary && view->primary != view->self) reason = "not the primary";
+    if (view->self->status.rank == 0) reason = "not synced: catching up, no majority reachable, or clock skewed";
+    if (view->awaits_first_peer) reason = "not synced: no configured peer has been reached";
+    const char *unready = unready_reason(x->service, view, view->ready);
+    answer_health(x, "", unready ? unready : reason);
     view_drop(view);
-    if (!reason) return;
-    x->answer->status = 503;
-    buffer_clear(&x->answer->body);
-    buffer_text(&x->answer->body, reason);
 }
 
 void synced_get(struct exchange *x)

@@ -3,8 +3,8 @@
 #include "http/routes/change.h"
 
 #include "command/atomic.h"
-#include "http/batch_ids.h"
 #include "http/precondition.h"
+#include "http/routes/batch.h"
 #include "http/routes/explain.h"
 
 #include <stdio.h>
@@ -27,21 +27,25 @@ static void refuse(struct exchange *x, enum fault fault)
     answer_fail(x->answer, fault, fault == FAULT_RANGE ? DETAIL_RANGE : NULL);
 }
 
-static void write_counter(struct exchange *x, struct bytes name, const struct read_result *reading)
+void exchange_answer_counter(struct exchange *x, struct bytes name, const struct read_result *reading)
 {
     buffer_u8(&x->answer->body, '{');
     counter_write(&x->answer->body, name, reading);
     buffer_u8(&x->answer->body, '}');
 }
 
+bool exchange_read_counter(struct exchange *x, struct bytes name, struct read_result *ret_reading)
+{
+    if (!exchange_succeeded(x, command_get(x->context, command_lock_key(x->context, name), ret_reading))) return false;
+    return ret_reading->form == VALUE_INTEGER || exchange_fail(x, FAULT_NOT_INTEGER, NULL);
+}
+
 void route_get(struct exchange *x)
 {
     struct read_result reading;
-    if (!exchange_succeeded(x, command_get(x->context, command_lock_key(x->context, x->path_key), &reading))) return;
-    if (reading.form != VALUE_INTEGER)
-        refuse(x, FAULT_NOT_INTEGER);
-    else if (reading.exists)
-        write_counter(x, x->path_key, &reading);
+    if (!exchange_read_counter(x, x->path_key, &reading)) return;
+    if (reading.exists)
+        exchange_answer_counter(x, x->path_key, &reading);
     else
         answer_fail(x->answer, FAULT_NOT_FOUND, DETAIL_MISSING);
 }
@@ -54,7 +58,7 @@ void route_set(struct exchange *x)
     const struct change change = request_body_to_change(&args);
     enum fault fault = precondition_apply(x, x->path_key, &change, &changed);
     if (fault == FAULT_NONE)
-        write_counter(x, x->path_key, &changed.after);
+        exchange_answer_counter(x, x->path_key, &changed.after);
     else
         refuse(x, fault);
 }
@@ -144,29 +148,25 @@ static enum fault increment(struct exchange *x, struct request_body *args, struc
     return FAULT_NONE;
 }
 
+bool exchange_take_header_id(struct exchange *x, struct request_body *args)
+{
+    if (!exchange_check_key(x)) return false;
+    return request_body_default_id(args, exchange_header_id(x)) || exchange_fail(x, FAULT_INVALID, args->error);
+}
+
 void route_increment(struct exchange *x)
 {
     struct request_body args;
     if (!exchange_read_body(x, MEMBERS_INCREMENT, &args)) return;
     if (!exchange_admit(x, has_condition(&args))) return;
-    if (x->request->key.state != KEY_ABSENT) {
-        if (!exchange_check_key(x)) return;
-        if (!request_body_default_id(&args, exchange_header_id(x))) {
-            answer_fail(x->answer, FAULT_INVALID, args.error);
-            return;
-        }
-    }
+    if (x->request->key.state != KEY_ABSENT && !exchange_take_header_id(x, &args)) return;
     enum fault fault = increment(x, &args, x->path_key);
     if (fault != FAULT_NONE) refuse(x, fault);
 }
 
 /* Batches */
 
-struct batch {
-    struct exchange *exchange;
-    json_t *items;
-    struct batch_ids ids; /* only with a valid Idempotency-Key */
-};
+#define BY_OCCURRENCE UINT64_MAX /* part of the ids that peers and data directories hold */
 
 static bool item_read(json_t *item, struct request_body *ret_args)
 {
@@ -182,74 +182,46 @@ static bool derives_id(const struct exchange *x, const struct request_body *args
 }
 
 /* Reads an item that batch_check has accepted. */
-static void batch_read_item(const struct batch *batch, size_t at, struct request_body *ret_args)
+static void batch_read_item(const struct http_batch *batch, size_t at, struct request_body *ret_args)
 {
     const struct exchange *x = batch->exchange;
     struct increment_id id = exchange_header_id(x);
     REQUIRE(item_read(json_array_get(batch->items, at), ret_args));
-    if (derives_id(x, ret_args)) id.value = batch_ids_get(&batch->ids, x->request->key.id, at);
+    if (derives_id(x, ret_args))
+        id.value = request_id_derive(request_id_derive(id.value, BY_OCCURRENCE), batch->occurrences[at]);
     REQUIRE(request_body_default_id(ret_args, id));
 }
 
 /* Validates every item before any is applied. False: the exchange was answered or deferred. */
-static bool batch_check(struct batch *batch)
+static bool batch_check(struct http_batch *batch)
 {
     struct exchange *x = batch->exchange;
-    json_t *items = batch->items;
-    if (!json_is_array(items)) return exchange_refuse(x, "the body must be a JSON array");
-    if (x->request->key.state == KEY_VALID &&
-        !exchange_succeeded(x, batch_ids_init(&batch->ids, json_array_size(items))))
-        return false;
     bool uses_values = false;
-    for (size_t at = 0; at < json_array_size(items); at++) {
+    for (size_t at = 0; at < json_array_size(batch->items); at++) {
         struct request_body args;
-        if (item_read(json_array_get(items, at), &args) && request_body_default_id(&args, exchange_header_id(x))) {
-            const struct bytes name = name_view(&args.name);
-            if (!exchange_permits_item(x, name)) return false;
-            if (derives_id(x, &args) && !exchange_succeeded(x, batch_ids_add(&batch->ids, at, name))) return false;
-            uses_values |= has_condition(&args);
-            continue;
-        }
-        char detail[sizeof args.error + 64];
-        snprintf(detail, sizeof detail, "item %zu: %s; nothing was applied", at, args.error);
-        return exchange_fail(x, FAULT_INVALID, detail);
+        if (!item_read(json_array_get(batch->items, at), &args) ||
+            !request_body_default_id(&args, exchange_header_id(x)))
+            return http_batch_refuse_item(batch, at, args.error);
+        if (!http_batch_accept_item(batch, at, name_view(&args.name), derives_id(x, &args))) return false;
+        uses_values |= has_condition(&args);
     }
-    if (!exchange_owns_keys(x) || !exchange_admit(x, uses_values)) return false;
-    enum err refused = status_writes_refused(x->service);
-    if (refused != ERR_OK) answer_fail(x->answer, fault_of_err(refused), NULL);
-    return refused == ERR_OK;
+    return exchange_owns_keys(x) && exchange_admit(x, uses_values) &&
+           exchange_succeeded(x, status_writes_refused(x->service));
 }
 
-static void batch_item(const struct batch *batch, size_t at)
+static void apply_item(const struct http_batch *batch, size_t at)
 {
     struct exchange *x = batch->exchange;
     struct request_body args;
     batch_read_item(batch, at, &args);
     const struct bytes name = name_view(&args.name);
     enum fault fault = increment(x, &args, name);
-    if (fault == FAULT_NONE) return;
-    struct buffer *body = &x->answer->body;
-    buffer_u8(body, '{');
-    json_write_name(body, name);
-    buffer_text(body, ",\"error\":");
-    json_write_text(body, bytes_of_text(fault_title(fault)));
-    buffer_u8(body, '}');
-}
-
-static void batch_apply(const struct batch *batch)
-{
-    struct buffer *body = &batch->exchange->answer->body;
-    buffer_text(body, "{\"results\":[");
-    for (size_t at = 0; at < json_array_size(batch->items); at++) {
-        if (at > 0) buffer_u8(body, ',');
-        batch_item(batch, at);
-    }
-    buffer_text(body, "]}");
+    if (fault != FAULT_NONE) http_batch_write_error(batch, name, fault_title(fault));
 }
 
 static enum err batch_preflight(void *context, struct write_limits limits)
 {
-    const struct batch *batch = context;
+    const struct http_batch *batch = context;
     for (size_t at = 0; at < json_array_size(batch->items); at++) {
         struct request_body args;
         REQUIRE(item_read(json_array_get(batch->items, at), &args));
@@ -261,7 +233,7 @@ static enum err batch_preflight(void *context, struct write_limits limits)
 }
 
 /* False: the exchange was answered. */
-static bool batch_meets_preconditions(const struct batch *batch)
+static bool batch_meets_preconditions(const struct http_batch *batch)
 {
     struct exchange *x = batch->exchange;
     for (size_t at = 0; at < json_array_size(batch->items); at++) {
@@ -281,26 +253,23 @@ static bool batch_meets_preconditions(const struct batch *batch)
 }
 
 /* The preconditions must hold for every counter before the first is changed. */
-static void batch_apply_conditionally(struct batch *batch)
+static void batch_apply_conditionally(struct http_batch *batch)
 {
     struct exchange *x = batch->exchange;
     if (!exchange_succeeded(x, command_atomic_begin(x->context, LOCKS_ALL, batch_preflight, batch))) return;
     x->preconditions_met = batch_meets_preconditions(batch);
-    if (x->preconditions_met) batch_apply(batch);
+    if (x->preconditions_met) http_batch_apply(batch, apply_item);
     command_atomic_end(x->context);
 }
 
 void route_increments(struct exchange *x)
 {
-    json_t *items = exchange_read_tree(x, x->request->body, false);
-    if (!items) return;
-    struct batch batch = { .exchange = x, .items = items };
-    if (exchange_check_key(x) && batch_check(&batch)) {
+    struct http_batch batch;
+    if (http_batch_read(x, false, &batch) && batch_check(&batch)) {
         if (request_is_conditional(x->request))
             batch_apply_conditionally(&batch);
         else
-            batch_apply(&batch);
+            http_batch_apply(&batch, apply_item);
     }
-    batch_ids_release(&batch.ids);
-    json_decref(items);
+    http_batch_release(&batch);
 }

@@ -32,10 +32,8 @@ static bool target_write(struct exchange *x, struct target *t, struct field_writ
 
 static void answer_field(struct exchange *x, const struct target *t)
 {
-    buffer_u8(&x->answer->body, '{');
-    counter_write(&x->answer->body, t->field.name,
-                  &(struct read_result){ .value = t->field.value, .expires_ms = t->hash.expires_ms });
-    buffer_u8(&x->answer->body, '}');
+    exchange_answer_counter(x, t->field.name,
+                            &(struct read_result){ .value = t->field.value, .expires_ms = t->hash.expires_ms });
 }
 
 void route_field_get(struct exchange *x)

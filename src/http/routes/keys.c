@@ -186,8 +186,7 @@ static bool read_increment(struct key_body *b, struct change *ret_change)
         return false;
     if (lower > upper) return key_body_fail(b, "lower must not exceed upper");
     const bool has_condition = lower > DECIMAL_MIN || upper < DECIMAL_MAX || b->options.only_new;
-    if (!exchange_admit(x, has_condition) || !exchange_check_key(x)) return false;
-    if (!request_body_default_id(&b->options, exchange_header_id(x))) return key_body_fail(b, "%s", b->options.error);
+    if (!exchange_admit(x, has_condition) || !exchange_take_header_id(x, &b->options)) return false;
     *ret_change = request_body_to_change(&b->options);
     change_set_decimal(ret_change, delta);
     ret_change->lower = decimal_whole(lower);

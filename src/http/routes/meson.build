@@ -2,6 +2,7 @@
 http_sources += files(
   'ack.c',
   'backup.c',
+  'batch.c',
   'budgets.c',
   'change.c',
   'cluster.c',

@@ -3,9 +3,9 @@
 #include "http/routes/meters.h"
 
 #include "command/meter/meters.h"
-#include "http/batch_ids.h"
 #include "http/precondition.h"
 #include "http/query.h"
+#include "http/routes/batch.h"
 
 #include <stdio.h>
 
@@ -164,24 +164,15 @@ void route_record(struct exchange *x)
 /* Batches */
 
 /* Every item is validated before any is applied. False: the exchange was answered or deferred. */
-static bool check_batch(struct exchange *x, json_t *items, struct batch_ids *ids)
+static bool check_batch(struct http_batch *batch)
 {
-    if (!json_is_array(items)) return exchange_refuse(x, "the body must be a JSON array");
-    if (x->request->key.state == KEY_VALID && !exchange_succeeded(x, batch_ids_init(ids, json_array_size(items))))
-        return false;
+    struct exchange *x = batch->exchange;
     bool needs_ids = false;
-    for (size_t at = 0; at < json_array_size(items); at++) {
+    for (size_t at = 0; at < json_array_size(batch->items); at++) {
         struct item item;
-        const char *error = read_tree_item(json_array_get(items, at), true, &item);
-        if (error) {
-            char detail[METER_DETAIL_BYTES];
-            snprintf(detail, sizeof detail, "item %zu: %s; nothing was applied", at, error);
-            return exchange_fail(x, FAULT_INVALID, detail);
-        }
-        const struct bytes name = name_view(&item.name);
-        if (!exchange_permits_item(x, name) ||
-            (uses_header_id(x, &item) && !exchange_succeeded(x, batch_ids_add(ids, at, name))))
-            return false;
+        const char *error = read_tree_item(json_array_get(batch->items, at), true, &item);
+        if (error) return http_batch_refuse_item(batch, at, error);
+        if (!http_batch_accept_item(batch, at, name_view(&item.name), uses_header_id(x, &item))) return false;
         item.event.has_id |= uses_header_id(x, &item);
         needs_ids |= event_is_remembered(x->service, &item.event);
     }
@@ -190,34 +181,22 @@ static bool check_batch(struct exchange *x, json_t *items, struct batch_ids *ids
     return exchange_fail(x, FAULT_PRECONDITION, "a batch of events takes neither If-Match nor If-None-Match");
 }
 
-static void apply_batch(struct exchange *x, json_t *items, const struct batch_ids *ids)
+static void apply_item(const struct http_batch *batch, size_t at)
 {
-    struct buffer *body = &x->answer->body;
-    buffer_text(body, "{\"results\":[");
-    for (size_t at = 0; at < json_array_size(items); at++) {
-        struct item item;
-        struct record_result result;
-        const char *detail;
-        REQUIRE(!read_tree_item(json_array_get(items, at), true, &item));
-        if (uses_header_id(x, &item))
-            take_header_id(x, &item, request_id_derive(x->request->key.id, ids->occurrences[at]));
-        if (at > 0) buffer_u8(body, ',');
-        const enum fault fault = record(x, &item, &result, &detail);
-        if (fault == FAULT_NONE) continue;
-        buffer_u8(body, '{');
-        json_write_name(body, name_view(&item.name));
-        buffer_text(body, ",\"error\":");
-        json_write_text(body, bytes_of_text(detail ? detail : fault_title(fault)));
-        buffer_u8(body, '}');
-    }
-    buffer_text(body, "]}");
+    struct exchange *x = batch->exchange;
+    struct item item;
+    struct record_result result;
+    const char *detail;
+    REQUIRE(!read_tree_item(json_array_get(batch->items, at), true, &item));
+    if (uses_header_id(x, &item))
+        take_header_id(x, &item, request_id_derive(x->request->key.id, batch->occurrences[at]));
+    const enum fault fault = record(x, &item, &result, &detail);
+    if (fault != FAULT_NONE) http_batch_write_error(batch, name_view(&item.name), detail ? detail : fault_title(fault));
 }
 
 void route_records(struct exchange *x)
 {
-    struct batch_ids ids = { 0 };
-    json_t *items = exchange_read_tree(x, x->request->body, true);
-    if (items && exchange_check_key(x) && check_batch(x, items, &ids)) apply_batch(x, items, &ids);
-    batch_ids_release(&ids);
-    json_decref(items);
+    struct http_batch batch;
+    if (http_batch_read(x, true, &batch) && check_batch(&batch)) http_batch_apply(&batch, apply_item);
+    http_batch_release(&batch);
 }

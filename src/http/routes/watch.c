@@ -217,9 +217,8 @@ static void on_notification(void *context, const struct notification *notificati
     const struct listed *counter = notification->counter;
     switch (notification->kind) {
     case NOTIFICATION_LOST:
-        buffer_text(&w->out, "event: resync\n");
-        put_id(w, names_count(w) > 0 ? LISTEN_LOST : notification->number);
-        buffer_text(&w->out, "data: {}\n\n");
+        begin_event(w, "resync", names_count(w) > 0 ? LISTEN_LOST : notification->number);
+        buffer_text(&w->out, "}\n\n");
         put_names(w, notification->number);
         break;
     case NOTIFICATION_BEGIN:

@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "http/routes/batch.h"
+
+#include "base/alloc.h"
+
+bool http_batch_read(struct exchange *x, bool quotes_reals, struct http_batch *ret_batch)
+{
+    json_t *items = exchange_read_tree(x, x->request->body, quotes_reals);
+    *ret_batch = (struct http_batch){ .exchange = x, .items = items };
+    if (!items || !exchange_check_key(x)) return false;
+    if (!json_is_array(items)) return exchange_refuse(x, "the body must be a JSON array");
+    if (x->request->key.state != KEY_VALID) return true;
+    ret_batch->counts = json_object();
+    ret_batch->occurrences = mem_alloc_zero(json_array_size(items) + 1, sizeof *ret_batch->occurrences);
+    return (ret_batch->counts && ret_batch->occurrences) || exchange_fail(x, FAULT_MEMORY, NULL);
+}
+
+void http_batch_release(struct http_batch *batch)
+{
+    json_decref(batch->items);
+    json_decref(batch->counts);
+    mem_free(batch->occurrences);
+}
+
+bool http_batch_accept_item(struct http_batch *batch, size_t at, struct bytes name, bool derives_id)
+{
+    if (!exchange_permits_item(batch->exchange, name)) return false;
+    if (!derives_id) return true;
+    const char *key = (const char *)name.ptr;
+    const json_int_t earlier = json_integer_value(json_object_getn(batch->counts, key, name.len)); /* 0 for NULL */
+    batch->occurrences[at] = (uint32_t)earlier;
+    const bool is_stored = json_object_setn_new_nocheck(batch->counts, key, name.len, json_integer(earlier + 1)) == 0;
+    return is_stored || exchange_fail(batch->exchange, FAULT_MEMORY, NULL);
+}
+
+bool http_batch_refuse_item(const struct http_batch *batch, size_t at, const char *error)
+{
+    return exchange_refuse(batch->exchange, "item %zu: %s; nothing was applied", at, error);
+}
+
+void http_batch_apply(const struct http_batch *batch, void (*apply_item)(const struct http_batch *batch, size_t at))
+{
+    struct buffer *body = &batch->exchange->answer->body;
+    buffer_text(body, "{\"results\":[");
+    for (size_t at = 0; at < json_array_size(batch->items); at++) {
+        if (at > 0) buffer_u8(body, ',');
+        apply_item(batch, at);
+    }
+    buffer_text(body, "]}");
+}
+
+void http_batch_write_error(const struct http_batch *batch, struct bytes name, const char *error)
+{
+    struct buffer *body = &batch->exchange->answer->body;
+    buffer_u8(body, '{');
+    json_write_name(body, name);
+    buffer_text(body, ",\"error\":");
+    json_write_text(body, bytes_of_text(error));
+    buffer_u8(body, '}');
+}
