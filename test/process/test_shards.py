@@ -508,3 +508,4 @@ def test_a_response_that_covers_one_shard_names_it(cluster, shards):
         assert answer.status == 200 and "shard" not in answer.json, answer
         for shard in shards:
             assert shard.nodes[0].http.get(f"/v1/{path}").json["shard"] == f"{shard.first}-{shard.last}"
+    assert "each shard" in shards[0].nodes[0].http.get(f"/v1/meters?from={start}").json["warning"]

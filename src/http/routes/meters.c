@@ -29,6 +29,7 @@ struct meter_task {
     struct name name; /* of the meter that is being read */
 
     /* Of a listing: */
+    struct name prefix;
     struct key_scan scan;
     int64_t limit, count;
     bool has_more;
@@ -211,6 +212,16 @@ static bool add_meter(void *context, struct bytes name, const struct read_result
     return true;
 }
 
+/* "complete" concerns only the sums on the page, and clients test it on each page. */
+static void warn_if_partial(struct exchange *x, const struct meter_task *task)
+{
+    struct buffer *out = &x->answer->body;
+    if (task->has_more)
+        buffer_text(out, ",\"warning\":\"more meters may follow; repeat the request with this page's cursor\"");
+    else if (x->service->shard_table && x->service->shard_table->count > 1)
+        buffer_text(out, ",\"warning\":\"only the meters of this shard are listed; ask each shard in /v1/shards\"");
+}
+
 static void continue_page(struct exchange *x);
 
 /* `err` is the result of the latest slice. */
@@ -224,6 +235,7 @@ static void end_page(struct exchange *x, enum err err)
     if (task->query.range.count > 0) {
         write_range(out, &task->query.range);
         write_completeness(x, &task->query);
+        warn_if_partial(x, task);
     }
     if (task->has_more) paging_write_cursor(x, command_scan_cursor(x->context, &task->scan));
     exchange_write_shard(x);
@@ -237,7 +249,7 @@ static void continue_page(struct exchange *x)
 }
 
 /* A pattern without special characters needs no scan. False if it has any. */
-static bool add_named_meter(struct meter_page *page)
+static bool add_named_meter(struct meter_page *page, struct bytes prefix)
 {
     struct command_context *c = page->x->context;
     const struct bytes name = page->pattern;
@@ -245,6 +257,7 @@ static bool add_named_meter(struct meter_page *page)
         if (name.ptr[i] != '\0' && strchr("*?[\\", name.ptr[i])) return false;
     }
     if (name.len == 0) return false;
+    if (name.len < prefix.len || !bytes_equal(bytes_of(name.ptr, prefix.len), prefix)) return true;
     struct read_result reading;
     if (command_peek(c, command_lock_key(c, name), &reading) != ERR_OK)
         return true; /* a scan would not show it either */
@@ -262,11 +275,13 @@ void route_list_meters(struct exchange *x)
     if (!task) return;
     task->limit = 100;
     task->scan = (struct key_scan){ .cursor = WALK_FIRST_COLLECTION, .cells_left = PAGE_KEYS_MAX };
-    if (!exchange_decode_parameter(x, "match", &pattern, &page.pattern) || !paging_read(x, &task->limit, &from) ||
-        !query_begin(x, true, &task->query) ||
+    if (!exchange_decode_parameter(x, "match", &pattern, &page.pattern) ||
+        !exchange_decode_parameter(x, "prefix", &task->prefix, &task->scan.prefix) ||
+        !paging_read(x, &task->limit, &from) || !query_begin(x, true, &task->query) ||
         !paging_has_resumed(x, command_resume_scan(x->context, from, PAGE_KEYS_MAX, &task->scan)))
         return;
     buffer_text(&x->answer->body, "{\"meters\":[");
-    task->has_more = !add_named_meter(&page) && command_scan(x->context, &task->scan, add_meter, &page);
+    task->has_more =
+        !add_named_meter(&page, task->scan.prefix) && command_scan(x->context, &task->scan, add_meter, &page);
     end_page(x, page.err);
 }

@@ -1,0 +1,91 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Every paged HTTP route takes the parameters that the manual promises, and shows when a page is not the last."""
+import json
+import time
+
+import pytest
+
+from contract import DOCUMENT, resolve
+from http_client import Http
+
+WANTED = [f"a:{number}" for number in range(7)]
+OTHERS = ["a", "b:1", "ba:1"]
+# A list's name, and the request that creates one of its items.
+LISTS = {
+    "counters": ("PUT", "", {"value": 1}),
+    "hashes": ("PUT", "/fields/f", {"value": 1}),
+    "keys": ("PUT", "", {"value": "text"}),
+    "meters": ("POST", "/record", {}),
+    "budgets": ("POST", "/topup", {"id": "t", "amount": 1}),
+}
+# A route that pages through one key, its array, and the request that adds an item to the key k.
+PARTS = {
+    "/v1/hashes/{name}": ("fields", lambda item: ("PUT", f"/v1/hashes/k/fields/{item}", {"value": 1})),
+    "/v1/keys/{name}": ("members", lambda item: ("PUT", f"/v1/keys/k/members/{item}", {"type": "zset", "value": 1})),
+    "/v1/budgets/{name}/history": ("history", lambda item: ("POST", "/v1/budgets/k/topup", {"id": item, "amount": 1})),
+}
+
+
+@pytest.fixture
+def http(cluster) -> Http:
+    return cluster.new().start().http
+
+
+def pages_of(http: Http, target: str) -> list[dict]:
+    pages: list[dict] = []
+    while not pages or "cursor" in pages[-1]:
+        answer = http.get(target + (f"&cursor={pages[-1]['cursor']}" if pages else ""))
+        assert answer.status == 200, answer
+        pages.append(answer.json)
+    return pages
+
+
+def names_of(http: Http, path: str, array: str, query: str = "") -> list[str]:
+    pages = pages_of(http, f"{path}?limit=3&{query}")
+    assert all(len(page[array]) <= 3 for page in pages)
+    return sorted(item.get("name") or item["id"] for page in pages for item in page[array])
+
+
+def check_invalid_paging(http: Http, path: str) -> None:
+    for query in ("limit=0", "limit=1001", "limit=x", "limit=1&limit=1", "cursor=!"):
+        assert http.get(f"{path}?{query}").status == 400, query
+
+
+def test_the_tables_have_every_paged_route():
+    document = json.loads(DOCUMENT.read_text(encoding="utf-8"))
+    parameters = {path: {parameter["name"] for parameter in resolve(document, route["get"].get("parameters", []))}
+                  for path, route in document["paths"].items() if "get" in route}
+    assert {path for path in parameters if "cursor" in parameters[path]} == {f"/v1/{kind}" for kind in LISTS} | {*PARTS}
+    assert all({"prefix", "limit"} <= parameters[f"/v1/{kind}"] for kind in LISTS)
+
+
+@pytest.mark.parametrize("kind", LISTS)
+def test_a_list_takes_prefix_limit_and_cursor(http, kind):
+    method, suffix, body = LISTS[kind]
+    for name in WANTED + OTHERS:
+        assert http(method, f"/v1/{kind}/{name}{suffix}", body).status == 200
+    cases = {"prefix=a:": WANTED, "prefix=a%3A": WANTED, "prefix=a:1": ["a:1"], "prefix=a*": [], "prefix=c": [],
+             "prefix=": sorted(WANTED + OTHERS), "prefix=a&db=1": []}
+    if kind in ("meters", "budgets"):
+        cases |= {"prefix=b&match=*:1": ["b:1", "ba:1"], "prefix=a&match=a:1": ["a:1"], "prefix=a&match=b:1": [],
+                  "prefix=a:&match=a": []}
+    assert {query: names_of(http, f"/v1/{kind}", kind, query) for query in cases} == cases
+    check_invalid_paging(http, f"/v1/{kind}")
+
+
+@pytest.mark.parametrize("route", PARTS)
+def test_a_key_takes_limit_and_cursor(http, route):
+    array, request_for = PARTS[route]
+    for item in WANTED:
+        assert http(*request_for(item)).status == 200
+    assert names_of(http, route.format(name="k"), array) == WANTED
+    check_invalid_paging(http, route.format(name="k"))
+
+
+def test_a_partial_report_has_a_warning(http):
+    start = (int(time.time()) // 86400 - 2) * 86_400_000
+    assert http.post("/v1/records", [{"name": f"m:{number}", "at": start} for number in range(388)]).status == 200
+    pages = pages_of(http, f"/v1/meters?prefix=m:&from={start}&to={start + 86_400_000}")
+    assert len(pages) >= 4 and sum(meter["total"] for page in pages for meter in page["meters"]) == 388
+    assert all("cursor" in page["warning"] for page in pages[:-1]) and "warning" not in pages[-1]
+    assert all(page["complete"] for page in pages)  # `quipu usage --complete` stops at a page without it
