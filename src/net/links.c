@@ -13,7 +13,7 @@
 
 static struct tcp_link *find(struct links *l, link_id id)
 {
-    for (struct tcp_link *k = l->all; k; k = k->next)
+    for (struct tcp_link *k = LIST_FIRST(&l->all); k; k = LIST_NEXT(k, entry))
         if (k->id == id) return k; /* there are a few hundred members at most */
     return NULL;
 }
@@ -26,9 +26,7 @@ static struct tcp_link *tcp_link_new(struct links *l, link_id id)
     k->id = id;
     k->idle_fd = -1;
     uv_mutex_lock(&l->lock);
-    k->next = l->all;
-    if (l->all) l->all->prev = k;
-    l->all = k;
+    LIST_INSERT_HEAD(&l->all, k, entry);
     uv_mutex_unlock(&l->lock);
     l->count++;
     REQUIRE(uv_timer_init(l->options.loop, &k->timer) == 0);
@@ -71,9 +69,7 @@ static void tcp_link_forget(struct tcp_link *k)
 {
     struct links *l = k->links;
     uv_mutex_lock(&l->lock);
-    if (k->prev) k->prev->next = k->next;
-    if (k->next) k->next->prev = k->prev;
-    if (l->all == k) l->all = k->next;
+    LIST_REMOVE(k, entry);
     uv_mutex_unlock(&l->lock);
     tls_free(k->tls);
     buffer_release(&k->ciphertext);
@@ -179,7 +175,7 @@ enum err links_new(const struct links_options *options, struct links **ret_links
 void links_free(struct links *l)
 {
     if (!l) return;
-    REQUIRE(!l->all);
+    REQUIRE(LIST_EMPTY(&l->all));
     buffer_release(&l->plain);
     uv_mutex_destroy(&l->lock);
     mem_free(l);
@@ -340,7 +336,7 @@ void links_set_intake(struct links *l, enum intake intake)
 {
     if (l->intake == intake) return;
     l->intake = intake;
-    for (struct tcp_link *k = l->all; k; k = k->next) {
+    for (struct tcp_link *k = LIST_FIRST(&l->all); k; k = LIST_NEXT(k, entry)) {
         if (k->state != LINK_UP) continue;
         if (intake != INTAKE_NONE) {
             tcp_link_read_start(k);
@@ -366,8 +362,8 @@ void links_stop(struct links *l, void (*stopped)(void *context))
 {
     l->stopped = stopped;
     struct tcp_link *next;
-    for (struct tcp_link *k = l->all; k; k = next) {
-        next = k->next; /* links are freed from the loop only */
+    for (struct tcp_link *k = LIST_FIRST(&l->all); k; k = next) {
+        next = LIST_NEXT(k, entry); /* links are freed from the loop only */
         links_close(l, k->id);
     }
     stop_advance(l);

@@ -14,6 +14,8 @@
 #include "base/random.h"
 #include "net/links.h"
 
+#include <sys/queue.h>
+
 #define LINK_WRITE_BUFS_MAX 64
 #define LINK_WRITE_BYTES_MAX (256u << 10) /* so that progress is reported in steps */
 #define LINKS_MAX 2048                    /* more incoming links are refused */
@@ -48,7 +50,7 @@ struct tcp_link {
     struct links *links;
     link_id id;
     enum tcp_link_state state;
-    struct tcp_link *next, *prev;
+    LIST_ENTRY(tcp_link) entry;
     struct tcp_link *next_unflushed;
     bool is_unflushed, is_writing, is_reading, is_down_reported, is_looking_up, has_shut_down, has_received;
     bool is_unauthenticated;
@@ -83,7 +85,8 @@ struct tcp_link {
 struct links {
     struct links_options options;
     uv_mutex_t lock; /* for links_try_send: held to change `all` or an idle_fd */
-    struct tcp_link *all, *unflushed;
+    LIST_HEAD(, tcp_link) all;
+    struct tcp_link *unflushed;
     uint32_t count;                                             /* not reported down yet */
     struct tcp_link *unauthenticated[LINK_UNAUTHENTICATED_MAX]; /* oldest first */
     uint32_t unauthenticated_count;

@@ -15,6 +15,7 @@
 #include "server/wait_ledger.h"
 
 #include <stdlib.h>
+#include <sys/queue.h>
 #include <unistd.h>
 
 #define VIEW_PERIOD_MS 250
@@ -29,7 +30,7 @@
 
 /* An inbox message that cannot be coalesced: a seed, a peer connection, an admin request or a wait for peers. */
 struct post {
-    struct post *next;
+    STAILQ_ENTRY(post) entry;
     int fd;             /* -1: no peer */
     struct tls *tls;    /* of a peer; NULL: none */
     struct event event; /* unless it is a peer; its text is in `address` */
@@ -41,7 +42,7 @@ struct post {
 /* Input from other threads. Guarded by `lock`, except for the atomics. */
 struct inbox {
     uv_mutex_t lock;
-    struct post *first, **last;
+    STAILQ_HEAD(, post) posts;
     atomic_uint peers_waiting; /* here, and among node_thread.posts */
     bool step_down, refuse_writes, stop, quit;
     atomic_bool dirty, has_progress;
@@ -61,7 +62,7 @@ struct node_thread {
     struct links *links;
     struct shard_watch *shard_watch; /* NULL without a shard table */
     struct names names;
-    struct post *posts, **posts_last; /* taken from the inbox, not yet handled */
+    STAILQ_HEAD(, post) posts; /* taken from the inbox, not yet handled */
     bool is_stop_asked;
     uint64_t measure_at_ms;
     struct views views;
@@ -440,10 +441,10 @@ static void accept_link(struct node_thread *nt, const struct post *post)
 
 static void take_posts(struct node_thread *nt, bool takes_all)
 {
-    for (uint32_t peers = 0; nt->posts && (takes_all || peers < PEERS_PER_ITERATION_MAX);) {
-        struct post *post = nt->posts;
+    for (uint32_t peers = 0; !STAILQ_EMPTY(&nt->posts) && (takes_all || peers < PEERS_PER_ITERATION_MAX);) {
+        struct post *post = STAILQ_FIRST(&nt->posts);
         const bool is_peer = post->fd >= 0;
-        nt->posts = post->next;
+        STAILQ_REMOVE_HEAD(&nt->posts, entry);
         if (is_peer)
             accept_link(nt, post);
         else
@@ -452,10 +453,7 @@ static void take_posts(struct node_thread *nt, bool takes_all)
         peers += is_peer;
         if (is_peer) atomic_fetch_sub(&nt->inbox.peers_waiting, 1);
     }
-    if (nt->posts)
-        loop_wake(&nt->async);
-    else
-        nt->posts_last = &nt->posts;
+    if (!STAILQ_EMPTY(&nt->posts)) loop_wake(&nt->async);
 }
 
 static void handles_close(struct node_thread *nt)
@@ -485,12 +483,7 @@ static void on_async(uv_async_t *async)
     struct node_thread *nt = async->data;
     struct inbox *in = &nt->inbox;
     uv_mutex_lock(&in->lock);
-    if (in->first) {
-        *nt->posts_last = in->first;
-        nt->posts_last = in->last;
-    }
-    in->first = NULL;
-    in->last = &in->first;
+    STAILQ_CONCAT(&nt->posts, &in->posts);
     bool refuse_writes = in->refuse_writes, stop = in->stop, asked_to_quit = in->quit;
     const bool steps_down = in->step_down && !stop;
     uv_mutex_unlock(&in->lock);
@@ -564,8 +557,8 @@ enum err node_thread_new(const struct node_thread_options *options, struct node_
     nt->node = options->node;
     nt->admission = node_admission(nt->node);
     atomic_init(&nt->is_lock_wanted, true); /* the writer may report before node_thread_start, and must not step */
-    nt->inbox.last = &nt->inbox.first;
-    nt->posts_last = &nt->posts;
+    STAILQ_INIT(&nt->inbox.posts);
+    STAILQ_INIT(&nt->posts);
     if (parts_init(nt) != ERR_OK) {
         free(nt);
         return ERR_NOMEM;
@@ -622,7 +615,7 @@ enum err node_thread_start(struct node_thread *nt, struct writer *writer)
 static void posts_free(struct post *post)
 {
     while (post) {
-        struct post *next = post->next;
+        struct post *next = STAILQ_NEXT(post, entry);
         if (post->fd >= 0) (void)close(post->fd);
         tls_free(post->tls);
         mem_free(post);
@@ -641,7 +634,7 @@ void node_thread_free(struct node_thread *nt)
     links_free(nt->links);
     shard_watch_free(nt->shard_watch);
     actions_release(&nt->actions);
-    posts_free(nt->inbox.first);
+    posts_free(STAILQ_FIRST(&nt->inbox.posts));
     views_release(&nt->views);
     wait_ledger_free(nt->wait_ledger);
     uv_mutex_destroy(&nt->lock);
@@ -675,8 +668,7 @@ void node_thread_note_progress(void *node_thread, enum writer_caller caller)
 static void inbox_post(struct node_thread *nt, struct post *post)
 {
     uv_mutex_lock(&nt->inbox.lock);
-    *nt->inbox.last = post;
-    nt->inbox.last = &post->next;
+    STAILQ_INSERT_TAIL(&nt->inbox.posts, post, entry);
     uv_mutex_unlock(&nt->inbox.lock);
     loop_wake(&nt->async);
 }

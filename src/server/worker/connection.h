@@ -24,6 +24,7 @@
 #include "server/worker/client_memory.h"
 #include "server/worker/request_timer.h"
 
+#include <sys/queue.h>
 #include <sys/socket.h>
 #include <uv.h>
 
@@ -88,8 +89,9 @@ struct connections {
     struct connections_options options;
     uint8_t *read_buffer; /* READ_BYTES */
     struct buffer plain;  /* decrypted input; empty between reads */
-    struct connection *all, *waiting, *spare;
-    struct connection *silent, *silent_last; /* protocol still unknown; oldest first */
+    struct connection *all, *spare;
+    LIST_HEAD(, connection) waiting;
+    TAILQ_HEAD(, connection) silent; /* protocol still unknown; oldest first */
     uint32_t count, spare_count;
     struct buffer spare_buffers[SPARE_BUFFERS_MAX];
     uint32_t spare_buffers_count;

@@ -26,8 +26,8 @@ struct connection {
     struct connections *set;
     struct tls *tls;                /* NULL: plaintext, or no input yet */
     struct connection *next, *prev; /* in all, or spare (next alone) */
-    struct connection *next_waiting, *prev_waiting;
-    struct connection *next_silent, *prev_silent;
+    LIST_ENTRY(connection) waiting_entry;
+    TAILQ_ENTRY(connection) silent_entry;
     bool is_silent; /* is in set->silent */
     enum connection_phase phase;
     enum protocol protocol;

@@ -33,6 +33,7 @@ void traffic_limit(struct traffic *t, uint64_t descriptors)
 enum err connections_init(struct connections *set, const struct connections_options *options)
 {
     *set = (struct connections){ .options = *options, .read_buffer = mem_alloc(READ_BYTES) };
+    TAILQ_INIT(&set->silent);
     return set->read_buffer ? ERR_OK : ERR_NOMEM;
 }
 
@@ -130,32 +131,17 @@ static void connection_recycle(struct connection *c)
     set->spare_count++;
 }
 
-static void silent_add(struct connections *set, struct connection *c)
-{
-    c->is_silent = true;
-    c->prev_silent = set->silent_last;
-    if (set->silent_last)
-        set->silent_last->next_silent = c;
-    else
-        set->silent = c;
-    set->silent_last = c;
-}
-
 void connections_remove_silent(struct connection *c)
 {
-    struct connections *set = c->set;
     if (!c->is_silent) return;
     c->is_silent = false;
-    if (c->prev_silent) c->prev_silent->next_silent = c->next_silent;
-    if (c->next_silent) c->next_silent->prev_silent = c->prev_silent;
-    if (set->silent == c) set->silent = c->next_silent;
-    if (set->silent_last == c) set->silent_last = c->prev_silent;
+    TAILQ_REMOVE(&c->set->silent, c, silent_entry);
 }
 
 /* Evicts the oldest silent connection, so that idle sockets cannot lock out real clients. */
 static void make_room(struct connections *set)
 {
-    struct connection *oldest = set->silent;
+    struct connection *oldest = TAILQ_FIRST(&set->silent);
     if (!oldest || atomic_load(&set->options.traffic->open) <= set->options.traffic->quiet_max) return;
     log_closed(LOG_INFO, oldest, "it sent no request and its slot was needed");
     connection_close(oldest);
@@ -193,7 +179,8 @@ void connections_take(struct connections *set, int fd, const struct sockaddr_sto
     fill_peer_info(c, fd, from);
     connections_link(set, c);
     make_room(set);
-    silent_add(set, c);
+    c->is_silent = true;
+    TAILQ_INSERT_TAIL(&set->silent, c, silent_entry);
     stats_add(set->options.service.stats, STAT_connections, 1);
     if (uv_tcp_open(&c->tcp, fd) != 0) {
         (void)close(fd);
@@ -226,10 +213,7 @@ void connections_add_waiting(struct connection *c)
     if (c->is_waiting) return;
     c->is_waiting = true;
     wait_changes_add(&set->options.wait_times->begun, TARGET_COMMIT);
-    c->prev_waiting = NULL;
-    c->next_waiting = set->waiting;
-    if (set->waiting) set->waiting->prev_waiting = c;
-    set->waiting = c;
+    LIST_INSERT_HEAD(&set->waiting, c, waiting_entry);
 }
 
 void connections_remove_waiting(struct connection *c)
@@ -237,9 +221,7 @@ void connections_remove_waiting(struct connection *c)
     if (!c->is_waiting) return;
     c->is_waiting = false;
     wait_changes_add(&c->set->options.wait_times->ended, TARGET_COMMIT);
-    if (c->prev_waiting) c->prev_waiting->next_waiting = c->next_waiting;
-    if (c->next_waiting) c->next_waiting->prev_waiting = c->prev_waiting;
-    if (c->set->waiting == c) c->set->waiting = c->next_waiting;
+    LIST_REMOVE(c, waiting_entry);
 }
 
 /* Sends the released replies. Returns the lowest commit that is still awaited. */
@@ -247,11 +229,11 @@ static uint64_t release_once(struct connections *set)
 {
     uint64_t lowest = WATERMARK_NONE;
     struct connection *next;
-    for (struct connection *c = set->waiting; c; c = next) {
-        next = c->next_waiting; /* advancing unlinks at most c, and inserts only at the front */
+    for (struct connection *c = LIST_FIRST(&set->waiting); c; c = next) {
+        next = LIST_NEXT(c, waiting_entry); /* advancing unlinks at most c, and inserts only at the front */
         if (outbox_waits_for(&c->out) <= watermark_released(set->options.watermark)) connection_advance(c);
     }
-    for (struct connection *c = set->waiting; c; c = c->next_waiting) {
+    for (struct connection *c = LIST_FIRST(&set->waiting); c; c = LIST_NEXT(c, waiting_entry)) {
         uint64_t commit = outbox_waits_for(&c->out);
         if (commit < lowest) lowest = commit;
     }

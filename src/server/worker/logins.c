@@ -9,10 +9,11 @@
 #include "os/loop.h"
 
 #include <stdatomic.h>
+#include <sys/queue.h>
 
 /* First come, first served. */
 struct queue {
-    struct login *first, **end;
+    TAILQ_HEAD(, login) logins;
     uint32_t count;
 };
 
@@ -32,8 +33,8 @@ struct login {
     const struct user *user;
     char name[USER_NAME_BYTES_MAX], password[PASSWORD_BYTES_MAX];
     size_t name_len, password_len;
-    struct login *next;  /* under the lock */
-    struct queue *queue; /* under the lock; NULL: taken by a thread */
+    TAILQ_ENTRY(login) entry; /* under the lock */
+    struct queue *queue;      /* under the lock; NULL: taken by a thread */
     /* The loop's thread only. */
     login_done *done;
     void *context;
@@ -46,8 +47,8 @@ enum err logins_new(const struct users *users, struct logins **ret_logins)
     if (!all) return ERR_NOMEM;
     REQUIRE(uv_mutex_init(&all->lock) == 0);
     all->users = users;
-    all->incoming.end = &all->incoming.first;
-    all->uncached.end = &all->uncached.first;
+    TAILQ_INIT(&all->incoming.logins);
+    TAILQ_INIT(&all->uncached.logins);
     *ret_logins = all;
     return ERR_OK;
 }
@@ -70,21 +71,15 @@ uint64_t logins_verified(struct logins *all)
 
 static void queue_add(struct queue *q, struct login *login)
 {
-    *q->end = login;
-    q->end = &login->next;
+    TAILQ_INSERT_TAIL(&q->logins, login, entry);
     q->count++;
     login->queue = q;
 }
 
 static void queue_remove(struct login *login)
 {
-    struct queue *q = login->queue;
-    struct login **at = &q->first;
-    while (*at != login) at = &(*at)->next;
-    *at = login->next;
-    if (!*at) q->end = at;
-    q->count--;
-    login->next = NULL;
+    TAILQ_REMOVE(&login->queue->logins, login, entry);
+    login->queue->count--;
     login->queue = NULL;
 }
 
@@ -94,8 +89,8 @@ static void queue_remove(struct login *login)
 static struct login *take_next(struct logins *all, bool *ret_is_new)
 {
     uv_mutex_lock(&all->lock);
-    const bool takes_uncached = all->uncached.first && (all->verifying == 0 || !all->incoming.first);
-    struct login *login = takes_uncached ? all->uncached.first : all->incoming.first;
+    const bool takes_uncached = all->uncached.count > 0 && (all->verifying == 0 || all->incoming.count == 0);
+    struct login *login = takes_uncached ? TAILQ_FIRST(&all->uncached.logins) : TAILQ_FIRST(&all->incoming.logins);
     *ret_is_new = !takes_uncached;
     all->verifying += takes_uncached;
     if (login)

@@ -6,13 +6,14 @@
 
 #include "base/err.h"
 
+#include <sys/queue.h>
 #include <uv.h>
 
 struct scheduler_task;
 
 struct scheduler {
     uv_idle_t idle; /* active while there are tasks, which keeps the loop from sleeping */
-    struct scheduler_task *first, **last;
+    TAILQ_HEAD(, scheduler_task) tasks;
 };
 
 void scheduler_init(struct scheduler *s, uv_loop_t *loop);

@@ -156,8 +156,9 @@ static void count_busy(struct worker *w, uint64_t since_us)
 
 static void send_replies(struct worker *w)
 {
-    const bool counts = w->connections.waiting && !w->connections.fed; /* otherwise the iteration includes it */
-    const uint64_t began_us = w->connections.waiting ? clock_us() : 0;
+    const bool has_waiting = !LIST_EMPTY(&w->connections.waiting);
+    const bool counts = has_waiting && !w->connections.fed; /* otherwise the iteration includes it */
+    const uint64_t began_us = has_waiting ? clock_us() : 0;
     if (began_us > 0) wait_times_stamp_begun(&w->waits.times, began_us);
     connections_release_replies(&w->connections);
     if (began_us > 0) wait_times_stamp_ended(&w->waits.times, began_us);
@@ -330,7 +331,7 @@ static void on_prepare(uv_prepare_t *prepare)
         w->options.changed(w->options.context);
     }
     const uint32_t pause_us = batching_pause_us(&w->connections.batching, clock_us());
-    if (!w->connections.waiting) batching_pause(pause_us); /* a pause would delay waiting replies */
+    if (LIST_EMPTY(&w->connections.waiting)) batching_pause(pause_us); /* a pause would delay waiting replies */
 }
 
 static void take_arrivals(struct worker *w, struct arrival *a, struct connection *moved)

@@ -59,7 +59,7 @@ static void worker_fixture_free(struct worker_fixture *g)
 {
     connections_close_all(&g->set);
     (void)uv_run(&g->loop, UV_RUN_DEFAULT);
-    assert_null(g->set.waiting);
+    assert_true(LIST_EMPTY(&g->set.waiting));
     assert_int_equal(atomic_load(&g->traffic.clients), 0);
     connections_release(&g->set);
     big_reader_lock_free(g->big_reader_lock);
@@ -308,7 +308,7 @@ static void test_connection_closed_on_resume_leaves_the_wait_list(void **state)
     connection_advance(c);
     mem_fail_at(0);
     assert_int_equal(c->phase, PHASE_CLOSED);
-    assert_null(g->set.waiting);
+    assert_true(LIST_EMPTY(&g->set.waiting));
     worker_fixture_free(g);
 }
 
