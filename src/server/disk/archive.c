@@ -72,24 +72,6 @@ uint64_t archive_bytes(const struct archive *a)
     return a->bytes;
 }
 
-static enum err read_exactly(int fd, uint64_t from, uint8_t *into, size_t len)
-{
-    while (len > 0) {
-        ssize_t got = pread(fd, into, len, (off_t)from);
-        if (got < 0 && errno == EINTR) continue;
-        if (got <= 0) return ERR_IO;
-        into += got;
-        from += (uint64_t)got;
-        len -= (size_t)got;
-    }
-    return ERR_OK;
-}
-
-static size_t fitting(size_t len, uint64_t left)
-{
-    return left < len ? (size_t)left : len;
-}
-
 /* Reads from the current part. Returns the bytes read, or 0 after an error. */
 static size_t read_some(struct archive *a, uint8_t *into, size_t len, enum err *ret_err)
 {
@@ -98,13 +80,13 @@ static size_t read_some(struct archive *a, uint8_t *into, size_t len, enum err *
     if (a->at < TAR_BLOCK_BYTES) {
         uint8_t header[TAR_BLOCK_BYTES];
         tar_put_header(&part->file, header);
-        len = fitting(len, TAR_BLOCK_BYTES - a->at);
+        len = lesser(len, TAR_BLOCK_BYTES - a->at);
         memcpy(into, header + a->at, len);
     } else if (a->at < content_end) {
-        len = fitting(len, content_end - a->at);
-        *ret_err = read_exactly(part->fd, a->at - TAR_BLOCK_BYTES, into, len);
+        len = lesser(len, content_end - a->at);
+        if (files_read_exactly(part->fd, a->at - TAR_BLOCK_BYTES, into, len) != 0) *ret_err = ERR_IO;
     } else {
-        len = fitting(len, TAR_BLOCK_BYTES + tar_padded(part->file.bytes) - a->at);
+        len = lesser(len, TAR_BLOCK_BYTES + tar_padded(part->file.bytes) - a->at);
         memset(into, 0, len);
     }
     return *ret_err == ERR_OK ? len : 0;
@@ -131,7 +113,7 @@ enum err archive_read(struct archive *a, uint8_t *into, size_t *len)
         if (a->at == TAR_BLOCK_BYTES + tar_padded(a->parts[a->current].file.bytes)) end_part(a);
     }
     if (a->current == a->count) {
-        const size_t rest = fitting(*len - done, TAR_END_BYTES - a->at);
+        const size_t rest = lesser(*len - done, TAR_END_BYTES - a->at);
         memset(into + done, 0, rest);
         done += rest;
         a->at += rest;

@@ -335,17 +335,22 @@ static enum err files_open_file(void *disk, const char *name, struct storage_fil
     return ERR_OK;
 }
 
+int files_read_exactly(int fd, uint64_t offset, uint8_t *into, uint64_t len)
+{
+    for (uint64_t done = 0; done < len;) {
+        const ssize_t n = pread(fd, into + done, (size_t)(len - done), (off_t)(offset + done));
+        if (n < 0 && errno == EINTR) continue;
+        if (n <= 0) return n < 0 ? errno : ENODATA;
+        done += (uint64_t)n;
+    }
+    return 0;
+}
+
 static enum err files_read(struct storage_file *file, uint64_t offset, uint8_t *into, uint64_t len)
 {
     const int fd = file->start > 0 ? file->files->backup : file->fd;
-    for (uint64_t done = 0; done < len;) {
-        ssize_t n = pread(fd, into + done, (size_t)(len - done), (off_t)(file->start + offset + done));
-        if (n < 0 && errno == EINTR) continue;
-        if (n < 0) return files_fail_hard(file->files, errno);
-        if (n == 0) return files_fail_hard(file->files, ENODATA);
-        done += (uint64_t)n;
-    }
-    return ERR_OK;
+    const int error = files_read_exactly(fd, file->start + offset, into, len);
+    return error == 0 ? ERR_OK : files_fail_hard(file->files, error);
 }
 
 /* ERR_FULL guarantees that nothing changed, so a partial append is undone by truncation. */

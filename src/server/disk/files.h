@@ -32,6 +32,8 @@ struct storage files_storage(struct files *f);
 struct storage files_storage_read_only(struct files *f);
 /* Any thread. Opens a file for reading and returns its descriptor and size, or a negative libuv error. */
 int files_descriptor(const struct files *f, const char *name, uint64_t *ret_bytes);
+/* Returns 0 or an errno, which is ENODATA if the file ends first. */
+int files_read_exactly(int fd, uint64_t offset, uint8_t *into, uint64_t len);
 /* True on btrfs, ZFS and bcachefs, where overwriting reserved space can need new blocks. */
 bool files_are_copy_on_write(const struct files *f);
 /* Less than 64 MiB is free. disk is that of files_storage. */
