@@ -56,6 +56,16 @@ def test_package_and_image_bring_a_trust_store_and_every_time_zone(package):
     assert re.search(rf"apt-get install [^&]* {package} ", final_stage)
 
 
+def test_user_of_the_image_can_write_to_its_working_directory():
+    final_stage = (PACKAGING / "containers" / "Containerfile").read_text().rsplit("FROM ", 1)[1]
+    assert "\nWORKDIR /tmp\n" in final_stage
+
+
+def test_deployment_restarts_a_node_that_already_runs():
+    section = (ROOT / "docs" / "OPERATING.md").read_text().split("## Deploy a cluster")[1].split("\n#")[0]
+    assert "systemctl restart quipu" in section
+
+
 @pytest.mark.parametrize("action, calls", [("remove", "stop quipu.service\n"), ("upgrade", "")])
 def test_removing_the_package_stops_the_service(tmp_path, action, calls):
     if subprocess.run(["unshare", "--mount", "true"], check=False).returncode != 0:

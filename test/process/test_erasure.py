@@ -1,0 +1,62 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Follows "Erase a customer" in docs/reference/recovery.md, and searches the files for the customer's name."""
+import subprocess
+import time
+
+from cluster import ROOT, wait_digests
+from programs import needs
+from support.cli import output_at
+from support.guides import BLOCK, shell
+from support.levels import wait_strict
+from waiting import eventually
+
+CUSTOMER = "customer-to-erase"  # too long to occur in the random filler
+OTHER = "customer-to-keep"
+
+
+def use_everything(nodes, name):
+    for number, node in enumerate(nodes):
+        for command in (f"budget set {name} 100 month",
+                        f"budget topup {name} 50 --id pay-{number} --ttl 1d",
+                        f"budget charge {name} 1 --id job-{number} --limit rps:{name}=10/1h --meter tokens:{name}=5",
+                        f"budget reserve {name} 2 --id open-{number} --ttl 1h",
+                        f"record calls:{name} --id event-{number} --at {int(time.time() * 1000)}",
+                        f"incr visits:{name} --id visit-{number}"):
+            output_at(node, *command.split())
+        node.redis().execute_command("QUIPU.LIMIT", f"daily:{name}", 1000, "1d")
+
+
+def contains(path, name):
+    """None if a file vanished during the search."""
+    return {0: True, 1: False}.get(subprocess.run(["grep", "-rq", name, path], check=False).returncode)
+
+
+def backup_of(node):
+    path = node.cluster.folder / "backup.tar"
+    output_at(node, "backup", path)
+    return path
+
+
+def test_erased_names_leave_the_data_directories_and_new_backups(cluster):
+    needs("redis-cli")
+    section = (ROOT / "docs" / "reference" / "recovery.md").read_text().split("## Erase a customer")[1]
+    delete, force_snapshot = (commands for _, commands in BLOCK.findall(section.split("\n## ")[0]))
+    nodes = wait_strict(cluster.start(3, "--id-window-ms", "1s"))
+    for name in (CUSTOMER, OTHER):
+        use_everything(nodes, name)
+    wait_digests(nodes)
+
+    shell(delete.replace("acme", CUSTOMER), nodes[0])
+    wait_digests(nodes)
+    assert nodes[0].redis().keys(f"*{CUSTOMER}*") == []
+    for node in nodes:
+        eventually(lambda: node.metric("quipu_ids") == node.metric("quipu_tombstones") == 0, 180)
+        assert contains(node.data, CUSTOMER) and contains(backup_of(node), CUSTOMER)
+
+    for node in nodes:
+        shell(force_snapshot.replace("8000", str(node.port)), node)
+    for node in nodes:
+        eventually(lambda: node.metric("quipu_snapshots_total") > 0 and contains(node.data, CUSTOMER) is False, 60)
+        backup = backup_of(node)
+        assert contains(backup, CUSTOMER) is False and contains(backup, OTHER)
+        assert output_at(node, "get", f"visits:{OTHER}") == "3\n"
