@@ -152,7 +152,9 @@ struct cell {
 
 void sheet_init(struct sheet *s, const char *const *titles, size_t columns)
 {
+    REQUIRE(columns <= SHEET_COLUMNS_MAX);
     *s = (struct sheet){ .titles = titles, .columns = columns };
+    for (size_t i = 0; i < columns; i++) s->widths[i] = strlen(titles[i]);
 }
 
 void sheet_cell(struct sheet *s, struct bytes text, enum colour colour)
@@ -161,6 +163,8 @@ void sheet_cell(struct sheet *s, struct bytes text, enum colour colour)
     buffer_shown(&s->text, text);
     cell.len = s->text.len - cell.at;
     for (size_t i = cell.at; i < s->text.len; i++) cell.width += (s->text.ptr[i] & 0xc0) != 0x80;
+    const size_t column = s->cells.len / sizeof cell % s->columns;
+    s->widths[column] = greater(s->widths[column], cell.width);
     buffer_bytes(&s->cells, bytes_of(&cell, sizeof cell));
 }
 
@@ -174,65 +178,48 @@ void sheet_printf(struct sheet *s, enum colour colour, const char *format, ...)
     sheet_cell(s, bytes_of_text(text), colour);
 }
 
-static struct cell sheet_at(const struct sheet *s, size_t index)
-{
-    struct cell cell;
-    memcpy(&cell, s->cells.ptr + index * sizeof cell, sizeof cell);
-    return cell;
-}
-
-static size_t column_width(const struct sheet *s, size_t column, size_t cells)
-{
-    size_t width = strlen(s->titles[column]);
-    for (size_t i = column; i < cells; i += s->columns) {
-        struct cell cell = sheet_at(s, i);
-        if (cell.width > width) width = cell.width;
-    }
-    return width;
-}
-
-/* width 0: no padding. */
-static void put_cell(struct output *out, struct bytes text, size_t shown, size_t width, enum colour colour)
+static void put_cell(const struct sheet *s, struct output *out, size_t column, struct bytes text, size_t width,
+                     enum colour colour)
 {
     bool coloured = out->colour && colour != COLOUR_NONE;
     if (coloured) buffer_text(&out->text, colour_codes[colour]);
     buffer_bytes(&out->text, text);
     if (coloured) buffer_text(&out->text, colour_end);
-    for (size_t i = shown; i < width; i++) buffer_u8(&out->text, ' ');
+    if (column + 1 == s->columns)
+        buffer_u8(&out->text, '\n');
+    else if (out->table)
+        buffer_printf(&out->text, "%*s", (int)(s->widths[column] - width + COLUMN_GAP), "");
+    else
+        buffer_u8(&out->text, '\t');
 }
 
-static void put_header(const struct sheet *s, struct output *out, size_t cells)
+static void put_rows(struct sheet *s, struct output *out)
 {
-    for (size_t column = 0; column < s->columns; column++) {
-        struct bytes title = bytes_of_text(s->titles[column]);
-        bool last = column + 1 == s->columns;
-        put_cell(out, title, title.len, last ? 0 : column_width(s, column, cells) + COLUMN_GAP, COLOUR_STRONG);
+    const struct cell *cells = (const void *)s->cells.ptr;
+    const size_t count = s->cells.len / sizeof *cells;
+    REQUIRE(count % s->columns == 0);
+    for (size_t i = 0; out->table && !s->has_printed_titles && i < s->columns; i++)
+        put_cell(s, out, i, bytes_of_text(s->titles[i]), strlen(s->titles[i]), COLOUR_STRONG);
+    s->has_printed_titles = true;
+    for (size_t i = 0; i < count; i++) {
+        const struct cell cell = cells[i];
+        put_cell(s, out, i % s->columns, bytes_of(s->text.ptr + cell.at, cell.len), cell.width, cell.colour);
     }
-    buffer_text(&out->text, "\n");
 }
 
-static void put_row(const struct sheet *s, struct output *out, size_t cells, size_t first)
+void sheet_flush(struct sheet *s, struct output *out)
 {
-    for (size_t column = 0; column < s->columns; column++) {
-        struct cell cell = sheet_at(s, first + column);
-        bool last = column + 1 == s->columns;
-        size_t width = last || !out->table ? 0 : column_width(s, column, cells) + COLUMN_GAP;
-        put_cell(out, bytes_of(s->text.ptr + cell.at, cell.len), cell.width, width, cell.colour);
-        if (!last && !out->table) buffer_u8(&out->text, '\t');
-    }
-    buffer_text(&out->text, "\n");
+    if (s->text.failed || s->cells.failed)
+        out->text.failed = true;
+    else if (!out->json)
+        put_rows(s, out);
+    buffer_clear(&s->text);
+    buffer_clear(&s->cells);
 }
 
 void sheet_end(struct sheet *s, struct output *out)
 {
-    size_t cells = s->cells.len / sizeof(struct cell);
-    if (s->text.failed || s->cells.failed) {
-        out->text.failed = true;
-    } else {
-        REQUIRE(cells % s->columns == 0);
-        if (out->table) put_header(s, out, cells);
-        for (size_t first = 0; first < cells; first += s->columns) put_row(s, out, cells, first);
-    }
+    sheet_flush(s, out);
     sheet_release(s);
 }
 

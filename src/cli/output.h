@@ -47,10 +47,14 @@ void output_json(struct output *out, const json_t *value); /* and a line feed */
 /* The same, and releases the value. NULL makes the output fail, as a lack of memory does. */
 void output_json_new(struct output *out, json_t *value);
 
-/* Rows of cells; each row has as many as there are titles. */
+#define SHEET_COLUMNS_MAX 16
+
+/* Rows of cells; each row has as many as there are titles. With --json, a sheet prints nothing. */
 struct sheet {
     const char *const *titles;
     size_t columns;
+    size_t widths[SHEET_COLUMNS_MAX]; /* the widest so far, including rows that are already printed */
+    bool has_printed_titles;
     struct buffer text;  /* of all cells, escaped */
     struct buffer cells; /* an array of struct cell */
 };
@@ -58,7 +62,9 @@ struct sheet {
 void sheet_init(struct sheet *s, const char *const *titles, size_t columns);
 void sheet_cell(struct sheet *s, struct bytes text, enum colour colour);
 void sheet_printf(struct sheet *s, enum colour colour, const char *format, ...) __attribute__((format(printf, 3, 4)));
-/* Appends the table to out and releases s. */
+/* Moves the rows so far to out. On a terminal, the titles precede the first of them. */
+void sheet_flush(struct sheet *s, struct output *out);
+/* The same, and releases s. */
 void sheet_end(struct sheet *s, struct output *out);
 void sheet_release(struct sheet *s);
 

@@ -289,3 +289,9 @@ def test_malformed_response_is_reported(body):
         for words in (["list"], ["get", "a"]):
             run = run_quipu("budget", *words, "--node", address)
             assert (run.returncode, run.stdout) == (1, "") and "unexpected response" in run.stderr
+
+
+def test_long_list_has_one_heading(node):
+    top_up(node, [f"b{i}" for i in range(1001)])
+    shown = on_terminal(node, "list")
+    assert (shown.count("NAME"), shown.count("\n")) == (1, 1002)

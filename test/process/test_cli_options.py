@@ -11,6 +11,7 @@ import pytest
 from certificates import Authority
 from cluster import QUIPU, clean_environment, free_port
 from programs import needs
+from sharding import start_shards
 from test_cli import fails, on_terminal, out, quipu
 from test_users import hash_of
 from waiting import eventually
@@ -190,6 +191,35 @@ def test_set_and_incr_take_durations(node):
                          ("set g 1 1s --ttl 1s", "not both"), ("get g --ttl 1s", "does not apply")):
         assert cause in fails(2, *words.split(), node=node)
     assert "ttl_ms" in fails(1, "incr", "g", "--ttl", "0s", node=node) and not node.redis().exists("g")
+
+
+# --- long tables
+
+def assert_one_table(node, *words, rows):
+    lines = on_terminal(*words, node=node, environment={"NO_COLOR": "1"}).split("\r\n")[:-1]
+    lines = [line.split("\x1b[K")[-1] for line in lines]  # after any progress display
+    assert [line.startswith("NAME ") for line in lines] == [True] + [False] * rows
+    return {re.match(r"\S+ +", line).end() for line in lines}  # where the second column starts
+
+
+def test_table_of_many_pages_has_one_heading(node):
+    pipeline = node.redis().pipeline(transaction=False)
+    pipeline.mset({f"n:c{i % 10}:{i}": i for i in range(12000)} | {"n:c7:" + "long" * 9: 1})
+    pipeline.hset("fields", mapping={f"f{i}": i for i in range(500)})
+    for i in range(1100):
+        pipeline.hset(f"h:{i}", "f", 1)
+    pipeline.execute()
+    for words, rows in [("list *:c7:* --types all", 1201), ("list *:c7:*", 1201), ("hashes h:", 1100),
+                        ("list --hash fields", 500), ("get fields --types all", 500)]:
+        assert len(assert_one_table(node, *words.split(), rows=rows)) == 1, words
+    assert_one_table(node, "list", "n:", rows=12001)
+
+
+def test_table_of_several_shards_has_one_heading(cluster):
+    node = start_shards(cluster, 2, 1)[0][0]
+    for name in ("{a}", "{b}:longer"):
+        out("incr", name, node=node)
+    assert len(assert_one_table(node, "list", rows=2)) == 1
 
 
 # --- help

@@ -11,7 +11,6 @@
 #define COLUMNS_MAX 15u
 #define BALANCE_COLUMNS 0x1eu /* spent to cap, as bits */
 #define SCRIPT_COLUMNS 0x7ffu /* name to expires_at */
-#define SHEET_ROWS_MAX 1000u  /* aligning a sheet takes quadratic time */
 
 static const char *const budget_columns[COLUMNS_MAX] = { "name",           "spent",        "held",
                                                          "available",      "cap",          "allowance",
@@ -74,14 +73,14 @@ static void put_rows(struct output *out, const json_t **rows, size_t count, cons
         if (is_csv) buffer_printf(&out->text, "%s%s", members[columns], members[columns + 1] ? "," : "\r\n");
     }
     struct sheet sheet;
+    sheet_init(&sheet, titles, columns);
     for (size_t i = 0; i < count; i++) {
-        if (i % SHEET_ROWS_MAX == 0) sheet_init(&sheet, titles, columns);
         for (const char **member = members; *member; member++) {
             put_cell(out, is_csv ? NULL : &sheet, rows[i], *member);
             if (is_csv) buffer_text(&out->text, member[1] ? "," : "\r\n");
         }
-        if (!is_csv && (i + 1 == count || (i + 1) % SHEET_ROWS_MAX == 0)) sheet_end(&sheet, out);
     }
+    if (!is_csv && count > 0) sheet_end(&sheet, out);
 }
 
 /* A terminal shows the columns that are used. Scripts get exactly those of release 0.7.0, except that a single budget

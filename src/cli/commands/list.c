@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* list, hashes: all counters, fields, hashes or keys. Each page is printed before the next is requested. */
+/* list, hashes: all counters, fields, hashes or keys. A pipe gets each page before the next is requested. */
 #include "cli/ask.h"
 #include "cli/dispatch.h"
 #include "cli/events.h"
@@ -12,6 +12,7 @@
 #include <time.h>
 
 #define CURSOR_BYTES_MAX 256u
+#define ALIGNED_ROWS 10000u /* a terminal gets this many at once; later rows can only widen the columns */
 
 struct list {
     const struct options *options;
@@ -21,7 +22,8 @@ struct list {
     bool has_hash;                 /* a hash is selected, and not shown */
     bool has_skipped;              /* the node has left out values that are not integers */
     char cursor[CURSOR_BYTES_MAX]; /* empty: from the beginning */
-    uint64_t count;
+    struct sheet sheet;            /* for all pages and shards */
+    uint64_t count, printed;
     time_t began_s;
 };
 
@@ -94,23 +96,29 @@ static bool take_cursor(struct list *l, const json_t *page)
 static bool put_page(struct list *l, const json_t *page)
 {
     const struct options *o = l->options;
-    const char *const titles[] = { "NAME", l->lists_hashes ? "FIELDS" : "VALUE", "TYPE" };
+    static const char *const titles[] = { "NAME", "VALUE", "TYPE" }, *const hash_titles[] = { "NAME", "FIELDS" };
     const char *member = l->lists_hashes ? "hashes" : o->hash ? "fields" : "counters";
     if (o->types) member = o->hash ? "members" : "keys";
     l->has_skipped |= json_object_get(page, "skipped") != NULL;
     const json_t *counters = json_object_get(page, member);
     if (!json_is_array(counters) || !take_cursor(l, page)) return false;
-    struct sheet sheet;
-    sheet_init(&sheet, titles, o->types && !o->hash ? 3 : ask_text_is(page, "type", "set") ? 1 : 2);
-    bool is_valid = true;
-    const uint64_t count_before = l->count;
-    for (size_t i = 0; i < json_array_size(counters) && is_valid; i++)
-        is_valid = (o->types ? put_key : put_counter)(l, &sheet, json_array_get(counters, i));
-    if (is_valid && !l->options->json && l->count > count_before)
-        sheet_end(&sheet, l->out);
-    else
-        sheet_release(&sheet);
-    return is_valid;
+    const size_t columns = o->types && !o->hash ? 3 : ask_text_is(page, "type", "set") ? 1 : 2;
+    if (l->count == 0) sheet_init(&l->sheet, l->lists_hashes ? hash_titles : titles, columns);
+    for (size_t i = 0; i < json_array_size(counters); i++) {
+        if (!(o->types ? put_key : put_counter)(l, &l->sheet, json_array_get(counters, i))) return false;
+    }
+    return true;
+}
+
+/* Fails like output_flush. */
+static bool print_rows(struct list *l, bool is_last)
+{
+    const bool waits = l->out->table && !is_last && l->count - l->printed < ALIGNED_ROWS;
+    if (l->count > l->printed && !waits) {
+        sheet_flush(&l->sheet, l->out);
+        l->printed = l->count;
+    }
+    return output_flush(l->out);
 }
 
 static void show_progress(const struct list *l)
@@ -169,7 +177,7 @@ static int put_pages(const struct options *o, struct output *out, void *context)
             status = ask_report_unexpected(out, &o->node);
         json_decref(page);
         output_progress(NULL);
-        if (!output_flush(out)) status = EXIT_FAILED;
+        if (!print_rows(l, false)) status = EXIT_FAILED;
         if (status == EXIT_OK && l->cursor[0] != '\0') show_progress(l);
     } while (status == EXIT_OK && l->cursor[0] != '\0');
     return status;
@@ -185,7 +193,9 @@ int subcommand_list(const struct options *o, struct output *out)
         output_error(out, "the prefix is %zu bytes long; allowed: up to %u", prefix_len, (unsigned)NAME_BYTES_MAX);
         return EXIT_USAGE;
     }
-    const int status = o->hash ? put_pages(o, out, &l) : fan_out(o, out, FAN_OUT_ALL, put_pages, &l);
+    int status = o->hash ? put_pages(o, out, &l) : fan_out(o, out, FAN_OUT_ALL, put_pages, &l);
+    if (!print_rows(&l, true)) status = EXIT_FAILED;
+    sheet_release(&l.sheet);
     if (l.has_skipped) output_error(out, SKIPPED_TYPES_TEXT);
     if (status == EXIT_OK && !o->hash && !o->types && !l.lists_hashes)
         (void)fan_out(o, out, FAN_OUT_ALL, warn_of_hashes, &l);
