@@ -59,8 +59,8 @@ static const struct subcommand subcommands[] = {
       "  quipu set plan:ann premium --types string\n"
       "  quipu set quota:ann 5 60s\n" },
     { "del", "NAME...", subcommand_del, 1, INT_MAX, ON_KEYS | TAKES_HASH | TAKES_TYPES, "delete counters",
-      "With --types all, a key may have any type. Several keys are checked first, and none is deleted if one is "
-      "refused.",
+      "With --types all, a key may have any type, such as a meter or a rate limit. Several keys are checked first, and "
+      "none is deleted if one is refused.",
       "  quipu del hits stock\n" },
     { "record", "NAME [AMOUNT]", subcommand_record, 0, 2, ON_KEYS | TAKES_ID,
       "add AMOUNT (default: 1) to a meter, or load a file of events",
@@ -118,8 +118,8 @@ static const struct subcommand subcommands[] = {
       "print counters as they change", WATCH_DETAILS, "  quipu watch hits 'user:*' '*:acme'\n" },
     { "top", "[NAME|PATTERN...]", subcommand_top, 0, INT_MAX, ON_KEYS | TAKES_MATCH | TAKES_SORT,
       "show the busiest or the most limited keys of the cluster",
-      "Requests, and increments that a bound rejected, cover the last minute on all nodes. Under heavy traffic they "
-      "are estimates. " WATCH_DETAILS,
+      "Requests, and rejections by a rate limit, budget or bound, cover the last minute on all nodes. Under heavy "
+      "traffic they are estimates. " WATCH_DETAILS,
       "  quipu top\n"
       "  quipu top 'limit:*' --sort rejections\n" },
     { "import", "[FILE|URL]", subcommand_import, 0, 1, ON_KEYS | TAKES_TYPES,
@@ -170,7 +170,7 @@ static const struct subcommand subcommands[] = {
       "  quipu backup counters.tar\n" },
     { "restore", "FILE DIR [SHARD]", subcommand_restore, 2, 3, TAKES_JSON, "create a data directory from a backup",
       "If FILE is -, the backup is read from standard input. For a sharded cluster, SHARD is the node's range of "
-      "slots.",
+      "slots. If root runs it, the files get the owner of DIR.",
       "  quipu restore counters.tar /var/lib/quipu\n"
       "  quipu restore counters.tar /var/lib/quipu 0-8191\n" },
     { "check", "PATH", subcommand_check, 1, 1, TAKES_JSON, "validate a backup or a stopped node's directory",

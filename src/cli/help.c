@@ -40,6 +40,12 @@ void help_overview(struct buffer *out, const struct subcommand *subcommands, siz
                      "  quipu incr hits 5        add 5 to a counter\n"
                      "  quipu get hits           print its value\n"
                      "  quipu help incr          show a subcommand's arguments, options and examples\n\n"
+                     "To form a cluster, give each node its own address and that of any other:\n"
+                     "  NODE_ID=localhost:8001 PEERS=localhost:8000 quipu serve\n\n"
+                     "A node's port serves Redis clients, HTTP and a dashboard. Rate limits have no\n"
+                     "subcommand; these count a request against a limit of 100 a minute:\n"
+                     "  curl -X POST 'localhost:8000/v1/limits/user:42?limit=100&window=1m'\n"
+                     "  redis-cli -p 8000 QUIPU.LIMIT user:42 100 1m\n\n"
                      "verbs:\n");
     for (size_t i = 0; i < count; i++)
         buffer_printf(out, "  %-*s%s\n", SUMMARY_INDENT - 2, subcommands[i].name, subcommands[i].summary);

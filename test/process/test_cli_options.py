@@ -235,6 +235,17 @@ def test_help_fits_80_columns_and_has_examples():
     assert len(re.findall(r"^[a-z ]+ settings:$", out("help", "serve"), re.MULTILINE)) >= 8
 
 
+def test_overview_shows_how_to_form_a_cluster_and_to_limit_a_rate(node):
+    needs("curl")
+    needs("redis-cli")
+    text = out("help")
+    assert re.search(r"NODE_ID=\S+ PEERS=\S+ quipu serve", text) and "Rate limits" in text
+    over_http, over_redis = (subprocess.check_output(shlex.split(command.replace("8000", str(node.port))), text=True,
+                                                     env=clean_environment({"no_proxy": "*"}))
+                             for command in re.findall(r"^  ((?:curl|redis-cli) .*)", text, re.MULTILINE))
+    assert json.loads(over_http)["remaining"] == 99 and over_redis.split()[:2] == ["1", "98"]
+
+
 def test_help_lists_exactly_the_options_that_apply(tmp_path):
     options = {"--hash": ["h"], "--db": [1], "--id": ["x"], "--ttl": ["1s"], "--match": ["*"], "--check": [],
                "--replace": []}
