@@ -97,6 +97,17 @@ static bool show_waiting(void *context, uint32_t waited_s)
     return wait_notice->is_shown = true;
 }
 
+/* As ask_path. */
+static const char *write_target(const struct question *q, struct buffer *target)
+{
+    buffer_text(target, q->path);
+    if (q->name) client_escape(target, bytes_of_text(q->name));
+    if (q->suffix) buffer_text(target, q->suffix);
+    const bool has_query = strchr(q->suffix ? q->suffix : q->path, '?') != NULL;
+    if (q->db > 0) buffer_printf(target, "%cdb=%" PRIu32, has_query ? '&' : '?', q->db);
+    return ask_path(target);
+}
+
 /* False after a message. */
 static bool call_node(const struct options *o, const struct output *out, const struct question *q,
                       struct answer *ret_answer)
@@ -104,9 +115,7 @@ static bool call_node(const struct options *o, const struct output *out, const s
     struct failure failure;
     char *body = q->body ? json_dumps(q->body, JSON_COMPACT) : NULL;
     struct buffer path = { 0 };
-    if (q->path) buffer_text(&path, q->path);
-    if (q->path && q->db > 0) buffer_printf(&path, "%cdb=%" PRIu32, strchr(q->path, '?') ? '&' : '?', q->db);
-    if (!q->path || !ask_path(&path) || (q->body && !body)) {
+    if (!q->path || !write_target(q, &path) || (q->body && !body)) {
         buffer_release(&path);
         free(body);
         output_error(out, "%s", err_text(ERR_NOMEM));
@@ -209,14 +218,8 @@ json_t *ask_quietly(const struct endpoint *node, const struct caller *caller, co
 json_t *ask_noting_failure(const struct endpoint *node, const struct caller *caller, const char *path,
                            uint32_t timeout_ms, struct failure *ret_failure)
 {
-    const struct call call = { .node = node,
-                               .caller = caller,
-                               .method = "GET",
-                               .path = path,
-                               .body = bytes_of_text(""),
-                               .timeout_ms = timeout_ms };
     struct answer answer = { 0 };
-    if (client_call(&call, &answer, ret_failure) != ERR_OK) return NULL;
+    if (client_get(node, caller, path, timeout_ms, &answer, ret_failure) != ERR_OK) return NULL;
     json_t *value = answer.status == 200 ? parse(&answer) : NULL;
     buffer_release(&answer.body);
     return value;
@@ -270,19 +273,8 @@ bool name_is_valid(const struct output *out, const char *name)
     return false;
 }
 
-bool counter_read(const json_t *counter, struct counter_shown *ret_counter)
-{
-    return ask_integer(counter, "value", &ret_counter->value) &&
-           ask_bytes(counter, "name", ret_counter->decoded, &ret_counter->name);
-}
-
-bool hash_read(const json_t *hash, struct counter_shown *ret_hash)
-{
-    return ask_integer(hash, "length", &ret_hash->value) && ask_bytes(hash, "name", ret_hash->decoded, &ret_hash->name);
-}
-
 int ask_report_unexpected(const struct output *out, const struct endpoint *node)
 {
     output_error(out, "unexpected response from %s; check that it runs a compatible version of Quipu", node->text);
-    return 1;
+    return EXIT_FAILED;
 }

@@ -13,6 +13,8 @@ struct question {
     const struct endpoint *node;    /* NULL: that of the options */
     const char *method;             /* NULL: GET */
     const char *path;               /* NULL is reported as a lack of memory; see ask_path */
+    const char *name;               /* appended to the path, percent-encoded; or NULL */
+    const char *suffix;             /* follows the name, and has any query; or NULL */
     const json_t *body;             /* or NULL */
     const char *key;                /* if it is in another shard, the request goes there; or NULL */
     uint32_t db;                    /* added to the query, unless it is 0 */
@@ -67,16 +69,7 @@ bool ask_bytes(const json_t *object, const char *member, uint8_t room[NAME_BYTES
 /* Whether a name from the command line has a valid length. False after a message. */
 bool name_is_valid(const struct output *out, const char *name);
 
-/* A counter from a list or an event; the name may point into the JSON object. The readers reject other objects. */
-struct counter_shown {
-    struct bytes name;
-    int64_t value;
-    uint8_t decoded[NAME_BYTES_MAX];
-};
-bool hash_read(const json_t *hash, struct counter_shown *ret_hash); /* its length as the value */
-bool counter_read(const json_t *counter, struct counter_shown *ret_counter);
-
-/* Reports an unexpected response from the node. Returns 1, the exit status. */
+/* Reports an unexpected response from the node. Returns EXIT_FAILED. */
 int ask_report_unexpected(const struct output *out, const struct endpoint *node);
 
 #endif

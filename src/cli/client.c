@@ -168,11 +168,7 @@ static enum err exchange_send(struct exchange *x)
 {
     struct buffer request = { 0 };
     request_write(x->call, &request);
-    enum err err = buffer_end(&request);
-    if (err == ERR_OK)
-        err = send_request(x, buffer_view(&request));
-    else
-        (void)fail(x, "%s", err_text(err));
+    const enum err err = request.failed ? fail(x, "%s", err_text(ERR_NOMEM)) : send_request(x, buffer_view(&request));
     secret_release(&request);
     return err;
 }
@@ -329,6 +325,15 @@ enum err client_call(const struct call *call, struct answer *ret_answer, struct 
         buffer_release(&ret_answer->body);
         uv_sleep(LOADING_RETRY_MS);
     }
+}
+
+enum err client_get(const struct endpoint *node, const struct caller *caller, const char *path, uint32_t timeout_ms,
+                    struct answer *ret_answer, struct failure *ret_failure)
+{
+    const struct call call = {
+        .node = node, .caller = caller, .method = "GET", .path = path, .timeout_ms = timeout_ms
+    };
+    return client_call(&call, ret_answer, ret_failure);
 }
 
 void client_escape(struct buffer *path, struct bytes name)

@@ -54,6 +54,10 @@ struct failure {
 /* After ERR_OK, whatever the status, the caller releases ret_answer->body. */
 MUST_USE enum err client_call(const struct call *call, struct answer *ret_answer, struct failure *ret_failure);
 
+/* The same for a plain GET. */
+MUST_USE enum err client_get(const struct endpoint *node, const struct caller *caller, const char *path,
+                             uint32_t timeout_ms, struct answer *ret_answer, struct failure *ret_failure);
+
 /* Returns a connected non-blocking socket, which the caller closes. */
 MUST_USE enum err client_connect(const struct endpoint *node, uint32_t timeout_ms, int *ret_fd,
                                  struct failure *ret_failure);

@@ -63,11 +63,8 @@ static enum err resolve_port(struct options *o, char ret_error[OPTIONS_ERROR_BYT
 {
     const char *text = o->flags.port;
     int64_t port = PORT_DEFAULT;
-    if (text && (bytes_to_int64(bytes_of_text(text), &port) != ERR_OK || port < 1 || port > UINT16_MAX)) {
-        char shown[VALUE_SHOWN_BYTES];
-        text_show(bytes_of_text(text), shown, sizeof shown);
-        return options_fail(ret_error, "--port: \"%s\" is invalid; allowed: 1 to 65535", shown);
-    }
+    if (text && (bytes_to_int64(bytes_of_text(text), &port) != ERR_OK || port < 1 || port > UINT16_MAX))
+        return text_fail(ret_error, "--port: \"%s\" is invalid; allowed: 1 to 65535", text_brief(text).text);
     o->port = (uint16_t)port;
     return ERR_OK;
 }
@@ -80,17 +77,16 @@ static enum err resolve_nodes(struct options *o, struct given nodes, char ret_er
     uint32_t url_db = 0;
     spelling_show(nodes.value, shown, sizeof shown);
     if (strchr(nodes.value, '@'))
-        return options_fail(ret_error, "%s: remove the credentials; use --user and --password-file", name);
+        return text_fail(ret_error, "%s: remove the credentials; use --user and --password-file", name);
     o->nodes = nodes.value;
     for (struct bytes list = bytes_of_text(o->nodes); list.len > 0 || o->nodes_count == 0; o->nodes_count++) {
         struct typed_address address;
         if (spelling_address(spelling_next_item(&list), o->port, &address) != ERR_OK)
-            return options_fail(ret_error, "%s: \"%s\" is invalid; allowed: " ENDPOINT_ALLOWED, name, shown);
+            return text_fail(ret_error, "%s: \"%s\" is invalid; allowed: " ENDPOINT_ALLOWED, name, shown);
         if (o->flags.port && address.endpoint.port != o->port)
-            return options_fail(ret_error, "--port: %s \"%s\" has another port; use --node HOST:PORT alone", name,
-                                shown);
+            return text_fail(ret_error, "--port: %s \"%s\" has another port; use --node HOST:PORT alone", name, shown);
         if (o->nodes_count > 0 && address.db != url_db)
-            return options_fail(ret_error, "%s: the URLs name different databases", name);
+            return text_fail(ret_error, "%s: the URLs name different databases", name);
         if (o->nodes_count == 0) o->node = address.endpoint;
         url_db = address.db;
         o->has_db |= address.has_db;
@@ -108,16 +104,16 @@ static enum err resolve_user(struct options *o, char ret_error[OPTIONS_ERROR_BYT
     const struct option_flags *flags = &o->flags;
     const bool names_user = flags->user || flags->password_file;
     if (names_user && flags->token_file)
-        return options_fail(ret_error, "--token-file: cannot be combined with --user or --password-file");
+        return text_fail(ret_error, "--token-file: cannot be combined with --user or --password-file");
     if (!names_user) o->token_file = flag_or_variable("--token-file", flags->token_file, "QUIPU_TOKEN_FILE").value;
     if (o->token_file) return ERR_OK;
     const struct given user = flag_or_variable("--user", flags->user, "QUIPU_USER");
     o->user = user.value;
     o->password_file = flag_or_variable("--password-file", flags->password_file, "QUIPU_PASSWORD_FILE").value;
     if (o->user && !o->password_file && !isatty(STDIN_FILENO))
-        return options_fail(ret_error, "%s: needs a password; add --password-file FILE", user.name);
+        return text_fail(ret_error, "%s: needs a password; add --password-file FILE", user.name);
     if (o->user && strchr(o->user, ':'))
-        return options_fail(ret_error, "%s: a user name cannot contain a colon", user.name);
+        return text_fail(ret_error, "%s: a user name cannot contain a colon", user.name);
     if (o->password_file && !o->user) o->user = "default";
     return ERR_OK;
 }
@@ -134,15 +130,12 @@ static enum err resolve_tls(struct options *o, const struct client_settings *con
                        choice = variable("QUIPU_TLS");
     bool is_on = ca.value || cert.value || key.value || config->has_tls || config->tls_ca[0];
     o->tls |= flags->tls_ca || flags->tls_cert || flags->tls_key;
-    if (!o->tls && choice.value && spelling_boolean(bytes_of_text(choice.value), &is_on) != ERR_OK) {
-        char shown[VALUE_SHOWN_BYTES];
-        text_show(bytes_of_text(choice.value), shown, sizeof shown);
-        return options_fail(ret_error, "QUIPU_TLS: \"%s\" is invalid; allowed: 0, 1", shown);
-    }
+    if (!o->tls && choice.value && spelling_boolean(bytes_of_text(choice.value), &is_on) != ERR_OK)
+        return text_fail(ret_error, "QUIPU_TLS: \"%s\" is invalid; allowed: 0, 1", text_brief(choice.value).text);
     o->tls |= is_on;
     if (!o->tls) return ERR_OK;
-    if (cert.value && !key.value) return options_fail(ret_error, "%s: also requires --tls-key", cert.name);
-    if (key.value && !cert.value) return options_fail(ret_error, "%s: also requires --tls-cert", key.name);
+    if (cert.value && !key.value) return text_fail(ret_error, "%s: also requires --tls-key", cert.name);
+    if (key.value && !cert.value) return text_fail(ret_error, "%s: also requires --tls-cert", key.name);
     o->tls_files = (struct tls_files){ .cert = cert.value ? cert.value : "",
                                        .key = key.value ? key.value : "",
                                        .ca = ca.value ? ca.value : config->tls_ca,

@@ -199,13 +199,10 @@ static const struct subcommand *subcommand_find(const char *name)
 static int report_unknown(const struct output *out, const char *name)
 {
     const char *names[SUBCOMMANDS_COUNT];
-    char shown[72];
-    text_show(bytes_of_text(name), shown, sizeof shown);
     for (size_t i = 0; i < SUBCOMMANDS_COUNT; i++) names[i] = subcommands[i].name;
     const char *nearest = text_nearest(name, names, SUBCOMMANDS_COUNT);
-    output_error(out, "unknown subcommand \"%s\"; %s %s", shown, nearest ? "did you mean" : "see",
-                 nearest ? nearest : "quipu --help");
-    return EXIT_USAGE;
+    return output_usage_error(out, "unknown subcommand \"%s\"; %s %s", text_brief(name).text,
+                              nearest ? "did you mean" : "see", nearest ? nearest : "quipu --help");
 }
 
 /* An option that was given although the subcommand would ignore it, or NULL. */
@@ -339,10 +336,7 @@ static int run(const struct options *o, struct output *out)
         show_version(out);
         return EXIT_OK;
     }
-    if (!o->subcommand && !o->help) {
-        output_error(out, "missing subcommand; see quipu --help");
-        return EXIT_USAGE;
-    }
+    if (!o->subcommand && !o->help) return output_usage_error(out, "missing subcommand; see quipu --help");
     if (!o->subcommand) return subcommand_help(o, out);
     if (!subcommand) {
         out->subcommand = NULL;
@@ -363,8 +357,7 @@ int dispatch_command_line(int argc, char **argv)
     char error[OPTIONS_ERROR_BYTES];
     if (options_parse(argc, argv, &options, error) != ERR_OK) {
         output_init(&out, NULL, false);
-        output_error(&out, "%s", error);
-        return EXIT_USAGE;
+        return output_usage_error(&out, "%s", error);
     }
     output_init(&out, options.subcommand, options.json);
     int status = run(&options, &out);

@@ -6,8 +6,6 @@
 #include "cli/options.h"
 #include "cli/output.h"
 
-enum { EXIT_OK = 0, EXIT_FAILED = 1, EXIT_USAGE = 2 };
-
 /* The whole program; returns its exit status. */
 int dispatch_command_line(int argc, char **argv);
 

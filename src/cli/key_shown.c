@@ -41,6 +41,15 @@ bool key_shown_read(const json_t *object, struct key_shown *key)
     return !key->value_room.failed;
 }
 
+bool key_shown_read_integer(const json_t *object, const char *member, struct key_shown *key)
+{
+    int64_t value;
+    if (!ask_integer(object, member, &value)) return false;
+    buffer_decimal(&key->value_room, value);
+    key->value = buffer_view(&key->value_room);
+    return !key->value_room.failed && key_shown_read_name(object, key);
+}
+
 void key_shown_release(struct key_shown *key)
 {
     buffer_release(&key->name_room);

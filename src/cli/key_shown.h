@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* key_shown: a key or a member as /v1/keys describes it, for printing. */
+/* key_shown: a key, member, counter or hash as the HTTP API describes it, for printing. */
 #ifndef QUIPU_CLI_KEY_SHOWN_H
 #define QUIPU_CLI_KEY_SHOWN_H
 
@@ -16,6 +16,8 @@ struct key_shown {
 
 /* False if the object is neither a key nor a member, or without memory. */
 MUST_USE bool key_shown_read(const json_t *object, struct key_shown *key);
+/* For the routes without types: the value is this integer member, such as the "length" of a hash. */
+MUST_USE bool key_shown_read_integer(const json_t *object, const char *member, struct key_shown *key);
 MUST_USE bool key_shown_read_name(const json_t *object, struct key_shown *key); /* of any object that has one */
 void key_shown_release(struct key_shown *key);
 /* Adds the cells for the first columns of NAME, VALUE and TYPE. */

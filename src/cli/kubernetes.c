@@ -67,12 +67,9 @@ static enum err get_scale(const struct kubernetes *k, const char *path, const ch
     const struct tls_files files = { .cert = "", .key = "", .ca = ca, .ca_option = "--kubernetes-account" };
     struct caller caller = { .authorization = authorization };
     if (tls_keys_read(&files, &caller.tls, tls_error) != ERR_OK) return fail(ret_error, "%s", tls_error);
-    const struct call call = {
-        .node = &k->api, .caller = &caller, .method = "GET", .path = path, .timeout_ms = CLIENT_TIMEOUT_MS
-    };
     struct answer answer;
     struct failure failure;
-    enum err err = client_call(&call, &answer, &failure);
+    enum err err = client_get(&k->api, &caller, path, CLIENT_TIMEOUT_MS, &answer, &failure);
     tls_keys_drop(caller.tls);
     if (err != ERR_OK) return fail(ret_error, "%s", failure.text);
     err = parse_answer(&answer, ret_replicas, ret_error);

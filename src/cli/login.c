@@ -85,12 +85,9 @@ enum err login_set_password(struct options *o, struct bytes user, struct bytes p
 /* Other failures are left for the subcommand's own request to report. */
 static bool is_rejected(const struct options *o)
 {
-    const struct call call = {
-        .node = &o->node, .caller = &o->caller, .method = "GET", .path = "/peers", .timeout_ms = CLIENT_TIMEOUT_MS
-    };
     struct answer answer;
     struct failure failure;
-    if (client_call(&call, &answer, &failure) != ERR_OK) return false;
+    if (client_get(&o->node, &o->caller, "/peers", CLIENT_TIMEOUT_MS, &answer, &failure) != ERR_OK) return false;
     buffer_release(&answer.body);
     return answer.status == 401;
 }

@@ -19,11 +19,8 @@ bool nodes_probe(const struct options *o, uint32_t *index, struct failure *ret_f
     bool has_response = false;
     for (uint32_t i = *index, end = i + o->nodes_count; i < end; i++) {
         const struct endpoint node = nodes_at(o, i);
-        const struct call call = {
-            .node = &node, .caller = &o->caller, .method = "GET", .path = "/readyz", .timeout_ms = PROBE_TIMEOUT_MS
-        };
         struct answer answer;
-        if (client_call(&call, &answer, ret_failure) != ERR_OK) continue;
+        if (client_get(&node, &o->caller, "/readyz", PROBE_TIMEOUT_MS, &answer, ret_failure) != ERR_OK) continue;
         buffer_release(&answer.body);
         if (answer.status == 200 || !has_response) *index = i % o->nodes_count;
         if (answer.status == 200) return true;

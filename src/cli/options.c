@@ -5,8 +5,6 @@
 #include "cli/subcommand.h"
 #include "os/text.h"
 
-#include <stdarg.h>
-#include <stdio.h>
 #include <string.h>
 
 #define VALUE_SHOWN_BYTES 72
@@ -14,15 +12,6 @@
 #define DB_ALLOWED "0 to 15"
 #define HASH_ALLOWED "a name of 1 to 1024 bytes"
 #define TYPES_ALLOWED "all, or a comma-separated list of " DATA_TYPE_NAMES
-
-enum err options_fail(char ret_error[OPTIONS_ERROR_BYTES], const char *format, ...)
-{
-    va_list args;
-    va_start(args, format);
-    vsnprintf(ret_error, OPTIONS_ERROR_BYTES, format, args);
-    va_end(args);
-    return ERR_INVALID;
-}
 
 /* "-5" is a number, "-" a name. */
 static bool looks_like_option(const char *word)
@@ -78,20 +67,20 @@ static enum err take_option(struct options *o, const struct option_row *row, cha
 {
     void *field = (char *)o + row->offset;
     if (row->traits & ONLY_ONCE && is_given(o, row))
-        return options_fail(ret_error, "%s can be given only once", row->name);
+        return text_fail(ret_error, "%s can be given only once", row->name);
     if (!row->value_name) {
         *(bool *)field = true;
         return ERR_OK;
     }
     const char *equals = strchr(words[*at], '='), *value = equals ? equals + 1 : words[++*at];
     if (!value)
-        return options_fail(ret_error, "%s: a value is missing; usage: %s %s (%s)", row->name, row->name,
-                            row->value_name, row->help);
+        return text_fail(ret_error, "%s: a value is missing; usage: %s %s (%s)", row->name, row->name, row->value_name,
+                         row->help);
     const char **values = field;
     int count = 0;
     while (row->traits & REPEATS && values[count]) count++;
     if (count == OPTION_REPEATS_MAX)
-        return options_fail(ret_error, "%s can be given at most %d times", row->name, OPTION_REPEATS_MAX);
+        return text_fail(ret_error, "%s can be given at most %d times", row->name, OPTION_REPEATS_MAX);
     values[count] = value;
     return ERR_OK;
 }
@@ -106,30 +95,26 @@ static enum err fail_unknown(const struct options *o, const char *word, char ret
     }
     char name[VALUE_SHOWN_BYTES]; /* without the value, which may be a secret */
     text_show(bytes_of(word, strcspn(word, "=")), name, sizeof name);
-    if (find_row(o, name, true) || find_row(o, name, false)) return options_fail(ret_error, "%s takes no value", name);
+    if (find_row(o, name, true) || find_row(o, name, false)) return text_fail(ret_error, "%s takes no value", name);
     const char *nearest = text_nearest(name, names, count), *owner = has_own_options(o) ? o->subcommand : "";
     if (nearest && strcmp(nearest, name) == 0) nearest = NULL; /* --match, where it does not apply */
-    return options_fail(ret_error, "%s: unknown option; %s%s%ssee quipu %s%s--help", name,
-                        nearest ? "did you mean " : "", nearest ? nearest : "", nearest ? "? Or " : "", owner,
-                        owner[0] ? " " : "");
+    return text_fail(ret_error, "%s: unknown option; %s%s%ssee quipu %s%s--help", name, nearest ? "did you mean " : "",
+                     nearest ? nearest : "", nearest ? "? Or " : "", owner, owner[0] ? " " : "");
 }
 
 static enum err resolve_keys(struct options *o, char ret_error[OPTIONS_ERROR_BYTES])
 {
-    char shown[VALUE_SHOWN_BYTES];
     int64_t db = 0;
     o->has_db = o->flags.db != NULL;
-    if (o->has_db && (bytes_to_int64(bytes_of_text(o->flags.db), &db) != ERR_OK || db < 0 || db >= DATABASES)) {
-        text_show(bytes_of_text(o->flags.db), shown, sizeof shown);
-        return options_fail(ret_error, "--db: \"%s\" is not a database; allowed: " DB_ALLOWED, shown);
-    }
+    if (o->has_db && (bytes_to_int64(bytes_of_text(o->flags.db), &db) != ERR_OK || db < 0 || db >= DATABASES))
+        return text_fail(ret_error, "--db: \"%s\" is not a database; allowed: " DB_ALLOWED,
+                         text_brief(o->flags.db).text);
     o->db = (uint32_t)db;
-    if (o->flags.types && !data_types_parse(bytes_of_text(o->flags.types), &o->types)) {
-        text_show(bytes_of_text(o->flags.types), shown, sizeof shown);
-        return options_fail(ret_error, "--types: \"%s\" is invalid; allowed: " TYPES_ALLOWED, shown);
-    }
+    if (o->flags.types && !data_types_parse(bytes_of_text(o->flags.types), &o->types))
+        return text_fail(ret_error, "--types: \"%s\" is invalid; allowed: " TYPES_ALLOWED,
+                         text_brief(o->flags.types).text);
     if (!o->hash || (o->hash[0] != '\0' && strlen(o->hash) <= NAME_BYTES_MAX)) return ERR_OK;
-    return options_fail(ret_error, "--hash: the name is %zu bytes long; allowed: " HASH_ALLOWED, strlen(o->hash));
+    return text_fail(ret_error, "--hash: the name is %zu bytes long; allowed: " HASH_ALLOWED, strlen(o->hash));
 }
 
 enum err options_parse(int argc, char **argv, struct options *ret_options, char ret_error[OPTIONS_ERROR_BYTES])
@@ -158,8 +143,8 @@ enum err options_parse(int argc, char **argv, struct options *ret_options, char 
     }
     const char *misplaced = options_find_given(&o, ~0u);
     if (subcommand_is(&o, "serve") && misplaced)
-        return options_fail(ret_error, "%s: client options do not apply to serve; put its settings after \"serve\"",
-                            misplaced);
+        return text_fail(ret_error, "%s: client options do not apply to serve; put its settings after \"serve\"",
+                         misplaced);
     for (; at < argc; at++) argv[o.words_count++] = argv[at];
     if (argc > 0) argv[o.words_count] = NULL;
     if (o.subcommand && !o.help && !o.version && resolve_keys(&o, ret_error) != ERR_OK) return ERR_INVALID;

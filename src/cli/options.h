@@ -72,9 +72,6 @@ struct options {
 /* Takes the common options, and compacts argv in place. ERR_INVALID with one line in ret_error: exit status 2. */
 MUST_USE enum err options_parse(int argc, char **argv, struct options *ret_options,
                                 char ret_error[OPTIONS_ERROR_BYTES]);
-/* Writes the message. Always ERR_INVALID. */
-MUST_USE enum err options_fail(char ret_error[OPTIONS_ERROR_BYTES], const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
 /* Then takes the subcommand's own options from o->words, which leaves the operands. Fails as above. */
 MUST_USE enum err options_parse_own(struct options *o, char ret_error[OPTIONS_ERROR_BYTES]);
 /* The name of an option that was given and has one of these traits (subcommand.h), or NULL. */

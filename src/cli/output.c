@@ -83,14 +83,12 @@ void output_progress(const char *text)
     shown = text != NULL;
 }
 
-void output_error(const struct output *out, const char *format, ...)
+__attribute__((format(printf, 2, 0))) static void write_message(const struct output *out, const char *format,
+                                                                va_list args)
 {
     char message[1024];
     struct buffer line = { 0 };
-    va_list args;
-    va_start(args, format);
     vsnprintf(message, sizeof message, format, args);
-    va_end(args);
     output_progress(NULL);
     buffer_text(&line, "quipu");
     if (out->subcommand) {
@@ -105,11 +103,32 @@ void output_error(const struct output *out, const char *format, ...)
     buffer_release(&line);
 }
 
+void output_error(const struct output *out, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    write_message(out, format, args);
+    va_end(args);
+}
+
+int output_usage_error(const struct output *out, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    write_message(out, format, args);
+    va_end(args);
+    return EXIT_USAGE;
+}
+
+bool output_file_error(const struct output *out, const char *path, const char *reason)
+{
+    output_error(out, "%s: %s", path, reason);
+    return false;
+}
+
 bool output_refuse(const struct output *out, const char *what, const char *value, const char *allowed)
 {
-    char shown[72];
-    text_show(bytes_of_text(value), shown, sizeof shown);
-    output_error(out, "%s: \"%s\" is invalid; allowed: %s", what, shown, allowed);
+    output_error(out, "%s: \"%s\" is invalid; allowed: %s", what, text_brief(value).text, allowed);
     return false;
 }
 
@@ -125,6 +144,20 @@ static void buffer_shown(struct buffer *b, struct bytes text)
 void output_shown(struct output *out, struct bytes text)
 {
     buffer_shown(&out->text, text);
+}
+
+void output_line(struct output *out, const char *format, ...)
+{
+    char *line = NULL;
+    va_list args;
+    va_start(args, format);
+    const int len = vasprintf(&line, format, args);
+    va_end(args);
+    out->text.failed |= len < 0;
+    if (len < 0) return;
+    output_shown(out, bytes_of_text(line));
+    buffer_u8(&out->text, '\n');
+    free(line);
 }
 
 void output_json(struct output *out, const json_t *value)

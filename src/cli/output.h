@@ -10,6 +10,8 @@
 #include <jansson.h>
 #include <stdbool.h>
 
+enum { EXIT_OK = 0, EXIT_FAILED = 1, EXIT_USAGE = 2 };
+
 enum colour { COLOUR_NONE, COLOUR_STRONG, COLOUR_GOOD, COLOUR_WARN, COLOUR_BAD };
 
 struct output {
@@ -30,6 +32,10 @@ MUST_USE enum err output_write(int fd, struct bytes text);
 
 /* One line on standard error: "quipu get: ...". */
 void output_error(const struct output *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* The same, and returns EXIT_USAGE. */
+int output_usage_error(const struct output *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Reports "path: reason". Always false. */
+bool output_file_error(const struct output *out, const char *path, const char *reason);
 /* Reports an invalid value of an option or operand. Always false. */
 bool output_refuse(const struct output *out, const char *what, const char *value, const char *allowed);
 /* Shows a line on standard error, if that is a terminal, replacing the previous one. NULL erases it. */
@@ -43,6 +49,8 @@ static inline const char *output_plural(uint64_t count)
 
 /* Appends untrusted bytes, escaped for display. */
 void output_shown(struct output *out, struct bytes text);
+/* Appends a formatted line, escaped in the same way, and a line feed. */
+void output_line(struct output *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void output_json(struct output *out, const json_t *value); /* and a line feed */
 /* The same, and releases the value. NULL makes the output fail, as a lack of memory does. */
 void output_json_new(struct output *out, json_t *value);

@@ -118,28 +118,30 @@ static enum err check_discover(const struct settings *s, const struct raw_settin
 }
 
 /* Rejects two settings that are out of order, naming one that the user set. */
-static enum err check_order(const struct raw_settings *raw, enum row_id low, enum row_id high, bool in_order,
-                            const char *relation_low, const char *relation_high)
+static enum err check_order(const struct settings *s, const struct raw_settings *raw)
 {
-    if (in_order) return ERR_OK;
-    bool blame_high = raw->items[high].source != SOURCE_DEFAULT;
-    enum row_id blamed = blame_high ? high : low, other = blame_high ? low : high;
-    char allowed[96];
-    snprintf(allowed, sizeof allowed, "%s %s (%s)", blame_high ? relation_high : relation_low, raw->items[other].value,
-             raw->items[other].name);
-    return raw_settings_reject(raw, blamed, "conflicts with another setting", allowed);
-}
-
-static enum err check_retention(const struct settings *s, const struct raw_settings *raw)
-{
-    enum err err = check_order(raw, ROW_METER_MINUTES, ROW_METER_DAYS, s->meter_minutes_ms <= s->meter_days_ms,
-                               "at most", "at least");
-    if (err != ERR_OK) return err;
-    err = check_order(raw, ROW_METER_MINUTES, ROW_METER_HOURS, s->meter_minutes_ms <= s->meter_hours_ms, "at most",
-                      "at least");
-    if (err != ERR_OK) return err;
-    return check_order(raw, ROW_METER_HOURS, ROW_METER_DAYS, s->meter_hours_ms <= s->meter_days_ms, "at most",
-                       "at least");
+    const struct {
+        enum row_id low, high;
+        bool is_in_order;
+        const char *below, *above;
+    } pairs[] = {
+        { ROW_METER_MINUTES, ROW_METER_DAYS, s->meter_minutes_ms <= s->meter_days_ms, "at most", "at least" },
+        { ROW_METER_MINUTES, ROW_METER_HOURS, s->meter_minutes_ms <= s->meter_hours_ms, "at most", "at least" },
+        { ROW_METER_HOURS, ROW_METER_DAYS, s->meter_hours_ms <= s->meter_days_ms, "at most", "at least" },
+        { ROW_HEARTBEAT, ROW_PEER_TIMEOUT, s->heartbeat_ms < s->peer_timeout_ms, "less than", "more than" },
+        { ROW_BACKOFF_MIN, ROW_BACKOFF_MAX, s->backoff_ms_min <= s->backoff_ms_max, "at most", "at least" },
+    };
+    for (size_t i = 0; i < sizeof pairs / sizeof *pairs; i++) {
+        if (pairs[i].is_in_order) continue;
+        const enum row_id low = pairs[i].low, high = pairs[i].high;
+        const bool blames_high = raw->items[high].source != SOURCE_DEFAULT;
+        const struct raw_setting *other = &raw->items[blames_high ? low : high];
+        char allowed[96];
+        snprintf(allowed, sizeof allowed, "%s %s (%s)", blames_high ? pairs[i].above : pairs[i].below, other->value,
+                 other->name);
+        return raw_settings_reject(raw, blames_high ? high : low, "conflicts with another setting", allowed);
+    }
+    return ERR_OK;
 }
 
 static enum err settings_check(const struct settings *s, const struct raw_settings *raw)
@@ -148,15 +150,7 @@ static enum err settings_check(const struct settings *s, const struct raw_settin
     if (err == ERR_OK) err = check_routing(s, raw);
     if (err == ERR_OK) err = check_listen(s, raw);
     if (err == ERR_OK) err = check_discover(s, raw);
-    if (err == ERR_OK) err = check_retention(s, raw);
-    if (err == ERR_OK) {
-        err = check_order(raw, ROW_HEARTBEAT, ROW_PEER_TIMEOUT, s->heartbeat_ms < s->peer_timeout_ms, "less than",
-                          "more than");
-    }
-    if (err == ERR_OK) {
-        err = check_order(raw, ROW_BACKOFF_MIN, ROW_BACKOFF_MAX, s->backoff_ms_min <= s->backoff_ms_max, "at most",
-                          "at least");
-    }
+    if (err == ERR_OK) err = check_order(s, raw);
     return err;
 }
 

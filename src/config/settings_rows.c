@@ -8,7 +8,6 @@
 
 #include <stdio.h>
 #include <string.h>
-#include <strings.h>
 
 /* Parsers */
 
@@ -108,100 +107,70 @@ static bool has_control(struct bytes value)
     return false;
 }
 
-static enum err parse_path(struct bytes value, char ret_path[DATA_DIR_BYTES_MAX])
+/* For a field that is an array of characters. */
+static enum err parse_text(const struct row *row, struct bytes value, struct settings *s)
 {
-    if (value.len == 0 || value.len >= DATA_DIR_BYTES_MAX || has_control(value)) return ERR_INVALID;
-    memcpy(ret_path, value.ptr, value.len);
+    if (value.len == 0 || value.len >= row->field.size || has_control(value)) return ERR_INVALID;
+    memcpy((char *)s + row->field.offset, value.ptr, value.len);
     return ERR_OK;
-}
-
-static enum err parse_file(const struct row *row, struct bytes value, struct settings *s)
-{
-    return parse_path(value, (char *)s + row->field.offset);
 }
 
 static enum err parse_data_dir(const struct row *row, struct bytes value, struct settings *s)
 {
-    (void)row;
     s->data_dir_none = bytes_equal(value, bytes_of_text("none"));
-    return s->data_dir_none ? ERR_OK : parse_path(value, s->data_dir);
+    return s->data_dir_none ? ERR_OK : parse_text(row, value, s);
 }
 
 static enum err parse_cluster(const struct row *row, struct bytes value, struct settings *s)
 {
-    (void)row;
-    if (value.len == 0 || value.len >= sizeof s->cluster) return ERR_INVALID;
     for (struct bytes rest = value; rest.len > 0;) {
         size_t len = text_shown_bytes(rest);
         if (len == 0) return ERR_INVALID;
         rest = bytes_of(rest.ptr + len, rest.len - len);
     }
-    memcpy(s->cluster, value.ptr, value.len);
-    return ERR_OK;
+    return parse_text(row, value, s);
 }
 
-/* Finds the value's index in `allowed` ("sync, async"). All spellings of a boolean are equivalent. */
-static enum err choice(const struct row *row, struct bytes value, unsigned *ret_index)
+/* The value's index in `allowed` ("sync, async"), or -1. All spellings of a boolean are equivalent. */
+static int choice(const struct row *row, struct bytes value)
 {
     bool wanted, offered;
-    const bool is_boolean = spelling_boolean(value, &wanted) == ERR_OK;
+    if (spelling_boolean(value, &wanted) != ERR_OK) return spelling_find(value, row->allowed);
     struct bytes rest = bytes_of_text(row->allowed);
-    for (unsigned index = 0; rest.len > 0; index++) {
-        const struct bytes name = spelling_next_item(&rest);
-        const bool is_same = is_boolean ? spelling_boolean(name, &offered) == ERR_OK && offered == wanted
-                                        : name.len == value.len && strncasecmp((const char *)name.ptr,
-                                                                               (const char *)value.ptr, name.len) == 0;
-        if (!is_same) continue;
-        *ret_index = index;
-        return ERR_OK;
+    for (int index = 0; rest.len > 0; index++) {
+        if (spelling_boolean(spelling_next_item(&rest), &offered) == ERR_OK && offered == wanted) return index;
     }
-    return ERR_INVALID;
+    return -1;
 }
 
 static enum err parse_durability(const struct row *row, struct bytes value, struct settings *s)
 {
-    unsigned index = 0;
-    enum err err = choice(row, value, &index);
+    const int index = choice(row, value);
     s->durability_sync = index == 0;
-    return err;
+    return index >= 0 ? ERR_OK : ERR_INVALID;
 }
 
 static enum err parse_region(const struct row *row, struct bytes value, struct settings *s)
 {
-    (void)row;
-    if (value.len == 0 || !region_is_valid(value)) return ERR_INVALID;
-    memcpy(s->region, value.ptr, value.len);
-    s->region[value.len] = '\0';
-    return ERR_OK;
+    return region_is_valid(value) ? parse_text(row, value, s) : ERR_INVALID;
 }
 
 static enum err parse_idempotency_key(const struct row *row, struct bytes value, struct settings *s)
 {
-    unsigned index = 0;
-    enum err err = choice(row, value, &index);
+    const int index = choice(row, value);
     s->is_id_header_strict = index == 1;
     s->ignores_id_header = index == 2;
-    return err;
+    return index >= 0 ? ERR_OK : ERR_INVALID;
 }
 
 /* Clients split the +switch-master message at spaces. */
 static enum err parse_sentinel(const struct row *row, struct bytes value, struct settings *s)
 {
-    (void)row;
-    if (value.len == 0 || value.len >= sizeof s->sentinel || value.ptr[0] == '-') return ERR_INVALID;
+    if (bytes_starts_with(value, "-")) return ERR_INVALID;
     for (size_t i = 0; i < value.len; i++) {
         if (value.ptr[i] <= ' ' || value.ptr[i] > '~') return ERR_INVALID;
     }
-    memcpy(s->sentinel, value.ptr, value.len);
-    return ERR_OK;
-}
-
-static enum err parse_log_level(const struct row *row, struct bytes value, struct settings *s)
-{
-    unsigned index = 0;
-    enum err err = choice(row, bytes_equal_folded(value, "warning") ? bytes_of_text("warn") : value, &index);
-    s->log_level = (enum log_level)index;
-    return err;
+    return parse_text(row, value, s);
 }
 
 /* Sets the row's field, an unsigned integer, enum or bool. */
@@ -214,10 +183,14 @@ static void store(const struct row *row, struct settings *s, uint64_t value)
 /* The value is its index in `allowed`. */
 static enum err parse_choice(const struct row *row, struct bytes value, struct settings *s)
 {
-    unsigned index = 0;
-    const enum err err = choice(row, value, &index);
-    store(row, s, index);
-    return err;
+    const int index = choice(row, value);
+    if (index >= 0) store(row, s, (uint64_t)index);
+    return index >= 0 ? ERR_OK : ERR_INVALID;
+}
+
+static enum err parse_log_level(const struct row *row, struct bytes value, struct settings *s)
+{
+    return parse_choice(row, bytes_equal_folded(value, "warning") ? bytes_of_text("warn") : value, s);
 }
 
 /* The row's bounds keep the value within the field's type. */
@@ -234,10 +207,11 @@ static enum err parse_number(const struct row *row, struct bytes value, struct s
 
 /* The table */
 
+#define PATH_ALLOWED "a path of at most 3071 bytes without control characters"
 #define FIELD(name) .field = { offsetof(struct settings, name), sizeof((struct settings){ 0 }.name) }
 #define NUMBER(name, low, high) .parse = parse_number, .min = (low), .max = (high), FIELD(name)
 #define CHOICE(name) .parse = parse_choice, FIELD(name)
-#define FILE_PATH(name) .parse = parse_file, FIELD(name)
+#define FILE_PATH(name) .parse = parse_text, FIELD(name)
 
 const struct row settings_rows[ROW_COUNT] = {
     [ROW_CONFIG] = { "--config", "QUIPU_CONFIG", "PATH", NULL, "a path", "config file, with one `name value` per line",
@@ -254,11 +228,10 @@ const struct row settings_rows[ROW_COUNT] = {
                      "bind address; a host name binds all its addresses, and [::] both IPv6 and IPv4 (default: the "
                      "node ID)",
                      .parse = parse_listen },
-    [ROW_DATA_DIR] = { "--data-dir", "QUIPU_DATA_DIR", "PATH", NULL,
-                       "none, or a path of at most 3071 bytes without control characters",
+    [ROW_DATA_DIR] = { "--data-dir", "QUIPU_DATA_DIR", "PATH", NULL, "none, or " PATH_ALLOWED,
                        "data directory; none keeps data in memory only and implies async (default: "
                        "./<host>_<port>.quipu)",
-                       .parse = parse_data_dir },
+                       .parse = parse_data_dir, FIELD(data_dir) },
     [ROW_DURABILITY] = { "--durability", "QUIPU_DURABILITY", "WHEN", "sync", "sync, async",
                          "acknowledged writes survive power loss (sync), or only process crashes (async, faster)",
                          .parse = parse_durability },
@@ -269,7 +242,7 @@ const struct row settings_rows[ROW_COUNT] = {
     [ROW_REGION] = { "--region", "QUIPU_REGION", "NAME", NULL, "1 to 63 printable ASCII characters without spaces",
                      "commands wait only for nodes of the same region; a node warns if one is over 20 ms away "
                      "(default: one region)",
-                     .parse = parse_region },
+                     .parse = parse_region, FIELD(region) },
     [ROW_BARRIER_TIMEOUT] = { "--barrier-timeout-ms", "QUIPU_BARRIER_TIMEOUT_MS", "MS", "250ms", "10 to 600000",
                               "how long commands wait for a silent peer; keep it above twice the sum of a round trip "
                               "and a slow fdatasync",
@@ -328,8 +301,7 @@ const struct row settings_rows[ROW_COUNT] = {
                            "remove a member that has been down this long, unless this node may be in a minority; 0 "
                            "never does",
                            NUMBER(forget_after_ms, 0, 31536000000) },
-    [ROW_KUBERNETES_ACCOUNT] = { "--kubernetes-account", "QUIPU_KUBERNETES_ACCOUNT", "PATH", NULL,
-                                 "a path of at most 3071 bytes without control characters",
+    [ROW_KUBERNETES_ACCOUNT] = { "--kubernetes-account", "QUIPU_KUBERNETES_ACCOUNT", "PATH", NULL, PATH_ALLOWED,
                                  "directory of a service account that may read the scale of the node's StatefulSet; "
                                  "pods that scaling removes then leave the cluster",
                                  FILE_PATH(kubernetes_account) },
@@ -347,7 +319,7 @@ const struct row settings_rows[ROW_COUNT] = {
                              "CPU time after which a Lua script is aborted", NUMBER(script_timeout_ms, 20, 600000) },
     [ROW_CLUSTER] = { "--cluster", "QUIPU_CLUSTER", "NAME", "quipu", "1 to 255 bytes of printable UTF-8",
                       "nodes with different cluster names never connect; a data directory's name cannot be changed",
-                      .parse = parse_cluster },
+                      .parse = parse_cluster, FIELD(cluster) },
     [ROW_CLUSTER_MODE] = { "--cluster-mode", "QUIPU_CLUSTER_MODE", NULL, "0", "0, 1",
                            "redirect each key to its preferred node; all Redis clients must then be cluster clients",
                            CHOICE(is_cluster_mode) },
@@ -358,9 +330,8 @@ const struct row settings_rows[ROW_COUNT] = {
                        "a name such as mymaster: up to 255 ASCII characters without spaces",
                        "master name for Sentinel clients; also enables SENTINEL MASTERS, and makes a former primary "
                        "disconnect its clients",
-                       .parse = parse_sentinel },
-    [ROW_SHARDS_FILE] = { "--shards-file", "QUIPU_SHARDS_FILE", "PATH", NULL,
-                          "a path of at most 3071 bytes without control characters",
+                       .parse = parse_sentinel, FIELD(sentinel) },
+    [ROW_SHARDS_FILE] = { "--shards-file", "QUIPU_SHARDS_FILE", "PATH", NULL, PATH_ALLOWED,
                           "divide the keys among shards; one per line: a slot range (FIRST-LAST) and its node IDs. "
                           "All Redis clients must then be cluster clients",
                           FILE_PATH(shards_file) },
@@ -381,26 +352,21 @@ const struct row settings_rows[ROW_COUNT] = {
                           "maximum reconnect delay; at least --backoff-min-ms", NUMBER(backoff_ms_max, 10, 600000) },
     [ROW_INSECURE] = { "--insecure", "QUIPU_INSECURE", NULL, "0", "0, 1",
                        "allow a non-loopback bind address without authentication", CHOICE(insecure) },
-    [ROW_USERS_FILE] = { "--users-file", "QUIPU_USERS_FILE", "PATH", NULL,
-                         "a path of at most 3071 bytes without control characters",
+    [ROW_USERS_FILE] = { "--users-file", "QUIPU_USERS_FILE", "PATH", NULL, PATH_ALLOWED,
                          "require clients to log in; one user per line: name, role (reader, writer, admin), key "
                          "prefixes or *, hash from `quipu hash-password`. Reloaded on SIGHUP",
                          FILE_PATH(users_file) },
-    [ROW_PEER_SECRET_FILE] = { "--peer-secret-file", "QUIPU_PEER_SECRET_FILE", "PATH", NULL,
-                               "a path of at most 3071 bytes without control characters",
+    [ROW_PEER_SECRET_FILE] = { "--peer-secret-file", "QUIPU_PEER_SECRET_FILE", "PATH", NULL, PATH_ALLOWED,
                                "shared secrets for peer authentication, one per line; outgoing connections use the "
                                "first, incoming ones may use any. Reloaded on SIGHUP",
                                FILE_PATH(peer_secret_file) },
-    [ROW_TLS_CERT] = { "--tls-cert", "QUIPU_TLS_CERT", "PATH", NULL,
-                       "a path of at most 3071 bytes without control characters",
+    [ROW_TLS_CERT] = { "--tls-cert", "QUIPU_TLS_CERT", "PATH", NULL, PATH_ALLOWED,
                        "certificate chain (PEM); clients may then use TLS, and connections to peers always do. "
                        "Reloaded when it, the key or the CA file changes",
                        FILE_PATH(tls_cert) },
-    [ROW_TLS_KEY] = { "--tls-key", "QUIPU_TLS_KEY", "PATH", NULL,
-                      "a path of at most 3071 bytes without control characters", "private key for --tls-cert (PEM)",
+    [ROW_TLS_KEY] = { "--tls-key", "QUIPU_TLS_KEY", "PATH", NULL, PATH_ALLOWED, "private key for --tls-cert (PEM)",
                       FILE_PATH(tls_key) },
-    [ROW_TLS_CA] = { "--tls-ca", "QUIPU_TLS_CA", "PATH", NULL,
-                     "a path of at most 3071 bytes without control characters",
+    [ROW_TLS_CA] = { "--tls-ca", "QUIPU_TLS_CA", "PATH", NULL, PATH_ALLOWED,
                      "CA certificates (PEM); peers must present a server certificate issued by one of them",
                      FILE_PATH(tls_ca) },
     [ROW_TLS_CLIENT_AUTH] = { "--tls-client-auth", "QUIPU_TLS_CLIENT_AUTH", "HOW", "no", "no, optional, required",
@@ -421,5 +387,5 @@ const struct row settings_rows[ROW_COUNT] = {
     [ROW_LOG_FORMAT] = { "--log-format", "QUIPU_LOG_FORMAT", "FORMAT", "text", "text, json", "log format",
                          CHOICE(log_format) },
     [ROW_LOG_LEVEL] = { "--log-level", "QUIPU_LOG_LEVEL", "LEVEL", "info", "error, warn, info, debug",
-                        "minimum severity to log", .parse = parse_log_level },
+                        "minimum severity to log", .parse = parse_log_level, FIELD(log_level) },
 };

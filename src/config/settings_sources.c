@@ -7,22 +7,11 @@
 #include "os/text.h"
 
 #include <errno.h>
-#include <stdarg.h>
 #include <stdio.h>
 
 #define VALUE_SHOWN_BYTES 72 /* of a value in a message */
 #define PATH_SHOWN_BYTES 160
 #define PREFIX "QUIPU_" /* of variables */
-
-/* Always ERR_INVALID. */
-__attribute__((format(printf, 2, 3))) static enum err fail(const struct raw_settings *raw, const char *format, ...)
-{
-    va_list args;
-    va_start(args, format);
-    vsnprintf(raw->ret_error, SETTINGS_ERROR_BYTES, format, args);
-    va_end(args);
-    return ERR_INVALID;
-}
 
 /* Prefixes the message with its place in the config file, unless line is 0. */
 static enum err at_line(const struct raw_settings *raw, uint32_t line, enum err err)
@@ -31,7 +20,7 @@ static enum err at_line(const struct raw_settings *raw, uint32_t line, enum err 
     if (line == 0 || err != ERR_INVALID) return err;
     text_show(bytes_of_text(raw->items[ROW_CONFIG].value), path, sizeof path);
     snprintf(message, sizeof message, "%s", raw->ret_error);
-    return fail(raw, "%s, line %u: %s", path, line, message);
+    return text_fail(raw->ret_error, "%s, line %u: %s", path, line, message);
 }
 
 static void set_value(struct raw_settings *raw, size_t id, struct raw_setting word)
@@ -46,8 +35,9 @@ enum err raw_settings_reject(const struct raw_settings *raw, enum row_id id, con
 {
     char shown[VALUE_SHOWN_BYTES];
     spelling_show(raw->items[id].value, shown, sizeof shown);
-    return at_line(raw, raw->items[id].line,
-                   fail(raw, "%s: \"%s\" %s; allowed: %s", raw->items[id].name, shown, problem, allowed));
+    return at_line(
+        raw, raw->items[id].line,
+        text_fail(raw->ret_error, "%s: \"%s\" %s; allowed: %s", raw->items[id].name, shown, problem, allowed));
 }
 
 static void read_environment(struct raw_settings *raw, char **environment)
@@ -74,8 +64,8 @@ static enum err fail_unknown(const struct raw_settings *raw, struct bytes flag, 
     text_show(flag, shown, sizeof shown);
     snprintf(name, sizeof name, "%.*s", (int)flag.len, (const char *)flag.ptr);
     const char *nearest = text_nearest(name, names, ROW_COUNT);
-    if (nearest) return fail(raw, "%s: unknown setting; did you mean %s?", shown, nearest);
-    return fail(raw, "%s: unknown setting; see quipu serve --help", shown);
+    if (nearest) return text_fail(raw->ret_error, "%s: unknown setting; did you mean %s?", shown, nearest);
+    return text_fail(raw->ret_error, "%s: unknown setting; see quipu serve --help", shown);
 }
 
 static bool is_flag(const char *word, const char *name, const char *letter)
@@ -96,7 +86,7 @@ static enum err take_flag(struct raw_settings *raw, int argc, char **argv, int a
     const bool is_boolean_next = at + 1 < argc && spelling_boolean(bytes_of_text(argv[at + 1]), &boolean) == ERR_OK;
     const bool takes_next = !equals && (row->value_name || is_boolean_next);
     if (takes_next && at + 1 >= argc) {
-        return fail(raw, "%s: a value is missing; allowed: %s", row->flag, row->allowed);
+        return text_fail(raw->ret_error, "%s: a value is missing; allowed: %s", row->flag, row->allowed);
     }
     const char *value = equals ? equals + 1 : takes_next ? argv[at + 1] : "1";
     set_value(raw, id, (struct raw_setting){ row->flag, value, SOURCE_FLAG, 0 });
@@ -108,7 +98,6 @@ static enum err read_flags(struct raw_settings *raw, int argc, char **argv)
 {
     enum err err = ERR_OK;
     for (int at = 0; at < argc && err == ERR_OK;) {
-        char shown[VALUE_SHOWN_BYTES];
         if (is_flag(argv[at], "--help", "-h")) {
             raw->action = SETTINGS_HELP;
             return ERR_OK;
@@ -117,9 +106,10 @@ static enum err read_flags(struct raw_settings *raw, int argc, char **argv)
             raw->action = SETTINGS_VERSION;
             return ERR_OK;
         }
-        text_show(bytes_of_text(argv[at]), shown, sizeof shown);
         if (argv[at][0] != '-')
-            return fail(raw, "\"%s\": unexpected argument; serve accepts only flags, which start with --", shown);
+            return text_fail(raw->ret_error,
+                             "\"%s\": unexpected argument; serve accepts only flags, which start with --",
+                             text_brief(argv[at]).text);
         err = take_flag(raw, argc, argv, at, &at);
     }
     return err;
@@ -132,10 +122,11 @@ static enum err read_line(struct raw_settings *raw, const struct config_reader *
            !config_name_is(r->name, settings_rows[id].variable))
         id++;
     if (id == ROW_COUNT) return fail_unknown(raw, r->name, SOURCE_FILE);
-    if (id == ROW_CONFIG) return fail(raw, "a config file cannot name another one");
+    if (id == ROW_CONFIG) return text_fail(raw->ret_error, "a config file cannot name another one");
     const struct row *row = &settings_rows[id];
     const char *name = row->flag + strlen("--");
-    if (r->is_name_only && row->value_name) return fail(raw, "%s: a value is missing; allowed: %s", name, row->allowed);
+    if (r->is_name_only && row->value_name)
+        return text_fail(raw->ret_error, "%s: a value is missing; allowed: %s", name, row->allowed);
     raw->file.ptr[r->value.ptr + r->value.len - raw->file.ptr] = '\0';
     set_value(raw, id,
               (struct raw_setting){ name, r->is_name_only ? "1" : (const char *)r->value.ptr, SOURCE_FILE, r->line });
@@ -148,11 +139,12 @@ static enum err read_file(struct raw_settings *raw, const char *path)
     text_show(bytes_of_text(path), shown, sizeof shown);
     enum err err = file_read_whole(path, CONFIG_FILE_BYTES_MAX, &raw->file);
     if (err == ERR_IO || err == ERR_TOO_LONG)
-        return fail(raw, "config file %s: %s", shown, err == ERR_IO ? strerror(errno) : "larger than 1 MiB");
+        return text_fail(raw->ret_error, "config file %s: %s", shown,
+                         err == ERR_IO ? strerror(errno) : "larger than 1 MiB");
     if (err != ERR_OK || !buffer_reserve(&raw->file, 1)) return ERR_NOMEM; /* for the last value's NUL */
     struct config_reader r = { .rest = buffer_view(&raw->file) };
     while (err == ERR_OK && (err = config_next(&r)) == ERR_OK) err = read_line(raw, &r);
-    if (r.error) err = fail(raw, "%s", r.error);
+    if (r.error) err = text_fail(raw->ret_error, "%s", r.error);
     return err == ERR_STALE ? ERR_OK : at_line(raw, r.line, err);
 }
 

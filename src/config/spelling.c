@@ -52,20 +52,21 @@ struct bytes spelling_next_item(struct bytes *list)
     return spelling_trim(take_until(list, ','));
 }
 
-static bool is_one_of(struct bytes text, const char *names)
+int spelling_find(struct bytes text, const char *names)
 {
-    for (struct bytes rest = bytes_of_text(names); rest.len > 0;) {
+    struct bytes rest = bytes_of_text(names);
+    for (int index = 0; rest.len > 0; index++) {
         const struct bytes name = spelling_next_item(&rest);
         if (name.len == text.len && strncasecmp((const char *)name.ptr, (const char *)text.ptr, name.len) == 0)
-            return true;
+            return index;
     }
-    return false;
+    return -1;
 }
 
 enum err spelling_boolean(struct bytes text, bool *ret_value)
 {
-    *ret_value = is_one_of(text, "1, true, yes, on");
-    return *ret_value || is_one_of(text, "0, false, no, off") ? ERR_OK : ERR_INVALID;
+    *ret_value = spelling_find(text, "1, true, yes, on") >= 0;
+    return *ret_value || spelling_find(text, "0, false, no, off") >= 0 ? ERR_OK : ERR_INVALID;
 }
 
 /* Numbers with units */
@@ -106,7 +107,7 @@ static enum err add_quantity(struct bytes *text, const struct unit *unit, int64_
     take_while(text, isblank);
     const struct bytes name = take_while(text, isalpha);
     take_while(text, isblank);
-    while (unit->names && !is_one_of(name, unit->names)) unit++;
+    while (unit->names && spelling_find(name, unit->names) < 0) unit++;
     if (!unit->names || whole.len == 0 || whole.len + fraction.len > DIGITS_MAX) return ERR_INVALID;
     if (unit->factor == 1 && fraction.len > 0) return ERR_INVALID; /* "1.000 ms" may mean a thousand */
     __int128 digits = 0, scale = 1;

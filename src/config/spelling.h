@@ -12,6 +12,8 @@
 MUST_USE enum err spelling_size(struct bytes text, int64_t *ret_bytes);
 /* "500" (milliseconds), "0.5s", "7 days", "1h30m". */
 MUST_USE enum err spelling_duration(struct bytes text, int64_t *ret_ms);
+/* The position of the text in a comma-separated list of names, or -1. */
+int spelling_find(struct bytes text, const char *names);
 /* 1, true, yes, on; 0, false, no, off. */
 MUST_USE enum err spelling_boolean(struct bytes text, bool *ret_value);
 

@@ -42,14 +42,17 @@ enum err file_read_whole(const char *path, size_t bytes_max, struct buffer *ret_
     return err;
 }
 
-/* The caller wipes the text. */
-static enum err read_for(const char *what, const char *path, struct buffer *text,
-                         char ret_error[USERS_FILE_ERROR_BYTES])
+/* Logs the reason as a warning if the file was accepted. It may be NULL, and the line 0. Returns err. */
+static enum err report(const char *what, const char *path, enum err err, uint32_t line, const char *reason,
+                       char ret_error[USERS_FILE_ERROR_BYTES])
 {
-    enum err err = file_read_whole(path, USERS_FILE_BYTES_MAX, text);
+    char place[24] = "";
+    if (err != ERR_OK && !reason) reason = err == ERR_IO ? strerror(errno) : err_text(err);
+    if (line > 0) (void)snprintf(place, sizeof place, ", line %" PRIu32, line);
     if (err != ERR_OK)
-        (void)snprintf(ret_error, USERS_FILE_ERROR_BYTES, "%s file %s: %s", what, path,
-                       err == ERR_IO ? strerror(errno) : err_text(err));
+        (void)snprintf(ret_error, USERS_FILE_ERROR_BYTES, "%s file %s%s: %s", what, path, place, reason);
+    else if (reason)
+        log_line(LOG_WARN, "%s file %s%s: %s", what, path, place, reason);
     return err;
 }
 
@@ -60,14 +63,11 @@ enum err secrets_file_read(const struct settings *settings, struct secrets **ret
     struct buffer text = { 0 };
     *ret_secrets = NULL;
     if (path[0] == '\0') return ERR_OK;
-    enum err err = read_for("secret", path, &text, ret_error);
-    if (err != ERR_OK) return err;
+    enum err err = file_read_whole(path, USERS_FILE_BYTES_MAX, &text);
+    if (err != ERR_OK) return report("secret", path, err, 0, NULL, ret_error);
     err = secrets_parse(buffer_view(&text), ret_secrets, &reason);
     secret_release(&text);
-    if (err == ERR_OK && reason) log_line(LOG_WARN, "secret file %s: %s", path, reason);
-    if (err != ERR_OK)
-        (void)snprintf(ret_error, USERS_FILE_ERROR_BYTES, "secret file %s: %s", path, reason ? reason : err_text(err));
-    return err;
+    return report("secret", path, err, 0, reason, ret_error);
 }
 
 enum err users_file_read(const struct settings *settings, struct users **ret_users,
@@ -78,17 +78,10 @@ enum err users_file_read(const struct settings *settings, struct users **ret_use
     struct users_diagnostic diagnostic = { 0 };
     *ret_users = NULL;
     if (path[0] == '\0') return ERR_OK;
-    enum err err = read_for("users", path, &text, ret_error);
-    if (err != ERR_OK) return err;
+    enum err err = file_read_whole(path, USERS_FILE_BYTES_MAX, &text);
+    if (err != ERR_OK) return report("users", path, err, 0, NULL, ret_error);
     err = users_parse(buffer_view(&text), ret_users, &diagnostic);
     secret_release(&text);
-    if (err == ERR_OK && diagnostic.reason)
-        log_line(LOG_WARN, "users file %s, line %" PRIu32 ": %s", path, diagnostic.line, diagnostic.reason);
-    if (err == ERR_INVALID && diagnostic.line > 0)
-        (void)snprintf(ret_error, USERS_FILE_ERROR_BYTES, "users file %s, line %" PRIu32 ": %s", path, diagnostic.line,
-                       diagnostic.reason);
-    else if (err != ERR_OK)
-        (void)snprintf(ret_error, USERS_FILE_ERROR_BYTES, "users file %s: %s", path,
-                       err == ERR_INVALID ? diagnostic.reason : err_text(err));
-    return err;
+    if (err == ERR_NOMEM) diagnostic = (struct users_diagnostic){ 0 };
+    return report("users", path, err, diagnostic.line, diagnostic.reason, ret_error);
 }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "os/text.h"
 
-#include <stdint.h>
+#include <stdarg.h>
+#include <stdio.h>
 
 #define WORD_BYTES_MAX 40
 
@@ -77,6 +78,22 @@ void text_show(struct bytes text, char *ret_shown, size_t cap)
         if (len + sizeof ellipsis <= cap) ellipsis_at = len;
     }
     ret_shown[len] = '\0';
+}
+
+struct brief text_brief(const char *value)
+{
+    struct brief brief;
+    text_show(bytes_of_text(value), brief.text, sizeof brief.text);
+    return brief;
+}
+
+enum err text_fail(char ret_error[TEXT_ERROR_BYTES], const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(ret_error, TEXT_ERROR_BYTES, format, args);
+    va_end(args);
+    return ERR_INVALID;
 }
 
 /* Consumes the escape sequence after a backslash and returns its byte; -1 if it is invalid. */

@@ -216,7 +216,7 @@ def test_table_of_many_pages_has_one_heading(node):
 
 
 def test_table_of_several_shards_has_one_heading(cluster):
-    node = start_shards(cluster, 2, 1)[0][0]
+    node = start_shards(cluster, 2, 1)[0].nodes[0]
     for name in ("{a}", "{b}:longer"):
         out("incr", name, node=node)
     assert len(assert_one_table(node, "list", rows=2)) == 1

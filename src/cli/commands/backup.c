@@ -130,21 +130,17 @@ static int save(const struct options *o, struct output *out, const char *name)
     if (!saved_file_keep(out, &file)) return EXIT_FAILED;
     char size[SIZE_TEXT_BYTES];
     size_text(archive.bytes, size);
-    if (o->json) {
+    if (o->json)
         output_json_new(out, json_pack("{s:s,s:I}", "file", name, "bytes", (json_int_t)archive.bytes));
-    } else {
-        output_shown(out, bytes_of_text(name));
-        buffer_printf(&out->text, ": %s; restore %s with quipu restore\n", size, spans_shards(o) ? "each shard" : "it");
-    }
+    else
+        output_line(out, "%s: %s; restore %s with quipu restore", name, size, spans_shards(o) ? "each shard" : "it");
     return EXIT_OK;
 }
 
 int subcommand_backup(const struct options *o, struct output *out)
 {
     if (o->words_count > 0 && strcmp(o->words[0], "-") != 0) return save(o, out, o->words[0]);
-    if (isatty(STDOUT_FILENO) == 1) {
-        output_error(out, "cannot write a backup to a terminal; name a file, or redirect the output");
-        return EXIT_USAGE;
-    }
+    if (isatty(STDOUT_FILENO) == 1)
+        return output_usage_error(out, "cannot write a backup to a terminal; name a file, or redirect the output");
     return write_archive(o, out, &(struct archive){ .fd = STDOUT_FILENO }) ? EXIT_OK : EXIT_FAILED;
 }

@@ -70,10 +70,10 @@ static double per_second(const struct load_result *r)
     return r->took_us > 0 ? (double)r->counted * 1e6 / (double)r->took_us : 0;
 }
 
-static double percentile_ms(const struct load_result *r, double percent)
+static uint64_t percentile_us(const struct load_result *r, double percent)
 {
-    const uint64_t us = histogram_percentile(&r->latency, percent); /* a bucket's upper bound, may exceed the maximum */
-    return (double)(us < r->worst_us ? us : r->worst_us) / 1000;
+    /* The histogram gives a bucket's upper bound, which may exceed the maximum. */
+    return lesser(histogram_percentile(&r->latency, percent), r->worst_us);
 }
 
 static void show_progress(void *context, const struct load_result *so_far)
@@ -81,7 +81,7 @@ static void show_progress(void *context, const struct load_result *so_far)
     const struct bench *b = context;
     char text[128];
     snprintf(text, sizeof text, "%" PRIu64 " of %u s: %.0f increments per second, p99 %.2f ms",
-             so_far->took_us / 1000000, b->load.seconds, per_second(so_far), percentile_ms(so_far, 99));
+             so_far->took_us / 1000000, b->load.seconds, per_second(so_far), (double)percentile_us(so_far, 99) / 1000);
     output_progress(text);
 }
 
@@ -137,15 +137,13 @@ static bool probe_member(struct bench *b, const char *node)
         if (!probe(b, &member, &lag)) return false;
         histogram_add(&lags, lag);
     }
-    const double caught_up_ms = (double)caught_up / 1000, median_ms = (double)histogram_percentile(&lags, 50) / 1000,
-                 max_ms = (double)histogram_percentile(&lags, 100) / 1000;
+    const uint64_t median = histogram_percentile(&lags, 50), max = histogram_percentile(&lags, 100);
     sheet_cell(&b->members, bytes_of_text(node), COLOUR_NONE);
-    sheet_printf(&b->members, COLOUR_NONE, "%.1f ms", caught_up_ms);
-    sheet_printf(&b->members, COLOUR_NONE, "%.1f ms", median_ms);
-    sheet_printf(&b->members, COLOUR_NONE, "%.1f ms", max_ms);
+    sheet_printf(&b->members, COLOUR_NONE, "%.1f ms", (double)caught_up / 1000);
+    sheet_printf(&b->members, COLOUR_NONE, "%.1f ms", (double)median / 1000);
+    sheet_printf(&b->members, COLOUR_NONE, "%.1f ms", (double)max / 1000);
     json_t *row = json_pack("{s:s,s:I,s:I,s:I}", "node", node, "caught_up_us", (json_int_t)caught_up, "visible_p50_us",
-                            (json_int_t)histogram_percentile(&lags, 50), "visible_max_us",
-                            (json_int_t)histogram_percentile(&lags, 100));
+                            (json_int_t)median, "visible_max_us", (json_int_t)max);
     if (json_array_append_new(b->members_json, row) != 0) b->out->text.failed = true;
     return true;
 }
@@ -172,17 +170,16 @@ static bool probe_members(struct bench *b)
 static const struct {
     const char *name;
     double percent;
-} percentiles[] = { { "p50", 50 }, { "p90", 90 }, { "p99", 99 }, { "p99.9", 99.9 } };
+} percentiles[] = { { "p50", 50 }, { "p90", 90 }, { "p99", 99 }, { "p99.9", 99.9 }, { "max", 100 } };
 
 static void show_json(struct bench *b)
 {
     const struct load_result *r = &b->result;
     json_t *latency = json_object();
     for (size_t i = 0; i < sizeof percentiles / sizeof *percentiles; i++) {
-        const json_int_t us = (json_int_t)(percentile_ms(r, percentiles[i].percent) * 1000);
+        const json_int_t us = (json_int_t)percentile_us(r, percentiles[i].percent);
         if (json_object_set_new(latency, percentiles[i].name, json_integer(us)) != 0) b->out->text.failed = true;
     }
-    if (json_object_set_new(latency, "max", json_integer((json_int_t)r->worst_us)) != 0) b->out->text.failed = true;
     json_t *all = json_pack("{s:s,s:I,s:I,s:I,s:o,s:O}", "protocol", b->load.protocol == LOAD_HTTP ? "http" : "resp",
                             "increments", (json_int_t)r->counted, "refused", (json_int_t)r->refused, "per_second",
                             (json_int_t)per_second(r), "latency_us", latency, "members", b->members_json);
@@ -203,13 +200,11 @@ static void show_table(struct bench *b)
     sheet_init(&latency, titles, sizeof titles / sizeof *titles);
     for (size_t i = 0; i < sizeof percentiles / sizeof *percentiles; i++) {
         sheet_cell(&latency, bytes_of_text(percentiles[i].name), COLOUR_NONE);
-        sheet_printf(&latency, COLOUR_NONE, "%.2f", percentile_ms(r, percentiles[i].percent));
+        sheet_printf(&latency, COLOUR_NONE, "%.2f", (double)percentile_us(r, percentiles[i].percent) / 1000);
     }
-    sheet_cell(&latency, bytes_of_text("max"), COLOUR_NONE);
-    sheet_printf(&latency, COLOUR_NONE, "%.2f", (double)r->worst_us / 1000);
     sheet_end(&latency, b->out);
     if (json_array_size(b->members_json) > 0)
-        sheet_end(&b->members, b->out);
+        sheet_flush(&b->members, b->out);
     else
         buffer_text(&b->out->text, "the node has no connected peers\n");
 }
@@ -249,10 +244,9 @@ int subcommand_bench(const struct options *o, struct output *out)
     struct bench b = { .o = o, .out = out };
     b.load = (struct load_options){ .node = &o->node, .authorization = o->caller.authorization, .context = &b };
     if (!read_words(&b)) return EXIT_USAGE;
-    if (o->caller.tls) {
-        output_error(out, "TLS is not supported; omit --tls and use a node that accepts plaintext clients");
-        return EXIT_USAGE;
-    }
+    if (o->caller.tls)
+        return output_usage_error(out,
+                                  "TLS is not supported; omit --tls and use a node that accepts plaintext clients");
     struct options shard;
     if (!select_own_shard(&b, &shard)) return EXIT_FAILED;
     b.load.tick = show_progress;
@@ -264,7 +258,7 @@ int subcommand_bench(const struct options *o, struct output *out)
         show_json(&b);
     else if (ok)
         show_table(&b);
-    if (!ok || o->json || json_array_size(b.members_json) == 0) sheet_release(&b.members);
+    sheet_release(&b.members);
     json_decref(b.members_json);
     if (b.result.refused > 0) {
         char shown[128];

@@ -267,10 +267,7 @@ static int ask_pages(const struct options *o, struct output *out, void *context)
     struct order *order = context;
     const struct budget_step *step = order->step;
     json_t *body = step->required ? body_of(o, order) : NULL;
-    if (step->required && !body) {
-        output_error(out, "all arguments except the first name must be UTF-8");
-        return EXIT_USAGE;
-    }
+    if (step->required && !body) return output_usage_error(out, "all arguments except the first name must be UTF-8");
     struct question q = { .method = !step->writes                  ? "GET"
                                     : step->names == NAMES_SEVERAL ? "POST"
                                     : body                         ? "PUT"
@@ -304,8 +301,7 @@ static int show(const struct options *o, struct output *out, const struct order 
     } else if (order->step->result != RESULT_PAGE && o->json) {
         output_json(out, first);
     } else if (order->step->result == RESULT_STATE && state) {
-        output_shown(out, bytes_of_text(state));
-        buffer_u8(&out->text, '\n');
+        output_line(out, "%s", state);
     } else if (order->step->result == RESULT_STATE ||
                !budget_rows_print(order->step, rows, count, order->format, out)) {
         return ask_report_unexpected(out, &o->node);

@@ -13,28 +13,23 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-int contents_report_error(const struct output *out, const char *directory, const struct files *files,
-                          const struct contents *contents, enum err err)
+void contents_report_error(const struct output *out, const char *directory, const struct files *files,
+                           const struct contents *contents, enum err err)
 {
     char text[INSPECT_TEXT_BYTES];
     inspect_refusal_text(files, &contents->journal, err, text);
     if (err == ERR_NOT_FOUND && !contents->journal.file[0])
         (void)snprintf(text, sizeof text, "no journal found; check that this is a data directory or a backup");
     output_error(out, "%s: %s", directory, text);
-    return EXIT_FAILED;
 }
 
 static void put_contents(struct output *out, const char *directory, const struct contents *contents, bool is_backup)
 {
     const struct journal_report *report = &contents->journal;
-    output_shown(out, bytes_of_text(directory));
-    buffer_printf(&out->text, ": %" PRIu64 " counter%s in %" PRIu64 " record%s of %" PRIu64 " bytes; cluster ",
-                  contents->counters, output_plural(contents->counters), report->records,
-                  output_plural(report->records), report->bytes);
-    output_shown(out, bytes_of_text(contents->cluster[0] ? contents->cluster : "unknown"));
-    if (contents->slots[0]) buffer_text(&out->text, ", shard ");
-    output_shown(out, bytes_of_text(contents->slots));
-    buffer_text(&out->text, "\n");
+    output_line(out, "%s: %" PRIu64 " counter%s in %" PRIu64 " record%s of %" PRIu64 " bytes; cluster %s%s%s",
+                directory, contents->counters, output_plural(contents->counters), report->records,
+                output_plural(report->records), report->bytes, contents->cluster[0] ? contents->cluster : "unknown",
+                contents->slots[0] ? ", shard " : "", contents->slots);
     if (report->torn_bytes > 0 && is_backup)
         buffer_text(&out->text, "damaged: the last records cannot be read\n");
     else if (report->torn_bytes > 0)
@@ -56,7 +51,7 @@ void contents_put_corrupt_ranges(struct output *out, const struct journal_report
                       output_plural(report->corrupt_count - JOURNAL_CORRUPT_RANGES_MAX));
 }
 
-static json_t *contents_json(struct output *out, const struct contents *contents, const char *warning)
+json_t *contents_json(struct output *out, const struct contents *contents, const char *warning)
 {
     const struct journal_report *report = &contents->journal;
     json_t *ranges = json_array();
@@ -66,32 +61,20 @@ static json_t *contents_json(struct output *out, const struct contents *contents
                                  (json_int_t)range->bytes);
         if (json_array_append_new(ranges, item) != 0) out->text.failed = true;
     }
-    json_t *all = json_pack("{s:s,s:I,s:I,s:I,s:I,s:I,s:O,s:s*,s:s*}", "cluster", contents->cluster, "counters",
-                            (json_int_t)contents->counters, "records", (json_int_t)report->records, "bytes",
-                            (json_int_t)report->bytes, "torn_bytes", (json_int_t)report->torn_bytes, "damaged_places",
-                            (json_int_t)report->corrupt_count, "holes", ranges, "warning", warning, "shard",
-                            contents->slots[0] ? contents->slots : NULL);
-    json_decref(ranges);
-    return all;
-}
-
-void contents_put_json(struct output *out, const struct contents *contents, const char *warning)
-{
-    output_json_new(out, contents_json(out, contents, warning));
-}
-
-static bool fail(const struct output *out, const char *name, const char *reason)
-{
-    output_error(out, "%s: %s", name, reason);
-    return false;
+    return json_pack("{s:s,s:I,s:I,s:I,s:I,s:I,s:o,s:s*,s:s*}", "cluster", contents->cluster, "counters",
+                     (json_int_t)contents->counters, "records", (json_int_t)report->records, "bytes",
+                     (json_int_t)report->bytes, "torn_bytes", (json_int_t)report->torn_bytes, "damaged_places",
+                     (json_int_t)report->corrupt_count, "holes", ranges, "warning", warning, "shard",
+                     contents->slots[0] ? contents->slots : NULL);
 }
 
 static bool fail_archive(const struct output *out, const char *name, enum err err)
 {
-    if (err == ERR_IO || err == ERR_NOMEM) return fail(out, name, err == ERR_IO ? strerror(errno) : err_text(err));
-    return fail(out, name,
-                err == ERR_PARTIAL ? "the backup is truncated, or this is not a backup"
-                                   : "not a backup, or corrupt; if it is compressed, decompress it first");
+    if (err == ERR_IO || err == ERR_NOMEM)
+        return output_file_error(out, name, err == ERR_IO ? strerror(errno) : err_text(err));
+    return output_file_error(out, name,
+                             err == ERR_PARTIAL ? "the backup is truncated, or this is not a backup"
+                                                : "not a backup, or corrupt; if it is compressed, decompress it first");
 }
 
 static bool visit_backup(const struct output *out, const char *path, int fd, contents_visitor *visitor, void *context)
@@ -118,8 +101,8 @@ static bool visit_directory(const struct output *out, const char *path, contents
     struct files *files = NULL;
     errno = 0;
     const enum err err = files_open_read_only(path, &files);
-    if (err == ERR_LOCKED) return fail(out, path, "in use by a running node; stop the node first");
-    if (err != ERR_OK) return fail(out, path, errno != 0 ? strerror(errno) : err_text(err));
+    if (err == ERR_LOCKED) return output_file_error(out, path, "in use by a running node; stop the node first");
+    if (err != ERR_OK) return output_file_error(out, path, errno != 0 ? strerror(errno) : err_text(err));
     const bool ok = visitor(context, path, files, CONTENTS_DIRECTORY);
     files_close(files);
     return ok;
@@ -128,11 +111,12 @@ static bool visit_directory(const struct output *out, const char *path, contents
 bool contents_visit(const struct output *out, const char *path, contents_visitor *visitor, void *context)
 {
     struct stat about;
-    if (stat(path, &about) != 0) return fail(out, path, strerror(errno));
+    if (stat(path, &about) != 0) return output_file_error(out, path, strerror(errno));
     if (S_ISDIR(about.st_mode)) return visit_directory(out, path, visitor, context);
-    if (!S_ISREG(about.st_mode)) return fail(out, path, "not a file or directory; save the backup to a file first");
+    if (!S_ISREG(about.st_mode))
+        return output_file_error(out, path, "not a file or directory; save the backup to a file first");
     const int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) return fail(out, path, strerror(errno));
+    if (fd < 0) return output_file_error(out, path, strerror(errno));
     const bool ok = visit_backup(out, path, fd, visitor, context);
     (void)close(fd); /* it was only read */
     return ok;
@@ -167,13 +151,13 @@ static bool check_files(void *context, const char *name, struct files *files, en
     c->has_failed |= err != ERR_OK || has_unexpected || contents.journal.corrupt_count > 0 ||
                      (is_backup && contents.journal.torn_bytes > 0);
     if (err != ERR_OK) {
-        (void)contents_report_error(c->out, name, files, &contents, err);
+        contents_report_error(c->out, name, files, &contents, err);
     } else if (has_unexpected) {
-        (void)fail(c->out, name, "not a backup: the archive contains an unexpected file");
+        (void)output_file_error(c->out, name, "not a backup: the archive contains an unexpected file");
     } else if (c->out->json && source == CONTENTS_SHARD) {
         if (json_array_append_new(c->shards, contents_json(c->out, &contents, NULL)) != 0) c->out->text.failed = true;
     } else if (c->out->json) {
-        contents_put_json(c->out, &contents, NULL);
+        output_json_new(c->out, contents_json(c->out, &contents, NULL));
     } else {
         put_contents(c->out, name, &contents, is_backup);
         contents_put_corrupt_ranges(c->out, &contents.journal);
@@ -185,7 +169,8 @@ int subcommand_check(const struct options *o, struct output *out)
 {
     struct check c = { .out = out, .shards = json_array() };
     bool ok = contents_visit(out, o->words[0], check_files, &c) && !c.has_failed;
-    if (ok && c.slots > 0 && c.slots != ROUTING_SLOTS) ok = fail(out, o->words[0], "the backup lacks a shard");
+    if (ok && c.slots > 0 && c.slots != ROUTING_SLOTS)
+        ok = output_file_error(out, o->words[0], "the backup lacks a shard");
     if (json_array_size(c.shards) > 0) output_json_new(out, json_pack("{s:O}", "shards", c.shards));
     json_decref(c.shards);
     return ok ? EXIT_OK : EXIT_FAILED;

@@ -87,15 +87,10 @@ int subcommand_join(const struct options *o, struct output *out)
     char shown[72];
     if (spelling_address(bytes_of_text(o->words[0]), 0, &other) != ERR_OK) {
         spelling_show(o->words[0], shown, sizeof shown);
-        output_error(out, "\"%s\" is invalid; allowed: " ENDPOINT_ALLOWED, shown);
-        return EXIT_USAGE;
+        return output_usage_error(out, "\"%s\" is invalid; allowed: " ENDPOINT_ALLOWED, shown);
     }
     json_t *body = json_pack("{s:s}", "id", other.endpoint.text);
-    if (!body) {
-        output_error(out, "%s", err_text(ERR_NOMEM));
-        return EXIT_FAILED;
-    }
-    const struct question q = { .method = "POST", .path = "/join", .body = body };
+    const struct question q = { .method = "POST", .path = body ? "/join" : NULL, .body = body };
     json_t *peers = ask(o, out, &q);
     json_decref(body);
     if (!peers) return EXIT_FAILED;
@@ -113,12 +108,10 @@ int subcommand_join(const struct options *o, struct output *out)
 
 static int show_removed(const struct options *o, struct output *out, const char *node)
 {
-    if (o->json) {
+    if (o->json)
         output_json_new(out, json_pack("{s:s,s:s}", "node", node, "state", "left"));
-    } else {
-        output_shown(out, bytes_of_text(node));
-        buffer_text(&out->text, " is no longer a member\n");
-    }
+    else
+        output_line(out, "%s is no longer a member", node);
     return EXIT_OK;
 }
 
@@ -130,23 +123,17 @@ static int forget_member(const struct options *o, struct output *out, void *cont
     json_t *cluster = ask_quietly(&o->node, &o->caller, "/v1/cluster", CLIENT_TIMEOUT_MS);
     voters_warn_of_forget(out, cluster, o->words[0]);
     json_decref(cluster);
-    struct buffer path = { 0 };
-    buffer_text(&path, "/v1/cluster/members/");
-    client_escape(&path, bytes_of_text(o->words[0]));
     const struct question q = { .method = "DELETE",
-                                .path = ask_path(&path),
+                                .path = "/v1/cluster/members/",
+                                .name = o->words[0],
                                 .missing = o->shard ? &is_elsewhere : NULL };
     *is_forgotten = ask_done(o, out, &q);
-    buffer_release(&path);
     return *is_forgotten || is_elsewhere ? EXIT_OK : EXIT_FAILED;
 }
 
 int subcommand_forget(const struct options *o, struct output *out)
 {
-    if (o->words[0][0] == '\0') {
-        output_error(out, "NODE is empty; give a node ID from quipu status");
-        return EXIT_USAGE;
-    }
+    if (o->words[0][0] == '\0') return output_usage_error(out, "NODE is empty; give a node ID from quipu status");
     bool is_forgotten = false;
     if (fan_out(o, out, FAN_OUT_ALL, forget_member, &is_forgotten) == EXIT_OK && !is_forgotten)
         output_error(out, "no shard has the member %s; give a node ID from quipu status", o->words[0]);

@@ -12,12 +12,12 @@ typedef bool contents_visitor(void *context, const char *name, struct files *fil
 /* Opens a directory, a backup, or each shard of a backup, read-only. False after a message, or if the visitor failed.
  */
 bool contents_visit(const struct output *out, const char *path, contents_visitor *visitor, void *context);
-/* Reports why inspect refused the directory. Returns 1, the exit status. */
-int contents_report_error(const struct output *out, const char *directory, const struct files *files,
-                          const struct contents *contents, enum err err);
+/* Reports why inspect refused the directory. */
+void contents_report_error(const struct output *out, const char *directory, const struct files *files,
+                           const struct contents *contents, enum err err);
 /* Prints one line per corrupt range. */
 void contents_put_corrupt_ranges(struct output *out, const struct journal_report *report);
-/* Prints the whole report for --json. The warning may be NULL. */
-void contents_put_json(struct output *out, const struct contents *contents, const char *warning);
+/* The whole report for --json. The warning may be NULL. */
+json_t *contents_json(struct output *out, const struct contents *contents, const char *warning);
 
 #endif

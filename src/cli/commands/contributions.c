@@ -10,20 +10,6 @@
 
 #define NUMBER_BYTES 24
 
-/* As ask, with the key between the two parts of the path. */
-static json_t *ask_about_key(const struct options *o, const struct output *out, struct question q, const char *after)
-{
-    struct buffer path = { 0 };
-    buffer_text(&path, q.path);
-    client_escape(&path, bytes_of_text(o->words[0]));
-    buffer_text(&path, after);
-    q.db = o->db;
-    q.path = ask_path(&path);
-    json_t *answer = ask(o, out, &q);
-    buffer_release(&path);
-    return answer;
-}
-
 /* A member that is an integer, or a number in a string. NULL for any other. */
 static const char *number_text(const json_t *object, const char *member, char room[NUMBER_BYTES])
 {
@@ -53,8 +39,11 @@ int subcommand_drain(const struct options *o, struct output *out)
     const struct question q = { .method = "POST",
                                 .moved = &is_moved,
                                 .path = "/v1/counters/",
+                                .name = o->words[0],
+                                .suffix = "/drain",
+                                .db = o->db,
                                 .indeterminate_hint = "the counter may or may not have been drained" };
-    json_t *answer = ask_about_key(o, out, q, "/drain");
+    json_t *answer = ask(o, out, &q);
     if (is_moved) report_other_shard(o, out);
     if (!answer) return EXIT_FAILED;
     int64_t drained = 0;
@@ -140,17 +129,19 @@ static void put_explanation(struct output *out, const json_t *key)
 int subcommand_explain(const struct options *o, struct output *out)
 {
     bool is_missing = false, is_other_type = false;
-    if (!name_is_valid(out, o->words[0])) return EXIT_USAGE;
-    struct question q = {
-        .path = "/v1/counters/", .key = o->words[0], .missing = &is_missing, .refused = &is_other_type
-    };
-    json_t *key = ask_about_key(o, out, q, "/explain");
+    const char *name = o->words[0];
+    if (!name_is_valid(out, name)) return EXIT_USAGE;
+    struct question q = { .path = "/v1/counters/", .name = name, .suffix = "/explain", .key = name, .db = o->db };
+    q.missing = &is_missing;
+    q.refused = &is_other_type;
+    json_t *key = ask(o, out, &q);
     if (is_other_type) {
-        key = ask_about_key(o, out, (struct question){ .path = "/v1/keys/", .key = q.key }, "?limit=1");
+        q = (struct question){ .path = "/v1/keys/", .name = name, .suffix = "?limit=1", .key = name, .db = o->db };
+        key = ask(o, out, &q);
         json_object_del(key, "members");
         json_object_del(key, "cursor");
     }
-    if (is_missing) output_error(out, "no key \"%s\"", o->words[0]);
+    if (is_missing) output_error(out, "no key \"%s\"", name);
     if (!key) return EXIT_FAILED;
     const int status =
         ask_text(key, is_other_type ? "type" : "value_string") ? EXIT_OK : ask_report_unexpected(out, &o->node);

@@ -31,25 +31,22 @@ static const char *noun_of(const struct options *o)
     return strcmp(o->subcommand, "del-hash") == 0 ? "hash" : "counter";
 }
 
-/* The key that a name from the command line belongs to. */
-static const char *key_of(const struct options *o, const char *name)
+/* A GET of the counter, hash or field, with `suffix` after its path. The caller releases *path. */
+static struct question question_about(const struct options *o, const char *name, const char *suffix,
+                                      struct buffer *path)
 {
-    return o->hash ? o->hash : name;
-}
-
-/* Builds the path of a counter, hash or field, followed by `rest`. As ask_path. */
-static const char *counter_path(const struct options *o, const char *name, const char *rest, struct buffer *ret_path)
-{
-    buffer_text(ret_path, o->types                             ? "/v1/keys/"
-                          : strcmp(noun_of(o), "counter") == 0 ? "/v1/counters/"
-                                                               : "/v1/hashes/");
+    const bool is_counter = strcmp(noun_of(o), "counter") == 0;
+    buffer_text(path, o->types ? "/v1/keys/" : is_counter ? "/v1/counters/" : "/v1/hashes/");
     if (o->hash) {
-        client_escape(ret_path, bytes_of_text(o->hash));
-        buffer_text(ret_path, o->types ? "/members/" : "/fields/");
+        client_escape(path, bytes_of_text(o->hash));
+        buffer_text(path, o->types ? "/members/" : "/fields/");
     }
-    client_escape(ret_path, bytes_of_text(name));
-    buffer_text(ret_path, rest);
-    return ask_path(ret_path);
+    return (struct question){ .path = ask_path(path),
+                              .name = name,
+                              .suffix = suffix,
+                              .key = o->hash ? o->hash : name,
+                              .db = o->db,
+                              .type_hint = o->types ? NULL : TYPES_HINT };
 }
 
 static void show_missing(const struct options *o, struct output *out, const char *name)
@@ -64,7 +61,7 @@ static bool switch_to_decimal(struct options *o, const struct output *out, const
 {
     struct buffer path = { 0 };
     o->types = DATA_TYPES_ALL;
-    const struct question q = { .db = o->db, .key = key_of(o, name), .path = counter_path(o, name, "", &path) };
+    const struct question q = question_about(o, name, "", &path);
     json_t *key = ask(o, out, &q);
     const char *value = ask_text(key, "value");
     const bool is_decimal = value && value_of_bytes(bytes_of_text(value)).form == VALUE_DECIMAL;
@@ -121,12 +118,9 @@ static int get_one(const struct options *o, struct output *out, const char *name
 {
     struct buffer path = { 0 };
     bool missing = false, not_integer = false;
-    const struct question q = { .db = o->db,
-                                .key = key_of(o, name),
-                                .path = counter_path(o, name, o->types && !o->hash ? "?limit=1" : "", &path),
-                                .type_hint = o->types ? NULL : TYPES_HINT,
-                                .not_integer = o->types ? NULL : &not_integer,
-                                .missing = &missing };
+    struct question q = question_about(o, name, o->types && !o->hash ? "?limit=1" : "", &path);
+    q.not_integer = o->types ? NULL : &not_integer;
+    q.missing = &missing;
     json_t *counter = ask(o, out, &q);
     if (missing) show_missing(o, out, name);
     const int status = counter ? show_read(o, out, name, sheet, counter) : EXIT_FAILED;
@@ -153,10 +147,7 @@ int subcommand_get(const struct options *o, struct output *out)
                                                             : EXIT_FAILED;
         if (one != EXIT_OK) status = one;
     }
-    if (is_single || o->json)
-        sheet_release(&sheet);
-    else
-        sheet_end(&sheet, out);
+    if (!is_single) sheet_end(&sheet, out);
     return status;
 }
 
@@ -173,15 +164,14 @@ static bool read_amount(struct options *o, const struct output *out, const char 
         o->types = DATA_TYPES_ALL;
         return true;
     }
-    char shown[72];
-    text_show(bytes_of_text(word), shown, sizeof shown);
-    output_error(out, "N: \"%s\" is invalid; allowed: a signed 64-bit integer, or a decimal such as 0.25%s", shown,
-                 advice);
+    output_error(out, "N: \"%s\" is invalid; allowed: a signed 64-bit integer, or a decimal such as 0.25%s",
+                 text_brief(word).text, advice);
     return false;
 }
 
-/* The request body for an amount that read_amount has accepted. NULL without memory. */
-static json_t *body_of(const struct options *o, const char *member, struct bytes amount, struct ttl_option ttl)
+/* The request body for an amount that read_amount has accepted. NULL after a message. */
+static json_t *body_of(const struct options *o, const struct output *out, const char *member, struct bytes amount,
+                       struct ttl_option ttl)
 {
     struct buffer text = { 0 };
     buffer_u8(&text, '{');
@@ -194,6 +184,7 @@ static json_t *body_of(const struct options *o, const char *member, struct bytes
     if (ttl.is_given) buffer_printf(&text, ",\"ttl_ms\":%" PRId64, ttl.ms);
     buffer_u8(&text, '}');
     json_t *body = text.failed ? NULL : json_loadb((const char *)text.ptr, text.len, 0, NULL);
+    if (!body) output_error(out, "%s", err_text(ERR_NOMEM));
     buffer_release(&text);
     return body;
 }
@@ -203,37 +194,27 @@ static json_t *body_of(const struct options *o, const char *member, struct bytes
 static bool read_ttl(const struct options *o, const struct output *out, const char *word, struct ttl_option *ret_ttl)
 {
     const char *text = o->ttl ? o->ttl : word;
-    char shown[72];
     *ret_ttl = (struct ttl_option){ .is_given = text != NULL };
     if (!text) return true;
-    text_show(bytes_of_text(text), shown, sizeof shown);
     if (o->ttl && word)
         output_error(out, "give either --ttl or the TTL argument, not both");
     else if (o->ttl && bytes_to_int64(bytes_of_text(text), &ret_ttl->ms) == ERR_OK)
-        output_error(out, "--ttl: \"%s\" needs a unit, as in 60s or 500ms", shown);
+        output_error(out, "--ttl: \"%s\" needs a unit, as in 60s or 500ms", text_brief(text).text);
     else if (spelling_duration(bytes_of_text(text), &ret_ttl->ms) != ERR_OK)
-        output_error(out, "%s: \"%s\" is invalid; allowed: a duration such as 500ms, 60s or 7d",
-                     o->ttl ? "--ttl" : "TTL", shown);
+        return output_refuse(out, o->ttl ? "--ttl" : "TTL", text, "a duration such as 500ms, 60s or 7d");
     else
         return true;
     return false;
 }
 
-/* Sends a write to the counter named by the first word and shows its new value. A NULL body means out of memory. */
-static int change_one(const struct options *o, struct output *out, const struct question *change, const char *rest)
+/* Sends a write, and shows the new value. */
+static int change_one(const struct options *o, struct output *out, struct question q)
 {
-    struct buffer path = { 0 };
-    struct question q = *change;
     bool not_integer = false;
-    q.db = o->db;
-    q.key = key_of(o, o->words[0]);
-    q.type_hint = o->types ? NULL : TYPES_HINT;
     q.not_integer = o->types || strcmp(q.method, "PUT") == 0 ? NULL : &not_integer; /* PUT replaces any value */
-    q.path = q.body ? counter_path(o, o->words[0], rest, &path) : NULL;
     json_t *counter = ask(o, out, &q);
     const int status = counter ? show_value(o, out, NULL, counter) : EXIT_FAILED;
     json_decref(counter);
-    buffer_release(&path);
     return not_integer ? NOT_INTEGER : status;
 }
 
@@ -250,14 +231,6 @@ static int show_result(const struct options *o, struct output *out, json_t *resp
     return show_value(o, out, NULL, result);
 }
 
-static int incr_without_id(const struct options *o, struct output *out, const json_t *body)
-{
-    const struct question q = { .method = "POST",
-                                .body = body,
-                                .indeterminate_hint = "the increment may or may not have been applied" };
-    return change_one(o, out, &q, "/increment");
-}
-
 /* An integer goes in a batch of one: 0.2.0 refuses its "id", but would ignore an Idempotency-Key header and count each
  * retry. NULL sets *ret_error. */
 static json_t *with_id(const struct options *o, json_t *plain, const char *id, json_error_t *ret_error)
@@ -272,11 +245,14 @@ static json_t *with_id(const struct options *o, json_t *plain, const char *id, j
 }
 
 /* A generated id is dropped only if the first attempt is refused, since nothing can have been applied then. */
-static int incr_with_id(const struct options *o, struct output *out, json_t *plain, const char *id, const char *path)
+static int incr_with_id(const struct options *o, struct output *out, struct question request, json_t *plain)
 {
+    char generated[33];
+    snprintf(generated, sizeof generated, "%016" PRIx64 "%016" PRIx64, entropy_u64(), entropy_u64());
+    const char *id = o->id ? o->id : generated;
     json_error_t error;
     json_t *body = with_id(o, plain, id, &error);
-    if (!body && !o->id) return incr_without_id(o, out, plain);
+    if (!body && !o->id) return change_one(o, out, request);
     if (!body) {
         output_error(out, "--id: cannot encode the name and the id: %s", error.text);
         return EXIT_FAILED;
@@ -285,14 +261,14 @@ static int incr_with_id(const struct options *o, struct output *out, json_t *pla
     text_show(bytes_of_text(id), id_shown, sizeof id_shown);
     bool refused = false;
     struct options asked = *o;
-    struct question q = { .node = &asked.node,
-                          .method = "POST",
-                          .path = path,
-                          .key = o->words[0],
-                          .body = body,
-                          .db = o->db,
-                          .refused = o->id ? NULL : &refused,
-                          .indeterminate_hint = "the increment may or may not have been applied" };
+    struct question q = request;
+    if (!o->types) {
+        q.path = "/v1/increments";
+        q.name = q.suffix = q.type_hint = NULL;
+    }
+    q.node = &asked.node;
+    q.body = body;
+    q.refused = o->id ? NULL : &refused;
     json_t *response = ask(o, out, &q);
     const bool is_retry = !response;
     q.refused = NULL;
@@ -303,30 +279,25 @@ static int incr_with_id(const struct options *o, struct output *out, json_t *pla
         response = ask(o, out, &q);
     }
     json_decref(body);
-    if (!response) return refused ? incr_without_id(o, out, plain) : EXIT_FAILED;
+    if (!response) return refused ? change_one(o, out, request) : EXIT_FAILED;
     const int status = show_result(&asked, out, response, is_retry);
     json_decref(response);
     return status;
 }
 
-static int incr(const struct options *o, struct output *out, json_t *body)
-{
-    /* The first id rules out a downgrade, so none is generated unless there is another node to try. */
-    if (!o->id && (o->nodes_count == 1 || o->hash)) return incr_without_id(o, out, body);
-    char id[33];
-    snprintf(id, sizeof id, "%016" PRIx64 "%016" PRIx64, entropy_u64(), entropy_u64());
-    struct buffer path = { 0 };
-    const char *target = o->types ? counter_path(o, o->words[0], "/increment", &path) : "/v1/increments";
-    const int status = incr_with_id(o, out, body, o->id ? o->id : id, target);
-    buffer_release(&path);
-    return status;
-}
-
 static int incr_by(const struct options *o, struct output *out, struct bytes delta, struct ttl_option ttl)
 {
-    json_t *body = body_of(o, "delta", delta, ttl);
-    if (!body) output_error(out, "%s", err_text(ERR_NOMEM));
-    const int status = body ? incr(o, out, body) : EXIT_FAILED;
+    json_t *body = body_of(o, out, "delta", delta, ttl);
+    if (!body) return EXIT_FAILED;
+    struct buffer path = { 0 };
+    struct question q = question_about(o, o->words[0], "/increment", &path);
+    q.method = "POST";
+    q.body = body;
+    q.indeterminate_hint = "the increment may or may not have been applied";
+    /* The first id rules out a downgrade, so none is generated unless there is another node to try. */
+    const bool has_id = o->id || (o->nodes_count > 1 && !o->hash);
+    const int status = has_id ? incr_with_id(o, out, q, body) : change_one(o, out, q);
+    buffer_release(&path);
     json_decref(body);
     return status;
 }
@@ -339,10 +310,7 @@ int subcommand_incr(const struct options *given, struct output *out)
     struct ttl_option ttl;
     if (!name_is_valid(out, o.words[0]) || !read_ttl(&o, out, NULL, &ttl)) return EXIT_USAGE;
     if (!read_amount(&o, out, o.words_count > 1 ? o.words[1] : "1", "", &room, &delta)) return EXIT_USAGE;
-    if (o.id && o.hash) {
-        output_error(out, "--id cannot be combined with --hash");
-        return EXIT_USAGE;
-    }
+    if (o.id && o.hash) return output_usage_error(out, "--id cannot be combined with --hash");
     if (o.id && !id_is_valid(bytes_of_text(o.id))) {
         output_error(out, "--id is %zu bytes long; allowed: 1 to %d", strlen(o.id), ID_BYTES_MAX);
         return EXIT_FAILED;
@@ -361,11 +329,15 @@ int subcommand_set(const struct options *given, struct output *out)
     if (!name_is_valid(out, o.words[0])) return EXIT_USAGE;
     if (!read_amount(&o, out, o.words[1], "; for text, pass --types string", &room, &value)) return EXIT_USAGE;
     if (!read_ttl(&o, out, o.words[2], &ttl)) return EXIT_USAGE;
-    json_t *body = body_of(&o, "value", value, ttl);
-    const struct question q = { .method = "PUT",
-                                .body = body,
-                                .indeterminate_hint = "the value may or may not have been set" };
-    const int status = change_one(&o, out, &q, "");
+    json_t *body = body_of(&o, out, "value", value, ttl);
+    if (!body) return EXIT_FAILED;
+    struct buffer path = { 0 };
+    struct question q = question_about(&o, o.words[0], "", &path);
+    q.method = "PUT";
+    q.body = body;
+    q.indeterminate_hint = "the value may or may not have been set";
+    const int status = change_one(&o, out, q);
+    buffer_release(&path);
     json_decref(body);
     return status;
 }
@@ -375,13 +347,8 @@ static bool can_delete(const struct options *o, const struct output *out, const 
 {
     struct buffer path = { 0 };
     bool passes = false;
-    const struct question q = { .db = o->db,
-                                .key = name,
-                                .path =
-                                    counter_path(o, name, strcmp(noun_of(o), "counter") == 0 ? "" : "?limit=1", &path),
-                                .type_hint = o->types ? NULL : TYPES_HINT,
-                                .missing = &passes,
-                                .not_integer = &passes };
+    struct question q = question_about(o, name, strcmp(noun_of(o), "counter") == 0 ? "" : "?limit=1", &path);
+    q.missing = q.not_integer = &passes;
     json_t *key = ask(o, out, &q);
     passes |= key != NULL;
     char shown[NAME_SHOWN_BYTES];
@@ -395,10 +362,7 @@ static bool can_delete(const struct options *o, const struct output *out, const 
 int subcommand_del(const struct options *o, struct output *out)
 {
     int status = EXIT_OK;
-    if (o->types && o->types != DATA_TYPES_ALL) {
-        output_error(out, "--types: del takes only all");
-        return EXIT_USAGE;
-    }
+    if (o->types && o->types != DATA_TYPES_ALL) return output_usage_error(out, "--types: del takes only all");
     for (int i = 0; i < o->words_count; i++) {
         if (!name_is_valid(out, o->words[i])) return EXIT_USAGE;
     }
@@ -408,13 +372,10 @@ int subcommand_del(const struct options *o, struct output *out)
     for (int i = 0; i < o->words_count; i++) {
         struct buffer path = { 0 };
         bool missing = false;
-        const struct question q = { .method = "DELETE",
-                                    .db = o->db,
-                                    .key = key_of(o, o->words[i]),
-                                    .path = counter_path(o, o->words[i], "", &path),
-                                    .type_hint = o->types ? NULL : TYPES_HINT,
-                                    .missing = &missing,
-                                    .indeterminate_hint = "the deletion may or may not have been applied" };
+        struct question q = question_about(o, o->words[i], "", &path);
+        q.method = "DELETE";
+        q.missing = &missing;
+        q.indeterminate_hint = "the deletion may or may not have been applied";
         if (!ask_done(o, out, &q)) status = EXIT_FAILED;
         if (missing) show_missing(o, out, o->words[i]);
         buffer_release(&path);

@@ -198,18 +198,11 @@ static bool has_blank(const char *word)
 int subcommand_create_token(const struct options *o, struct output *out)
 {
     struct request r = { o->words[0], o->words[1], o->words[2], o->words_count > 3 ? o->words[3] : NULL, "" };
-    if (!r.role && !o->replace) {
-        output_error(out, "missing argument ROLE; allowed: reader, writer, admin");
-        return EXIT_USAGE;
-    }
-    if (r.name[0] == '\0' || r.name[strspn(r.name, NAME_CHARACTERS)] != '\0') {
-        output_error(out, "NAME must consist of letters, digits, dashes, dots and underscores");
-        return EXIT_USAGE;
-    }
-    if (has_blank(r.role) || has_blank(r.prefixes)) {
-        output_error(out, "ROLE and PREFIXES cannot contain blanks; separate prefixes with commas");
-        return EXIT_USAGE;
-    }
+    if (!r.role && !o->replace) return output_usage_error(out, "missing argument ROLE; allowed: reader, writer, admin");
+    if (r.name[0] == '\0' || r.name[strspn(r.name, NAME_CHARACTERS)] != '\0')
+        return output_usage_error(out, "NAME must consist of letters, digits, dashes, dots and underscores");
+    if (has_blank(r.role) || has_blank(r.prefixes))
+        return output_usage_error(out, "ROLE and PREFIXES cannot contain blanks; separate prefixes with commas");
     const struct id128 secret = entropy_id(), salt = entropy_id();
     char password[2 * sizeof secret.bytes + 1];
     id128_hex(&secret, password);

@@ -52,31 +52,18 @@ static json_t *ask_page(const struct list *l, bool *ret_missing)
     return page;
 }
 
-static bool put_counter(struct list *l, struct sheet *sheet, const json_t *counter)
-{
-    struct counter_shown shown;
-    if (!(l->lists_hashes ? hash_read : counter_read)(counter, &shown)) return false;
-    if (!selector_matches(&l->selector, shown.name)) return true;
-    l->count++;
-    if (l->options->json) {
-        output_json(l->out, counter);
-        return true;
-    }
-    sheet_cell(sheet, shown.name, COLOUR_NONE);
-    sheet_printf(sheet, COLOUR_NONE, "%" PRId64, shown.value);
-    return true;
-}
-
-static bool put_key(struct list *l, struct sheet *sheet, const json_t *object)
+static bool put_key(struct list *l, const json_t *object)
 {
     struct key_shown key = { 0 };
-    const bool is_valid = key_shown_read(object, &key);
+    const bool is_valid = l->options->types
+                              ? key_shown_read(object, &key)
+                              : key_shown_read_integer(object, l->lists_hashes ? "length" : "value", &key);
     if (is_valid && selector_matches(&l->selector, key.name)) {
         l->count++;
         if (l->options->json)
             output_json(l->out, object);
         else
-            key_shown_add(&key, sheet);
+            key_shown_add(&key, &l->sheet);
     }
     key_shown_release(&key);
     return is_valid;
@@ -105,7 +92,7 @@ static bool put_page(struct list *l, const json_t *page)
     const size_t columns = o->types && !o->hash ? 3 : ask_text_is(page, "type", "set") ? 1 : 2;
     if (l->count == 0) sheet_init(&l->sheet, l->lists_hashes ? hash_titles : titles, columns);
     for (size_t i = 0; i < json_array_size(counters); i++) {
-        if (!(o->types ? put_key : put_counter)(l, &l->sheet, json_array_get(counters, i))) return false;
+        if (!put_key(l, json_array_get(counters, i))) return false;
     }
     return true;
 }
@@ -132,9 +119,11 @@ static void show_progress(const struct list *l)
 static bool has_selected_hash(const struct list *l, const json_t *page)
 {
     const json_t *hashes = json_object_get(page, "hashes");
-    struct counter_shown shown;
+    uint8_t room[NAME_BYTES_MAX];
+    struct bytes name;
     for (size_t i = 0; i < json_array_size(hashes); i++) {
-        if (hash_read(json_array_get(hashes, i), &shown) && selector_matches(&l->selector, shown.name)) return true;
+        if (ask_bytes(json_array_get(hashes, i), "name", room, &name) && selector_matches(&l->selector, name))
+            return true;
     }
     return false;
 }
@@ -189,10 +178,9 @@ int subcommand_list(const struct options *o, struct output *out)
     l.selector = selection_at(o, 0);
     if (l.selector.literal_kind == LITERAL_NAME) l.selector.literal_kind = LITERAL_PREFIX;
     const size_t prefix_len = selector_prefix(&l.selector).len;
-    if (prefix_len > NAME_BYTES_MAX) {
-        output_error(out, "the prefix is %zu bytes long; allowed: up to %u", prefix_len, (unsigned)NAME_BYTES_MAX);
-        return EXIT_USAGE;
-    }
+    if (prefix_len > NAME_BYTES_MAX)
+        return output_usage_error(out, "the prefix is %zu bytes long; allowed: up to %u", prefix_len,
+                                  (unsigned)NAME_BYTES_MAX);
     int status = o->hash ? put_pages(o, out, &l) : fan_out(o, out, FAN_OUT_ALL, put_pages, &l);
     if (!print_rows(&l, true)) status = EXIT_FAILED;
     sheet_release(&l.sheet);

@@ -142,12 +142,8 @@ static void send_batch(struct client *c)
     struct load *l = c->load;
     const struct load_options *o = l->options;
     buffer_clear(&c->request);
-    if (!o->deletes && clock_us() - l->began_us >= (uint64_t)o->seconds * 1000000) {
-        if (--l->working == 0) end(l);
-        return;
-    }
-    c->waiting = 0;
-    for (; c->waiting < o->pipeline && (!o->deletes || l->next < o->counters); c->waiting++)
+    const bool is_over = !o->deletes && clock_us() - l->began_us >= (uint64_t)o->seconds * 1000000;
+    for (c->waiting = 0; c->waiting < o->pipeline && (o->deletes ? l->next < o->counters : !is_over); c->waiting++)
         put_command(l, &c->request, o->deletes ? l->next++ : random_below(&l->random, o->counters));
     if (c->request.failed) {
         l->err = ERR_NOMEM;
@@ -167,15 +163,6 @@ static void advance(struct client *c)
 
 /* Replies */
 
-static void note_refusal(struct load *l, struct bytes text)
-{
-    struct load_result *r = l->result;
-    if (r->refused++ > 0) return;
-    const size_t len = text.len < sizeof r->refusal ? text.len : sizeof r->refusal - 1;
-    memcpy(r->refusal, text.ptr, len);
-    r->refusal[len] = '\0';
-}
-
 static void take_reply(void *context, bool is_refusal, struct bytes text)
 {
     struct client *c = context;
@@ -188,10 +175,10 @@ static void take_reply(void *context, bool is_refusal, struct bytes text)
         if (is_refusal) fail(c->load, "cannot log in to", reason);
         return;
     }
-    if (is_refusal)
-        note_refusal(c->load, text);
-    else
+    if (!is_refusal)
         r->counted++;
+    else if (r->refused++ == 0)
+        snprintf(r->refusal, sizeof r->refusal, "%.*s", (int)text.len, (const char *)text.ptr);
     histogram_add(&r->latency, us);
     if (us > r->worst_us) r->worst_us = us;
     if (c->waiting > 0) c->waiting--;

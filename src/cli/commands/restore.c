@@ -53,15 +53,13 @@ static size_t restored_count(const struct restore_state *r)
 /* Always false. */
 static bool fail(const struct restore_state *r, const char *reason)
 {
-    output_error(r->out, "%s: %s", r->archive, reason);
-    return false;
+    return output_file_error(r->out, r->archive, reason);
 }
 
 static bool fail_disk(const struct restore_state *r, enum err err)
 {
     const int number = files_last_error(r->files);
-    output_error(r->out, "%s: %s", r->directory, err == ERR_IO && number != 0 ? strerror(number) : err_text(err));
-    return false;
+    return output_file_error(r->out, r->directory, err == ERR_IO && number != 0 ? strerror(number) : err_text(err));
 }
 
 /* Reading */
@@ -257,19 +255,11 @@ static void undo_directory(const char *path, bool existed, bool was_locked)
 
 static void put_outcome(const struct restore_state *r, struct output *out, const struct contents *contents)
 {
-    output_shown(out, bytes_of_text(r->directory));
-    buffer_printf(&out->text, ": %" PRIu64 " counter%s; start the node with: quipu serve --data-dir ",
-                  contents->counters, output_plural(contents->counters));
-    output_shown(out, bytes_of_text(r->directory));
-    if (contents->cluster[0] && strcmp(contents->cluster, "quipu") != 0) {
-        buffer_text(&out->text, " --cluster ");
-        output_shown(out, bytes_of_text(contents->cluster));
-    }
-    if (contents->slots[0]) {
-        buffer_text(&out->text, " --shards-file FILE\nin that file, the node must be on the line of slots ");
-        output_shown(out, bytes_of_text(contents->slots));
-    }
-    buffer_text(&out->text, "\n");
+    const bool is_named = contents->cluster[0] && strcmp(contents->cluster, "quipu") != 0;
+    output_line(out, "%s: %" PRIu64 " counter%s; start the node with: quipu serve --data-dir %s%s%s%s", r->directory,
+                contents->counters, output_plural(contents->counters), r->directory, is_named ? " --cluster " : "",
+                is_named ? contents->cluster : "", contents->slots[0] ? " --shards-file FILE" : "");
+    if (contents->slots[0]) output_line(out, "in that file, the node must be on the line of slots %s", contents->slots);
     contents_put_corrupt_ranges(out, &contents->journal);
 }
 
@@ -279,7 +269,7 @@ static int report_outcome(const struct restore_state *r, struct output *out, con
     const bool is_intact = contents->journal.corrupt_count == 0 && contents->journal.torn_bytes == 0;
     const char *warning = contents->counters > 0 ? UNDRAINED_WARNING : NULL;
     if (out->json)
-        contents_put_json(out, contents, warning);
+        output_json_new(out, contents_json(out, contents, warning));
     else
         put_outcome(r, out, contents);
     if (warning && !out->json) buffer_printf(&out->text, "warning: %s\n", warning);
@@ -307,7 +297,7 @@ static int restore(struct restore_state *r, struct output *out)
     if (is_done && err == ERR_OK && !contents.cluster[0]) err = ERR_NOT_FOUND; /* no record names the cluster */
     if (is_done && err == ERR_OK) err = finish_marker(r, &contents);
     if (is_done) interruptions_raise(); /* the restore is complete */
-    if (err != ERR_OK) (void)contents_report_error(out, r->archive, r->files, &contents, err);
+    if (err != ERR_OK) contents_report_error(out, r->archive, r->files, &contents, err);
     if (is_done && err == ERR_OK) return report_outcome(r, out, &contents);
     remove_files(r);
     return -1;

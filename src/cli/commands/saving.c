@@ -99,25 +99,14 @@ void interruptions_raise(void)
     if (interruption != 0) (void)raise(interruption);
 }
 
-static bool fail(const struct output *out, const char *name)
-{
-    output_error(out, "%s: %s", name, strerror(errno));
-    return false;
-}
-
 /* Resolves symbolic links, so that the target is replaced and not the link. False after a message. */
 static bool find_name(const struct output *out, const char *name, char ret_name[PATH_MAX])
 {
     struct stat about;
     if (realpath(name, ret_name)) return true;
-    if (errno == ENOENT && lstat(name, &about) == 0) {
-        output_error(out, "%s: dangling symbolic link", name);
-        return false;
-    }
+    if (errno == ENOENT && lstat(name, &about) == 0) return output_file_error(out, name, "dangling symbolic link");
     const int len = snprintf(ret_name, PATH_MAX, "%s", name);
-    if (len >= 0 && len < PATH_MAX) return true;
-    errno = ENAMETOOLONG;
-    return fail(out, name);
+    return (len >= 0 && len < PATH_MAX) || output_file_error(out, name, strerror(ENAMETOOLONG));
 }
 
 bool saved_file_open(const struct output *out, const char *name, struct saved_file *ret_file)
@@ -126,16 +115,11 @@ bool saved_file_open(const struct output *out, const char *name, struct saved_fi
     *ret_file = (struct saved_file){ .fd = -1 };
     if (!find_name(out, name, ret_file->name)) return false;
     const int len = snprintf(ret_file->temporary_name, sizeof ret_file->temporary_name, "%s.XXXXXX", ret_file->name);
-    if (len < 0 || (size_t)len >= sizeof ret_file->temporary_name) {
-        errno = ENAMETOOLONG;
-        return fail(out, name);
-    }
-    if (stat(name, &about) == 0 && !S_ISREG(about.st_mode)) {
-        output_error(out, "%s: not a regular file", name);
-        return false;
-    }
+    if (len < 0 || (size_t)len >= sizeof ret_file->temporary_name)
+        return output_file_error(out, name, strerror(ENAMETOOLONG));
+    if (stat(name, &about) == 0 && !S_ISREG(about.st_mode)) return output_file_error(out, name, "not a regular file");
     ret_file->fd = mkostemp(ret_file->temporary_name, O_CLOEXEC); /* mode 0600 */
-    if (ret_file->fd < 0) return fail(out, name);
+    if (ret_file->fd < 0) return output_file_error(out, name, strerror(errno));
     remove_on_interruption(ret_file->temporary_name);
     return true;
 }
@@ -157,13 +141,13 @@ bool saved_file_keep(const struct output *out, struct saved_file *file)
 {
     const bool is_kept = fsync(file->fd) == 0 && rename(file->temporary_name, file->name) == 0;
     if (!is_kept) {
-        (void)fail(out, file->name);
+        (void)output_file_error(out, file->name, strerror(errno));
         saved_file_drop(file);
         return false;
     }
     remove_on_interruption(NULL);
     (void)close(file->fd);
-    return sync_folder_of(file->name) == 0 || fail(out, file->name);
+    return sync_folder_of(file->name) == 0 || output_file_error(out, file->name, strerror(errno));
 }
 
 void saved_file_drop(struct saved_file *file)

@@ -360,13 +360,12 @@ static int show_status(const struct options *o, struct output *out, const json_t
     const char *replica = ask_text(cluster, "replica");
     const json_t *members = json_object_get(cluster, "members"), *member = NULL;
     if (!self || !name || !replica || !json_is_array(members)) return ask_report_unexpected(out, &o->node);
-    buffer_text(&out->text, "node ");
-    output_shown(out, bytes_of_text(self));
-    buffer_text(&out->text, ", cluster ");
-    output_shown(out, bytes_of_text(name));
-    buffer_text(&out->text, out->table ? "\nreplica " : ", replica ");
-    output_shown(out, bytes_of_text(replica));
-    buffer_text(&out->text, "\n");
+    if (out->table) {
+        output_line(out, "node %s, cluster %s", self, name);
+        output_line(out, "replica %s", replica);
+    } else {
+        output_line(out, "node %s, cluster %s, replica %s", self, name, replica);
+    }
     bool shows_voters = false;
     for (size_t i = 0; out->table && i < json_array_size(members); i++)
         shows_voters |= voters_include(json_array_get(members, i));

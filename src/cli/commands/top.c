@@ -207,12 +207,8 @@ static void put_rows(const struct top *t)
         row_put(&row, &sheet);
         if (json_array_append_new(rows, row_json(&row)) != 0) t->out->text.failed = true;
     }
-    if (t->out->json) {
-        output_json(t->out, rows);
-        sheet_release(&sheet);
-    } else {
-        sheet_end(&sheet, t->out);
-    }
+    if (t->out->json) output_json(t->out, rows);
+    sheet_end(&sheet, t->out);
     json_decref(rows);
 }
 
@@ -227,8 +223,7 @@ static void put_missing_nodes(const struct top *t, bool is_screen)
     if (first && !is_screen) output_error(t->out, "%s", text);
     if (!is_screen) return;
     buffer_text(&t->out->text, "\x1b[H\x1b[JRequests and rejections on all nodes, in the last minute\n");
-    output_shown(t->out, bytes_of_text(text));
-    buffer_u8(&t->out->text, '\n');
+    output_line(t->out, "%s", text);
 }
 
 /* Takes over t->latest, the first response. A single report waits for a third if the second has keys that the first
@@ -257,10 +252,8 @@ int subcommand_top(const struct options *o, struct output *out)
 {
     const char *sort = o->sort ? o->sort : "requests";
     if (strcmp(sort, "change") == 0) return top_show_changes(o, out);
-    if (strcmp(sort, "requests") != 0 && strcmp(sort, "rejections") != 0) {
-        output_error(out, "--sort: \"%.40s\" is invalid; allowed: " TOP_SORTS, sort);
-        return EXIT_USAGE;
-    }
+    if (strcmp(sort, "requests") != 0 && strcmp(sort, "rejections") != 0)
+        return output_usage_error(out, "--sort: \"%.40s\" is invalid; allowed: " TOP_SORTS, sort);
     struct buffer path = { 0 };
     struct top t = { .options = o, .out = out, .sort = sort, .seconds = 1 };
     write_path(o, sort, &path);

@@ -2,6 +2,7 @@
 /* top --sort change: the fastest-changing counters, from the event stream of a node in each shard. */
 #include "cli/commands/top.h"
 
+#include "base/alloc.h"
 #include "cli/dispatch.h"
 #include "cli/events.h"
 #include "cli/fan_out.h"
@@ -17,7 +18,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-#define ROWS_MAX 100000u /* counters beyond this many are not tracked */
+#define ROWS_MAX 131072u /* counters beyond this many are not tracked */
 #define LINES_DEFAULT 24u
 #define HEADER_LINES 4u
 #define NAME_SHOWN_BYTES (4 * NAME_BYTES_MAX + 8)
@@ -51,13 +52,7 @@ struct change_stream {
 
 static struct row *row_add(struct top *t, const char *name)
 {
-    if (t->count == t->cap) {
-        const uint32_t cap = t->cap > 0 ? 2 * t->cap : 256;
-        struct row *rows = t->count < ROWS_MAX ? realloc(t->rows, cap * sizeof *rows) : NULL;
-        if (!rows) return NULL;
-        t->rows = rows;
-        t->cap = cap;
-    }
+    if (t->count == ROWS_MAX || mem_reserve(&t->rows, &t->cap, t->count + 1, sizeof *t->rows) != ERR_OK) return NULL;
     struct row *row = &t->rows[t->count];
     *row = (struct row){ .name = strdup(name) };
     if (!row->name || json_object_set_new(t->row_indexes, name, json_integer(t->count)) != 0) {
@@ -72,16 +67,18 @@ static void take_counter(void *context, const json_t *counter)
 {
     struct change_stream *stream = context;
     struct top *t = stream->top;
-    struct counter_shown shown;
+    uint8_t room[NAME_BYTES_MAX];
+    struct bytes raw_name = { 0 };
+    int64_t value = 0;
     char name[NAME_SHOWN_BYTES];
-    stream->is_malformed |= !counter_read(counter, &shown);
+    stream->is_malformed |= !ask_integer(counter, "value", &value) || !ask_bytes(counter, "name", room, &raw_name);
     if (stream->is_malformed) return;
-    text_show(shown.name, name, sizeof name);
+    text_show(raw_name, name, sizeof name);
     const json_t *row_index = json_object_get(t->row_indexes, name);
     struct row *row = row_index ? &t->rows[json_integer_value(row_index)] : row_add(t, name);
     if (!row) return;
-    if (!row_index) row->before = shown.value; /* its earlier value is unknown */
-    row->value = shown.value;
+    if (!row_index) row->before = value; /* its earlier value is unknown */
+    row->value = value;
 }
 
 /* Display */
@@ -132,22 +129,10 @@ static void put_heading(struct top *t)
                                      : "");
 }
 
-static void put_json(struct top *t, uint32_t lines, double seconds)
-{
-    json_t *rows = json_array();
-    for (uint32_t i = 0; i < lines; i++) {
-        const struct row *row = &t->rows[i];
-        const json_int_t speed = top_saturate(change_of(row) / seconds);
-        json_t *one =
-            json_pack("{s:s,s:I,s:I}", "name", row->name, "value", (json_int_t)row->value, "per_second", speed);
-        if (json_array_append_new(rows, one) != 0) t->out->text.failed = true;
-    }
-    output_json_new(t->out, rows);
-}
-
 static void put_rows(struct top *t, uint32_t lines, double seconds)
 {
     static const char *const titles[] = { "NAME", "VALUE", "PER SECOND" };
+    json_t *rows = json_array();
     struct sheet sheet;
     sheet_init(&sheet, titles, sizeof titles / sizeof *titles);
     for (uint32_t i = 0; i < lines; i++) {
@@ -155,8 +140,13 @@ static void put_rows(struct top *t, uint32_t lines, double seconds)
         sheet_printf(&sheet, COLOUR_NONE, "%s", row->name);
         sheet_printf(&sheet, COLOUR_STRONG, "%" PRId64, row->value);
         sheet_printf(&sheet, COLOUR_NONE, "%+.0f", change_of(row) / seconds);
+        json_t *item = json_pack("{s:s,s:I,s:I}", "name", row->name, "value", (json_int_t)row->value, "per_second",
+                                 (json_int_t)top_saturate(change_of(row) / seconds));
+        if (json_array_append_new(rows, item) != 0) t->out->text.failed = true;
     }
+    if (t->out->json) output_json(t->out, rows);
     sheet_end(&sheet, t->out);
+    json_decref(rows);
 }
 
 /* Sorts the rows and updates their indexes. */
@@ -179,10 +169,7 @@ static void show(struct top *t)
     t->shown_ms = now_ms;
     sort_rows(t);
     if (is_screen) put_heading(t);
-    if (t->has_baseline && t->o->json)
-        put_json(t, lines, seconds);
-    else if (t->has_baseline || is_screen)
-        put_rows(t, lines, seconds);
+    if (t->has_baseline || is_screen) put_rows(t, lines, seconds);
     t->is_over |= !output_flush(t->out) || (t->has_baseline && !is_screen);
     t->has_baseline = true;
     for (uint32_t i = 0; i < t->count; i++) t->rows[i].before = t->rows[i].value;
@@ -243,6 +230,6 @@ int top_show_changes(const struct options *o, struct output *out)
     if (t.skipped_other) output_error(out, SKIPPED_OTHER_TEXT);
     json_decref(t.row_indexes);
     for (uint32_t i = 0; i < t.count; i++) free(t.rows[i].name);
-    free(t.rows);
+    mem_free(t.rows);
     return status;
 }

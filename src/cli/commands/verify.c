@@ -16,7 +16,6 @@
 #define MEMBERS_COUNT_MAX 1024
 #define PROGRESS_AFTER_MS 1000
 #define PROGRESS_BYTES 160
-#define NODE_SHOWN_BYTES 72
 
 struct verify {
     const struct options *o;
@@ -59,10 +58,9 @@ static void record_digest(struct verify *v, const char *node, const char *digest
 static bool show_waiting(void *context, uint32_t waited_s)
 {
     const struct verify *v = context;
-    char node[NODE_SHOWN_BYTES], text[PROGRESS_BYTES];
-    text_show(bytes_of_text(v->node), node, sizeof node);
+    char text[PROGRESS_BYTES];
     snprintf(text, sizeof text, "queried %zu of %zu members; waiting for %s (%" PRIu32 " s)", v->members_done,
-             v->members_count, node, waited_s);
+             v->members_count, text_brief(v->node).text, waited_s);
     output_progress(text);
     return true;
 }
@@ -128,14 +126,11 @@ static int show_verdict(struct verify *v)
     bool equal = v->asked > 0 && v->answered == v->asked && v->different == 0;
     if (v->answered > 0 && v->answered < v->asked)
         output_error(v->out, "verify must reach every member at its own address; a load balancer is not enough");
-    if (v->o->json) {
-        sheet_release(&v->sheet);
-        output_json_new(v->out, json_pack("{s:b,s:O}", "equal", equal, "members", v->members));
-        return equal ? EXIT_OK : EXIT_FAILED;
-    }
     sheet_end(&v->sheet, v->out);
     struct buffer *text = &v->out->text;
-    if (equal && v->asked == 1)
+    if (v->o->json)
+        output_json_new(v->out, json_pack("{s:b,s:O}", "equal", equal, "members", v->members));
+    else if (equal && v->asked == 1)
         buffer_text(text, "equal: the node is the only member\n");
     else if (equal)
         buffer_printf(text, "equal: %" PRIu32 " members show the same\n", v->asked);

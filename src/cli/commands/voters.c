@@ -3,11 +3,11 @@
 
 #include "cli/ask.h"
 #include "cluster/link.h"
+#include "config/help_text.h"
+#include "os/text.h"
 
 #include <inttypes.h>
 #include <string.h>
-
-#define INDENTED_COLUMNS_MAX 78u
 
 struct voters {
     bool is_chosen, is_used;
@@ -58,18 +58,6 @@ static const json_t *find_member(const json_t *cluster, const char *name)
     return count == 1 ? found : NULL;
 }
 
-/* On lines of its own, wrapped at spaces. */
-static void show_indented(struct output *out, const char *text)
-{
-    while (*text) {
-        size_t len = strnlen(text, INDENTED_COLUMNS_MAX);
-        while (len > 1 && text[len] != '\0' && text[len] != ' ') len--;
-        buffer_text(&out->text, "\n  ");
-        output_shown(out, bytes_of(text, len));
-        text += len + (text[len] == ' ');
-    }
-}
-
 void voters_show(struct output *out, const json_t *cluster)
 {
     if (!json_object_get(cluster, "strict")) return;
@@ -88,7 +76,10 @@ void voters_show(struct output *out, const json_t *cluster)
             buffer_printf(&out->text, "%" PRIu32 " more may fail", v.spare);
     } else if (v.refusal) {
         buffer_text(&out->text, ": voters not chosen yet");
-        show_indented(out, v.refusal);
+        char shown[1024];
+        text_show(bytes_of_text(v.refusal), shown, sizeof shown);
+        help_text_wrap(&out->text, 2, bytes_of_text(shown));
+        return;
     } else if (v.count == 1) {
         buffer_text(&out->text, ": available; this node will be the only voter");
     } else {

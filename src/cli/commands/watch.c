@@ -7,7 +7,6 @@
 #include "cli/key_shown.h"
 #include "cli/nodes.h"
 
-#include <inttypes.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <unistd.h>
@@ -28,36 +27,21 @@ struct watch {
     bool is_malformed;
 };
 
-static void put_counter(void *context, const json_t *counter)
-{
-    struct watch *w = context;
-    struct counter_shown shown;
-    w->is_malformed |= !counter_read(counter, &shown);
-    if (w->is_malformed) return;
-    if (w->options->json) {
-        output_json(w->out, counter);
-        return;
-    }
-    output_shown(w->out, shown.name);
-    if (json_is_false(json_object_get(counter, "exists")))
-        buffer_text(&w->out->text, "\t-\n");
-    else
-        buffer_printf(&w->out->text, "\t%" PRId64 "\n", shown.value);
-}
-
 static void put_key(void *context, const json_t *object)
 {
     struct watch *w = context;
     struct key_shown key = { 0 };
-    w->is_malformed |= !key_shown_read(object, &key);
+    const bool has_types = w->options->types != 0;
+    w->is_malformed |= !(has_types ? key_shown_read(object, &key) : key_shown_read_integer(object, "value", &key));
+    if (json_is_false(json_object_get(object, "exists"))) key.value = bytes_of_text("-");
     if (!w->is_malformed && w->options->json) {
         output_json(w->out, object);
     } else if (!w->is_malformed) {
         output_shown(w->out, key.name);
         buffer_u8(&w->out->text, '\t');
         output_shown(w->out, key.value);
-        buffer_u8(&w->out->text, '\t');
-        output_shown(w->out, bytes_of_text(key.type ? key.type : "-"));
+        if (has_types) buffer_u8(&w->out->text, '\t');
+        if (has_types) output_shown(w->out, bytes_of_text(key.type ? key.type : "-"));
         buffer_u8(&w->out->text, '\n');
     }
     key_shown_release(&key);
@@ -106,8 +90,7 @@ static int follow(const struct options *o, struct output *out, void *context)
     struct watch w = { .all = context,
                        .options = o,
                        .out = out,
-                       .events = {
-                           .value = o->types ? put_key : put_counter, .resync = warn_of_missed, .selection = o } };
+                       .events = { .value = put_key, .resync = warn_of_missed, .selection = o } };
     struct buffer path = { 0 };
     w.events.context = &w;
     const char *target = events_path(o, &path);
