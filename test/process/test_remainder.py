@@ -119,6 +119,7 @@ def test_explain_and_drain_know_decimals_and_other_types(cluster):
     eventually(lambda: second.redis().get("usage") == b"3.5")
     second.redis().incrbyfloat("usage", -0.25)
     assert out("leave", node=second)
+    assert second.wait_end() == 0
     eventually(lambda: first.http.get("/v1/counters/usage/explain").json.get("remainder") == "-0.25", 10)
     text = out("explain", "usage", node=first)
     assert re.match(r"value +3.25\nTTL +none\nset to +1.5\nremainder +-0.25\n", text), text
