@@ -120,7 +120,8 @@ def test_help_and_version_work_whatever_else_is_said(cluster):
 
 def assert_refused(run, *hints):
     assert run.returncode == 1, run
-    assert len(run.stderr.splitlines()) == 1, run.stderr
+    slow_start = "loading the data directory"
+    assert len([line for line in run.stderr.splitlines() if slow_start not in line]) == 1, run.stderr
     for hint in hints:
         assert hint in run.stderr, run.stderr
 
