@@ -3,7 +3,6 @@
 
 #include "base/alloc.h"
 
-#include <ctype.h>
 #include <pthread.h>
 #include <stdio.h>
 
@@ -14,8 +13,7 @@ static bool is_space(uint8_t byte)
     return byte == ' ' || byte == '\n' || byte == '\r' || byte == '\t';
 }
 
-/* The next byte that is not a space, without taking it; 0 at the end. */
-static uint8_t plain_peek(struct reader *r)
+uint8_t json_peek(struct reader *r)
 {
     while (r->ptr < r->end && is_space(*r->ptr)) r->ptr++;
     return r->ptr < r->end ? *r->ptr : 0;
@@ -23,14 +21,14 @@ static uint8_t plain_peek(struct reader *r)
 
 bool json_take(struct reader *r, uint8_t punctuation)
 {
-    if (plain_peek(r) != punctuation) return false;
+    if (json_peek(r) != punctuation) return false;
     r->ptr++;
     return true;
 }
 
 bool json_is_at_end(struct reader *r)
 {
-    return plain_peek(r) == 0 && r->ptr == r->end;
+    return json_peek(r) == 0 && r->ptr == r->end;
 }
 
 /* Printable ASCII without escapes. */
@@ -57,7 +55,7 @@ static bool plain_integer(struct reader *r, int64_t *ret_integer)
 static bool plain_field(struct reader *r, struct json_field *field)
 {
     if (!plain_text(r, &field->key) || !json_take(r, ':')) return false;
-    uint8_t next = plain_peek(r);
+    uint8_t next = json_peek(r);
     field->kind = next == '"' ? JSON_KIND_TEXT : JSON_KIND_INTEGER;
     return next == '"' ? plain_text(r, &field->text) : plain_integer(r, &field->integer);
 }
@@ -75,7 +73,7 @@ bool json_read_plain(struct bytes body, struct json_object *ret_object)
     struct reader r = reader_of(body);
     ret_object->count = 0;
     if (!json_take(&r, '{')) return false;
-    bool more = plain_peek(&r) != '}';
+    bool more = json_peek(&r) != '}';
     while (more) {
         struct json_field field = { 0 };
         if (ret_object->count == JSON_FIELDS_MAX || !plain_field(&r, &field)) return false;
@@ -88,22 +86,26 @@ bool json_read_plain(struct bytes body, struct json_object *ret_object)
 
 /* jansson */
 
+/* After its opening quote. It does not check the string. */
+static void skip_string(struct reader *r)
+{
+    while (r->ptr < r->end && *r->ptr != '"') r->ptr += *r->ptr == '\\' && r->ptr + 1 < r->end ? 2 : 1;
+    if (r->ptr < r->end) r->ptr++;
+}
+
 /* jansson recurses for each level and allocates a few hundred bytes per object, so both are bounded first. Brackets in
  * strings are ignored. For malformed JSON the result does not matter, since it is rejected anyway. */
 static const char *tree_too_large(struct bytes body)
 {
     uint32_t depth = 0, items = 0;
-    bool in_text = false;
-    for (size_t i = 0; i < body.len; i++) {
-        uint8_t byte = body.ptr[i];
-        if (in_text && byte == '\\') {
-            i++;
-        } else if (byte == '"') {
-            in_text = !in_text;
-        } else if (!in_text && (byte == '[' || byte == '{')) {
+    for (struct reader r = reader_of(body); r.ptr < r.end;) {
+        const uint8_t byte = *r.ptr++;
+        if (byte == '"') {
+            skip_string(&r);
+        } else if (byte == '[' || byte == '{') {
             if (++depth > JSON_DEPTH_MAX) return "the body is nested too deeply";
             if (items++ > JSON_ITEMS_MAX) return "the body has more than 10,000 items";
-        } else if (!in_text && (byte == ']' || byte == '}') && depth > 0) {
+        } else if ((byte == ']' || byte == '}') && depth > 0) {
             depth--;
         }
     }
@@ -219,9 +221,9 @@ enum err json_read_object(json_t *value, struct json_object *ret_object)
 
 /* Exact numbers */
 
-static bool take_one_of(struct reader *r, const char *set)
+static bool take_byte(struct reader *r, uint8_t byte)
 {
-    const bool is_next = r->ptr < r->end && *r->ptr != '\0' && strchr(set, *r->ptr);
+    const bool is_next = r->ptr < r->end && *r->ptr == byte;
     r->ptr += is_next;
     return is_next;
 }
@@ -236,18 +238,12 @@ static bool take_digits(struct reader *r)
 /* Takes the longest prefix of a number (RFC 8259, 6), and returns whether that is a complete one. */
 static bool take_number(struct reader *r)
 {
-    (void)take_one_of(r, "-");
-    if (!take_one_of(r, "0") && !take_digits(r)) return false;
-    if (take_one_of(r, ".") && !take_digits(r)) return false;
-    if (!take_one_of(r, "eE")) return true;
-    (void)take_one_of(r, "+-");
+    (void)take_byte(r, '-');
+    if (!take_byte(r, '0') && !take_digits(r)) return false;
+    if (take_byte(r, '.') && !take_digits(r)) return false;
+    if (!take_byte(r, 'e') && !take_byte(r, 'E')) return true;
+    (void)(take_byte(r, '+') || take_byte(r, '-'));
     return take_digits(r);
-}
-
-/* After its opening quote. */
-static void take_string(struct reader *r)
-{
-    while (r->ptr < r->end && !take_one_of(r, "\"")) r->ptr += *r->ptr == '\\' && r->ptr + 1 < r->end ? 2 : 1;
 }
 
 void json_quote_reals(struct bytes json, struct buffer *out)
@@ -256,7 +252,7 @@ void json_quote_reals(struct bytes json, struct buffer *out)
     for (r = reader_of(json); r.ptr < r.end;) {
         const uint8_t *const start = r.ptr;
         const bool is_number = take_number(&r);
-        if (r.ptr == start && *r.ptr++ == '"') take_string(&r);
+        if (r.ptr == start && *r.ptr++ == '"') skip_string(&r);
         const struct bytes token = bytes_of(start, (size_t)(r.ptr - start));
         int64_t integer;
         const bool quotes = is_number && bytes_to_int64(token, &integer) != ERR_OK;
@@ -404,8 +400,8 @@ static int32_t peek_unit(const struct reader *r)
     int32_t unit = 0;
     if (reader_left(r) < 6 || r->ptr[0] != '\\' || r->ptr[1] != 'u') return -1;
     for (size_t i = 2; i < 6; i++) {
-        if (!isxdigit(r->ptr[i])) return -1;
-        unit = unit << 4 | (r->ptr[i] <= '9' ? r->ptr[i] - '0' : (r->ptr[i] | 0x20) - 'a' + 10);
+        if (hex_digit_value(r->ptr[i]) < 0) return -1;
+        unit = unit << 4 | hex_digit_value(r->ptr[i]);
     }
     return unit;
 }
@@ -439,14 +435,20 @@ static enum json_value take_text(struct reader *r, struct buffer *store, struct 
         while (r->ptr < r->end && *r->ptr >= ' ' && *r->ptr != '"' && *r->ptr != '\\') r->ptr++;
         buffer_bytes(store, bytes_of(start, (size_t)(r->ptr - start)));
     } while (r->ptr < r->end && *r->ptr == '\\' && take_escape(r, store));
-    if (!take_one_of(r, "\"")) return JSON_VALUE_MALFORMED;
+    if (!take_byte(r, '"')) return JSON_VALUE_MALFORMED;
     *ret_text = buffer_view(store);
     return utf8_is_valid(*ret_text) ? JSON_VALUE_TEXT : JSON_VALUE_NOT_UTF8;
 }
 
+enum json_value json_take_key(struct reader *r, struct buffer *store, struct bytes *ret_text)
+{
+    const enum json_value key = json_peek(r) == '"' ? take_text(r, store, ret_text) : JSON_VALUE_MALFORMED;
+    return key != JSON_VALUE_MALFORMED && json_take(r, ':') ? key : JSON_VALUE_MALFORMED;
+}
+
 static enum json_value take_value(struct reader *r, struct buffer *store, uint32_t depth, struct bytes *ret_text)
 {
-    const uint8_t first = plain_peek(r), *const start = r->ptr, last = first == '[' ? ']' : '}';
+    const uint8_t first = json_peek(r), *const start = r->ptr, last = first == '[' ? ']' : '}';
     if (first == '"') return take_text(r, store, ret_text);
     if (first == 'n') return take_word(r, "null") ? JSON_VALUE_NULL : JSON_VALUE_MALFORMED;
     if (first != '[' && first != '{') {
@@ -459,9 +461,7 @@ static enum json_value take_value(struct reader *r, struct buffer *store, uint32
     r->ptr++;
     if (json_take(r, last)) return JSON_VALUE_NESTED;
     do {
-        const bool has_key =
-            first == '[' ||
-            (plain_peek(r) == '"' && take_text(r, store, ret_text) != JSON_VALUE_MALFORMED && json_take(r, ':'));
+        const bool has_key = first == '[' || json_take_key(r, store, ret_text) != JSON_VALUE_MALFORMED;
         if (!has_key || depth == JSON_PARSER_MAX_DEPTH ||
             take_value(r, store, depth + 1, ret_text) == JSON_VALUE_MALFORMED)
             return JSON_VALUE_MALFORMED;

@@ -47,6 +47,7 @@ MUST_USE enum err json_read_object(json_t *value, struct json_object *ret_object
 void json_quote_reals(struct bytes json, struct buffer *out);
 
 /* For a parser that streams over arrays. These skip white space first, and consume no token if they fail. */
+uint8_t json_peek(struct reader *r); /* the next byte; 0 at the end */
 bool json_take(struct reader *r, uint8_t punctuation);
 bool json_is_at_end(struct reader *r);
 /* TEXT is a string, or a number or boolean as it is written. NOT_UTF8 includes half a surrogate pair. */
@@ -54,6 +55,8 @@ enum json_value { JSON_VALUE_TEXT, JSON_VALUE_NOT_UTF8, JSON_VALUE_NULL, JSON_VA
 /* Takes any value, or stops where it is malformed. For TEXT, *ret_text is a view into the input or, until the next
  * call, into `store`, which the caller must check for failure. */
 enum json_value json_take_value(struct reader *r, struct buffer *store, struct bytes *ret_text);
+/* The same for a member's name and the colon after it. */
+enum json_value json_take_key(struct reader *r, struct buffer *store, struct bytes *ret_text);
 
 void json_write_text(struct buffer *out, struct bytes utf8); /* quoted; invalid UTF-8 becomes U+FFFD */
 /* The same without quotes, for the characters that start in the first `len` bytes. Returns their length. */

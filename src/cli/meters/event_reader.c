@@ -2,7 +2,6 @@
 #include "cli/meters/event_reader.h"
 
 #include "cli/transfer/cell.h"
-#include "cli/transfer/jsonl.h"
 #include "node/meters.h"
 #include "os/text.h"
 
@@ -556,14 +555,9 @@ static bool read_event(struct input *in, struct row_cells cells)
     return (row.has_derived_id || check_id(r, meter, &row)) && r->consume(in->context, &row);
 }
 
-static bool read_object(struct input *in, struct bytes json)
+static bool read_object(struct input *in, struct row_cells row)
 {
     struct event_reader *r = event_reader_of(in);
-    struct row_cells row;
-    const enum err err = json_cells_read(&r->json, json, &row);
-    if (err == ERR_INVALID) return jsonl_refuse(in, json);
-    if (err != ERR_OK)
-        return input_fail(in, "%s", err == ERR_TOO_LONG ? "the object is nested too deeply" : err_text(err));
     uint64_t hash = (r->seed | 2) ^ is_skipped_object(in);
     for (size_t i = 0; i < row.count; i++)
         hash = row_table_hash(row.items[i].title, hash + 2 * (uint64_t)row.items[i].kind + row.items[i].is_nested);
@@ -572,12 +566,10 @@ static bool read_object(struct input *in, struct bytes json)
 }
 
 /* An object is an event if it has a name or a chosen column, or if the options supply all that it lacks. */
-static bool is_event(struct input *in, struct bytes json)
+static bool is_event(struct input *in, struct bytes json, struct row_cells row)
 {
     struct event_reader *r = event_reader_of(in);
     const struct column_options *o = &r->options;
-    struct row_cells row;
-    if (json_cells_read(&r->json, json, &row) != ERR_OK) return false;
     const struct column_layout layout = column_layout_find(o, row);
     for (enum column_role role = 0; role < ROLES; role++)
         if (layout.columns[role] != NO_COLUMN && (role == ROLE_NAME || o->titles[role].ptr)) return true;
@@ -622,7 +614,6 @@ void event_reader_release(struct event_reader *r)
 {
     row_table_release(&r->earlier);
     row_table_release(&r->names);
-    json_cells_release(&r->json);
     buffer_release(&r->name);
     buffer_release(&r->titles);
     buffer_release(&r->title_hashes);

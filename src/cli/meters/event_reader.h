@@ -16,7 +16,6 @@
 
 #include "cli/meters/event_columns.h"
 #include "cli/meters/event_time.h"
-#include "cli/meters/json_cells.h"
 #include "cli/transfer/row_table.h"
 
 #define EVENT_SOURCE_BYTES_MAX 128
@@ -52,7 +51,6 @@ struct event_reader {
     struct row_table names; /* and their lower-case forms and currencies, and labels that are no totals */
     double sum, subtotal;   /* of the rows so far, and of those since the last row of totals */
     uint32_t filled_roles;  /* a bit for each that had a value in an event */
-    struct json_cells json;
     struct buffer name;
 
     /* Of the header, or of the last JSON object. */

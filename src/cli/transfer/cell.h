@@ -5,6 +5,19 @@
 
 #include "base/bytes.h"
 
+/* A cell of a table, or a member of a JSON object. In a table, the title is the same as the text, since the row may be
+ * a header. */
+struct row_cell {
+    struct bytes title, text;
+    enum { CELL_TEXT, CELL_NUMBER, CELL_NULL, CELL_OTHER } kind; /* the last: JSON's booleans, objects and arrays */
+    bool is_nested;
+};
+
+struct row_cells {
+    const struct row_cell *items;
+    size_t count;
+};
+
 /* Also removes the no-break and other Unicode spaces that come with text copied from web pages. */
 struct bytes text_trim(struct bytes text);
 /* Whether the list, in which a space follows each word, has this word in any letter case. */

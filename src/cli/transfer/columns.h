@@ -3,6 +3,7 @@
 #ifndef QUIPU_CLI_TRANSFER_COLUMNS_H
 #define QUIPU_CLI_TRANSFER_COLUMNS_H
 
+#include "cli/transfer/json_cells.h"
 #include "cli/transfer/row.h"
 
 enum column {
@@ -50,18 +51,6 @@ enum input_warning {
 #define INPUT_SHOWN_BYTES 72
 #define INPUT_TYPES_HINT "for other values than integers, pass --types all"
 
-/* A cell of a row of events. In a table, the title is the same as the text, since the row may be a header. */
-struct row_cell {
-    struct bytes title, text;
-    enum { CELL_TEXT, CELL_NULL, CELL_OTHER } kind; /* the last: JSON's booleans, objects and arrays */
-    bool is_nested;
-};
-
-struct row_cells {
-    const struct row_cell *items;
-    size_t count;
-};
-
 struct input;
 /* For a file of events instead of keys. It needs a header, and an invalid row does not end it. */
 struct event_handlers {
@@ -70,10 +59,10 @@ struct event_handlers {
     bool (*refuse_header)(struct input *in, struct row_cells row); /* the likeliest row is none; always false */
     /* These two take the place of `consume`, and also get the rows that `skip` omits. */
     bool (*read_row)(struct input *in, struct row_cells row);
-    bool (*read_object)(struct input *in, struct bytes json);
-    bool (*refuse)(struct input *in);                      /* reports in->error; false stops */
-    bool (*is_event)(struct input *in, struct bytes json); /* or else the object may be a wrapper; see json_items.h */
-    void (*finish)(struct input *in);                      /* after the last row */
+    bool (*read_object)(struct input *in, struct row_cells object);
+    bool (*refuse)(struct input *in);                                               /* reports in->error; false stops */
+    bool (*is_event)(struct input *in, struct bytes json, struct row_cells object); /* or else it may be a wrapper */
+    void (*finish)(struct input *in);                                               /* after the last row */
 };
 
 /* The state that the parsers of all formats share. */
@@ -88,10 +77,11 @@ struct input {
     bool must_be_whole;      /* missing rows would erase usage */
     bool reads_all_types;    /* otherwise only counters and hashes of integers are valid */
 
-    bool is_list;        /* the format of `quipu list`: TSV without a header or quoting */
-    bool has_semicolons; /* so it is from a region where a point may group thousands */
-    bool has_quotes;     /* the current row of a table */
-    bool has_items;      /* see json_items.h */
+    bool is_list;           /* the format of `quipu list`: TSV without a header or quoting */
+    bool has_semicolons;    /* so it is from a region where a point may group thousands */
+    bool has_quotes;        /* the current row of a table */
+    bool has_items;         /* see json_items.h */
+    struct json_cells json; /* the current object; the row_reader releases it */
     uint64_t line;
     unsigned warned;
     uint64_t rows;

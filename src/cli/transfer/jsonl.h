@@ -12,7 +12,5 @@ bool jsonl_is_comment(struct bytes line);
 /* Whether the text is a JSON object that is meant as a row itself. */
 bool jsonl_is_row(struct input *in, struct bytes json);
 MUST_USE bool jsonl_read_line(struct input *in, struct bytes line);
-/* Says why the line is not a JSON object. Returns false. */
-bool jsonl_refuse(struct input *in, struct bytes line);
 
 #endif

@@ -10,6 +10,7 @@ cli_sources += files(
   'file_meters.c',
   'gunzip.c',
   'import_redis.c',
+  'json_cells.c',
   'json_items.c',
   'jsonl.c',
   'lagging_members.c',

@@ -172,6 +172,7 @@ static bool read_lines(struct row_reader *r, bool is_end)
 void row_reader_init(struct row_reader *r, struct input *in, const char *encoding)
 {
     *r = (struct row_reader){ .in = in, .encoding = encoding };
+    in->json.skips_nested = !in->events;
     delimited_init(&r->table, in);
 }
 
@@ -182,6 +183,7 @@ void row_reader_release(struct row_reader *r)
     buffer_release(&r->raw);
     buffer_release(&r->text);
     delimited_release(&r->table);
+    json_cells_release(&r->in->json);
     json_items_release(&r->items);
 }
 
