@@ -5,7 +5,7 @@
 #include "cli/nodes.h"
 #include "cli/shard_set.h"
 #include "cli/transfer/cluster_pipeline.h"
-#include "command/bucket_text.h"
+#include "cli/transfer/meter_commands.h"
 #include "os/clock.h"
 #include "resp/commands/counter.h"
 
@@ -24,35 +24,18 @@
 #define ID_RETENTION_MS_DEFAULT (35 * DAY_MS)
 #define ID_RETENTION_FIELD "quipu_meter_id_retention_ms:"
 
-struct text_span {
-    uint32_t at, len; /* in the batch's text */
-};
-
 struct queued_event {
-    uint64_t line;
-    int64_t at_ms;
-    struct text_span name, amount, id, refusal;
+    struct event_row row;
+    size_t refusal_at; /* in the batch's refusals, which may move until the row is concluded */
     enum event_outcome outcome;
-    bool is_repeat, has_derived_id;
     bool is_due; /* it is part of the next or the current attempt */
 };
-
-static struct text_span keep(struct event_batch *batch, struct bytes text)
-{
-    const struct text_span span = { (uint32_t)batch->text.len, (uint32_t)text.len };
-    buffer_bytes(&batch->text, text);
-    return span;
-}
-
-static struct bytes text_of(const struct event_batch *batch, struct text_span span)
-{
-    return bytes_of(batch->text.ptr + span.at, span.len);
-}
 
 static void refuse(struct event_batch *batch, struct queued_event *event, const char *reason)
 {
     event->outcome = EVENT_REFUSED;
-    event->refusal = keep(batch, bytes_of(reason, strlen(reason) + 1));
+    event->refusal_at = batch->refusals.len;
+    buffer_bytes(&batch->refusals, bytes_of(reason, strlen(reason) + 1));
 }
 
 /* Connecting */
@@ -60,10 +43,7 @@ static void refuse(struct event_batch *batch, struct queued_event *event, const 
 /* Leaves time to try other nodes. */
 static uint32_t reply_timeout_ms(const struct event_sender *s)
 {
-    const uint64_t ms = s->failure_timeout_ms / 4;
-    return ms < REPLY_TIMEOUT_MS_MIN   ? REPLY_TIMEOUT_MS_MIN
-           : ms < REPLY_TIMEOUT_MS_MAX ? (uint32_t)ms
-                                       : REPLY_TIMEOUT_MS_MAX;
+    return (uint32_t)greater(REPLY_TIMEOUT_MS_MIN, lesser(s->failure_timeout_ms / 4, REPLY_TIMEOUT_MS_MAX));
 }
 
 static void inspect_node(struct event_sender *s, size_t shard)
@@ -105,30 +85,21 @@ bool event_sender_reconnect(struct event_sender *s)
 
 /* One attempt at the batch in `sent` */
 
-static void queue_event(struct event_sender *s, const struct queued_event *event)
+static void queue_event(struct event_sender *s, const struct event_row *row)
 {
-    struct pipeline *p = &s->node;
-    if (s->report->is_dry_run) {
-        pipeline_key_command(p, "QUIPU.SETBUCKET", 4, text_of(&s->sent, event->name));
-        pipeline_bytes(p, bytes_of_text(bucket_text_of(bucket_at(RESOLUTION_DAY, (uint64_t)event->at_ms)).text));
-        pipeline_integer(p, 0);
-        pipeline_bytes(p, bytes_of_text("DRYRUN"));
-        return;
-    }
-    pipeline_key_command(p, "QUIPU.RECORD", 6, text_of(&s->sent, event->name));
-    pipeline_bytes(p, text_of(&s->sent, event->amount));
-    pipeline_bytes(p, bytes_of_text("AT"));
-    pipeline_integer(p, event->at_ms);
     /* A derived id includes the time. */
-    pipeline_bytes(p, bytes_of_text(event->has_derived_id || s->lacks_dated_ids ? "ID" : "DATEDID"));
-    pipeline_bytes(p, text_of(&s->sent, event->id));
+    const char *id_option = row->has_derived_id || s->lacks_dated_ids ? "ID" : "DATEDID";
+    if (s->report->is_dry_run)
+        meter_queue_dry_run(&s->node, row->name, bucket_at(RESOLUTION_DAY, (uint64_t)row->at_ms));
+    else
+        meter_queue_event(&s->node, row->name, row->amount, row->at_ms, id_option, row->id);
 }
 
 /* A failure shows when the replies are read. */
 static void send_due(struct event_sender *s)
 {
     for (size_t i = 0; i < s->sent.count; i++) {
-        if (s->sent.events[i].is_due) queue_event(s, &s->sent.events[i]);
+        if (s->sent.events[i].is_due) queue_event(s, &s->sent.events[i].row);
         if (i % EVENTS_PER_WRITE == 0 && !pipeline_flush(&s->node)) return;
     }
     for (size_t shard = 0; shard < s->awaits_peer.len; shard++) {
@@ -160,10 +131,10 @@ static void take_check(struct event_sender *s, struct queued_event *event, bool 
 {
     if (!is_retained)
         refuse(&s->sent, event, "the time is beyond the meter's retention");
-    else if ((uint64_t)event->at_ms > clock_wall_us() / 1000 + METER_AHEAD_MS_MAX)
+    else if ((uint64_t)event->row.at_ms > clock_wall_us() / 1000 + METER_AHEAD_MS_MAX)
         refuse(&s->sent, event, "the time is more than an hour in the future");
     else
-        event->outcome = event->is_repeat ? EVENT_DUPLICATE : EVENT_RECORDED;
+        event->outcome = event->row.is_repeat ? EVENT_DUPLICATE : EVENT_RECORDED;
 }
 
 static void take_reply(struct event_sender *s, struct queued_event *event, const redisReply *reply)
@@ -280,28 +251,23 @@ static bool complete_sent(struct event_sender *s)
     for (size_t i = 0; s->is_offline && i < batch->count; i++)
         if (batch->events[i].is_due) take_check(s, &batch->events[i], true);
     s->has_failed = !s->is_offline && !await_outcomes(s);
-    if (batch->text.failed) return fail_without_memory(s);
+    if (batch->refusals.failed) return fail_without_memory(s);
     const uint64_t now_ms = clock_wall_us() / 1000;
-    for (const struct queued_event *e = batch->events; e < batch->events + batch->count; e++) {
+    for (struct queued_event *e = batch->events; e < batch->events + batch->count; e++) {
         if (s->has_failed && e->is_due) break;
-        const bool was_known = e->outcome == EVENT_DUPLICATE && !e->is_repeat;
-        s->derived_duplicates += was_known && e->has_derived_id;
-        s->has_later_duplicate |= was_known && e->has_derived_id && s->has_recorded;
+        const bool was_known = e->outcome == EVENT_DUPLICATE && !e->row.is_repeat;
+        s->derived_duplicates += was_known && e->row.has_derived_id;
+        s->has_later_duplicate |= was_known && e->row.has_derived_id && s->has_recorded;
         s->has_recorded |= e->outcome == EVENT_RECORDED;
-        s->undated_duplicates += was_known && !e->has_derived_id && s->lacks_dated_ids;
+        s->undated_duplicates += was_known && !e->row.has_derived_id && s->lacks_dated_ids;
         s->recorded_beyond_retention +=
-            e->outcome == EVENT_RECORDED && (uint64_t)e->at_ms + s->id_retention_ms < now_ms;
-        const struct event_row row = { .line = e->line,
-                                       .refusal = (const char *)text_of(batch, e->refusal).ptr,
-                                       .name = text_of(batch, e->name),
-                                       .amount = text_of(batch, e->amount),
-                                       .at_ms = e->at_ms,
-                                       .is_repeat = e->is_repeat,
-                                       .has_derived_id = e->has_derived_id };
-        s->conclude(s->context, &row, e->outcome);
+            e->outcome == EVENT_RECORDED && (uint64_t)e->row.at_ms + s->id_retention_ms < now_ms;
+        if (e->outcome == EVENT_REFUSED) e->row.refusal = (const char *)batch->refusals.ptr + e->refusal_at;
+        s->conclude(s->context, &e->row, e->outcome);
     }
     batch->count = 0;
     buffer_clear(&batch->text);
+    buffer_clear(&batch->refusals);
     return !s->has_failed;
 }
 
@@ -316,11 +282,15 @@ static bool send_batch(struct event_sender *s)
     return true;
 }
 
+static bool allocate(struct event_batch *batch)
+{
+    batch->events = mem_alloc_zero(BATCH_EVENTS, sizeof *batch->events);
+    return batch->events && buffer_reserve(&batch->text, BATCH_TEXT_BYTES + 3 * NAME_BYTES_MAX);
+}
+
 bool event_sender_open(struct event_sender *s)
 {
-    s->filling.events = mem_alloc_zero(BATCH_EVENTS, sizeof *s->filling.events);
-    s->sent.events = mem_alloc_zero(BATCH_EVENTS, sizeof *s->sent.events);
-    if (!s->filling.events || !s->sent.events) return fail_without_memory(s);
+    if (!allocate(&s->filling) || !allocate(&s->sent)) return fail_without_memory(s);
     s->id_retention_ms = ID_RETENTION_MS_DEFAULT;
     s->address = s->options->node;
     while (s->address_index + 1 < s->options->nodes_count &&
@@ -339,20 +309,15 @@ bool event_sender_add(struct event_sender *s, const struct event_row *row)
 {
     struct event_batch *batch = &s->filling;
     struct queued_event *event = &batch->events[batch->count++];
-    *event = (struct queued_event){ .line = row->line,
-                                    .at_ms = row->at_ms,
-                                    .outcome = EVENT_PENDING,
-                                    .is_repeat = row->is_repeat,
-                                    .has_derived_id = row->has_derived_id,
-                                    .is_due = !row->refusal };
+    *event = (struct queued_event){ .row = *row, .outcome = EVENT_PENDING, .is_due = !row->refusal };
     if (row->refusal) {
         refuse(batch, event, row->refusal);
     } else {
-        event->name = keep(batch, row->name);
-        event->amount = keep(batch, row->amount);
-        event->id = keep(batch, row->id);
+        event->row.name = row_keep_text(&batch->text, row->name);
+        event->row.amount = row_keep_text(&batch->text, row->amount);
+        event->row.id = row_keep_text(&batch->text, row->id);
     }
-    if (batch->text.failed) return fail_without_memory(s);
+    if (batch->refusals.failed) return fail_without_memory(s);
     return (batch->count < BATCH_EVENTS && batch->text.len < BATCH_TEXT_BYTES) || send_batch(s);
 }
 
@@ -391,4 +356,6 @@ void event_sender_close(struct event_sender *s)
     mem_free(s->sent.events);
     buffer_release(&s->filling.text);
     buffer_release(&s->sent.text);
+    buffer_release(&s->filling.refusals);
+    buffer_release(&s->sent.refusals);
 }

@@ -24,14 +24,15 @@
 struct event_batch {
     struct queued_event *events;
     size_t count;
-    struct buffer text; /* their names, amounts, ids and refusals */
+    struct buffer text;     /* their names, amounts and ids; see row_keep_text */
+    struct buffer refusals; /* each ends in a NUL */
 };
 
 /* The caller sets the first group. */
 struct event_sender {
     const struct options *options;
     const struct event_report *report;
-    void (*conclude)(void *context, const struct event_row *row, enum event_outcome outcome); /* without its id */
+    void (*conclude)(void *context, const struct event_row *row, enum event_outcome outcome);
     void *context;
     uint64_t failure_timeout_ms, room_timeout_ms; /* how long to try (2) and (3) without progress */
 

@@ -86,7 +86,7 @@ bool meter_sums_exchange(struct meter_sums *s, uint32_t *next, meter_step *ask, 
     return *next > first && !s->sender->node.failed;
 }
 
-static void reject(struct meter_sums *s, struct bytes subject, const redisReply *reply)
+void meter_sums_reject(struct meter_sums *s, struct bytes subject, const redisReply *reply)
 {
     const char *refusal = event_sender_refusal(reply);
     s->is_refused = refusal != NULL;
@@ -98,7 +98,7 @@ redisReply *meter_sums_take(struct meter_sums *s, struct bytes subject, int type
 {
     redisReply *reply = pipeline_read(&s->sender->node);
     if (!reply || reply->type == type) return reply;
-    reject(s, subject, reply);
+    meter_sums_reject(s, subject, reply);
     freeReplyObject(reply);
     return NULL;
 }
@@ -108,8 +108,8 @@ static void ask_range(struct pipeline *node, const struct summed_meter *m, uint6
     pipeline_key_command(node, "QUIPU.USAGE", 5, buffer_view(&m->name));
     pipeline_integer(node, (int64_t)from_ms);
     pipeline_integer(node, (int64_t)to_ms);
-    pipeline_bytes(node, bytes_of_text("STEP"));
-    pipeline_bytes(node, bytes_of_text("none"));
+    pipeline_text(node, "STEP");
+    pipeline_text(node, "none");
 }
 
 void meter_sums_ask_usage(struct meter_sums *s, const struct summed_meter *m)
@@ -117,18 +117,10 @@ void meter_sums_ask_usage(struct meter_sums *s, const struct summed_meter *m)
     ask_range(&s->sender->node, m, m->from_ms, m->to_ms);
 }
 
-const redisReply *meter_sums_field(const redisReply *usage, const char *name)
-{
-    for (size_t i = 0; usage && i + 1 < usage->elements; i += 2)
-        if (usage->element[i]->str && strcmp(usage->element[i]->str, name) == 0) return usage->element[i + 1];
-    return NULL;
-}
-
 bool meter_sums_total_is(const redisReply *usage, decimal sum)
 {
     struct sum_text room;
-    const redisReply *total = meter_sums_field(usage, "total_string");
-    return total && bytes_equal(redis_reply_bytes(total), sum_format(sum, &room));
+    return bytes_equal(redis_reply_bytes(redis_reply_field(usage, "total_string")), sum_format(sum, &room));
 }
 
 /* A query in a transaction polls no member. */
@@ -164,7 +156,8 @@ struct meter_times meter_sums_take_floors(struct meter_sums *s, const struct sum
     for (enum resolution r = 0; r < RESOLUTIONS && redis_reply_is_error(reply, ""); r++) {
         const char *label = strstr(reply->str, labels[r]), *text = label ? label + strlen(labels[r]) : "";
         struct parsed_time time = { 0 };
-        if (!calendar_parse(bytes_of(text, strcspn(text, ",;")), &time)) reject(s, buffer_view(&m->name), reply);
+        if (!calendar_parse(bytes_of(text, strcspn(text, ",;")), &time))
+            meter_sums_reject(s, buffer_view(&m->name), reply);
         floors.ms[r] = (uint64_t)time.ms;
     }
     freeReplyObject(reply);
@@ -192,7 +185,7 @@ static void take_buckets(struct meter_sums *s, const struct summed_meter *m)
         sum.minute = (uint32_t)(bucket_start_ms(b) / MINUTE_MS);
         buffer_bytes(&s->merged, bytes_of(&sum, sizeof sum));
     }
-    if (page && !is_valid) reject(s, buffer_view(&m->name), page);
+    if (page && !is_valid) meter_sums_reject(s, buffer_view(&m->name), page);
     freeReplyObject(page);
 }
 

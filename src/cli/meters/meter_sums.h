@@ -65,12 +65,13 @@ void meter_sums_release(struct meter_sums *s);
 typedef void meter_step(void *context, struct summed_meter *m);
 MUST_USE bool meter_sums_exchange(struct meter_sums *s, uint32_t *next, meter_step *ask, meter_step *take,
                                   void *context);
-/* The next reply, for freeReplyObject, or NULL. `subject` names the meter or pattern in an error. */
+/* Fails the pipeline because of this reply. `subject` names the meter or pattern. */
+void meter_sums_reject(struct meter_sums *s, struct bytes subject, const redisReply *reply);
+/* The next reply, for freeReplyObject; or NULL, also if it is rejected for its type. */
 MUST_USE redisReply *meter_sums_take(struct meter_sums *s, struct bytes subject, int type);
 
-/* QUIPU.USAGE for the meter's range, and a field of its reply, which is NULL if it is absent. */
+/* QUIPU.USAGE for the meter's range, and the total in its reply. */
 void meter_sums_ask_usage(struct meter_sums *s, const struct summed_meter *m);
-const redisReply *meter_sums_field(const redisReply *usage, const char *name);
 bool meter_sums_total_is(const redisReply *usage, decimal sum);
 /* The same without waiting for the other members. False if the total differs or is unknown. */
 void meter_sums_ask_local_total(struct meter_sums *s, const struct summed_meter *m);

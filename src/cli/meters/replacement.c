@@ -2,6 +2,7 @@
 #include "cli/meters/replacement.h"
 
 #include "cli/meters/usage.h"
+#include "cli/transfer/meter_commands.h"
 #include "cli/transfer/row_writer.h"
 #include "command/bucket_text.h"
 #include "command/meter/calendar.h"
@@ -68,8 +69,7 @@ bool replacement_add(struct replacement *r, const struct event_row *row)
 {
     const uint64_t ms = (uint64_t)row->at_ms;
     const bool is_inside = ms >= r->from_ms && ms < r->to_ms;
-    /* This is event_hash_of, which is part of the data format. */
-    const uint64_t id_hash = request_id_derive(request_id_of(row->id), (ms - ms % MINUTE_MS) % DAY_MS).low;
+    const uint64_t id_hash = meter_id_hash(row->id, ms);
     const struct summed_meter *m = is_inside && !row->is_repeat ? meter_sums_add(r->sums, row, SUM_IN_FILE, id_hash)
                                                                 : meter_sums_find(r->sums, row->name);
     r->rows += is_inside;
@@ -121,25 +121,17 @@ static void select_meters(const struct replacement *r, uint32_t first)
 
 static void add_matching_meters(const struct replacement *r, struct bytes glob)
 {
-    static const char *const options[] = { "TYPE", "meter", "COUNT", "10000", "MATCH" };
-    struct pipeline *node = node_of(r);
     const uint32_t known = r->sums->count;
-    for (size_t shard = 0; shard < pipeline_shard_count(node) && !node->failed; shard++) {
-        redisReply *page = NULL;
-        do {
-            pipeline_shard_command(node, shard, "SCAN", 7);
-            pipeline_bytes(node, page ? redis_reply_bytes(page->element[0]) : bytes_of_text("0"));
-            for (size_t i = 0; i < 5; i++) pipeline_bytes(node, bytes_of_text(options[i]));
-            pipeline_bytes(node, glob);
-            freeReplyObject(page);
-            page = meter_sums_take(r->sums, glob, REDIS_REPLY_ARRAY);
-            if (!redis_reply_is_page(page)) pipeline_reject(node, "SCAN", page);
-            for (size_t i = 0; !node->failed && i < page->element[1]->elements; i++)
-                if (!meter_sums_find(r->sums, redis_reply_bytes(page->element[1]->element[i])))
-                    pipeline_fail(node, "%s", err_text(ERR_NOMEM));
-        } while (!node->failed && !redis_reply_is_last_page(page));
-        freeReplyObject(page);
+    struct pipeline_scan scan = { node_of(r), "SCAN",
+                                  .options = { bytes_of_text("TYPE"), bytes_of_text("meter"), bytes_of_text("COUNT"),
+                                               bytes_of_text("10000"), bytes_of_text("MATCH"), glob } };
+    for (const redisReply *names; (names = pipeline_scan_next(&scan));) {
+        for (size_t i = 0; i < names->elements; i++)
+            if (!meter_sums_find(r->sums, redis_reply_bytes(names->element[i])))
+                pipeline_fail(node_of(r), "%s", err_text(ERR_NOMEM));
     }
+    if (redis_reply_is_error(scan.reply, "")) meter_sums_reject(r->sums, glob, scan.reply);
+    pipeline_scan_end(&scan);
     select_meters(r, known);
 }
 
@@ -148,10 +140,7 @@ static void add_matching_meters(const struct replacement *r, struct bytes glob)
 static void ask_meter(void *context, struct summed_meter *m)
 {
     const struct replacement *r = context;
-    pipeline_key_command(node_of(r), "QUIPU.SETBUCKET", 4, buffer_view(&m->name));
-    pipeline_bytes(node_of(r), bytes_of_text(bucket_text_of(bucket_at(RESOLUTION_DAY, r->from_ms)).text));
-    pipeline_integer(node_of(r), 0);
-    pipeline_bytes(node_of(r), bytes_of_text("DRYRUN"));
+    meter_queue_dry_run(node_of(r), buffer_view(&m->name), bucket_at(RESOLUTION_DAY, r->from_ms));
     meter_sums_ask_usage(r->sums, m);
     meter_sums_ask_periods(r->sums, m);
 }
@@ -171,13 +160,13 @@ static void take_meter(void *context, struct summed_meter *m)
         old_sum += d.old_sum;
         new_sum += d.new_sum;
     }
-    const redisReply *complete = meter_sums_field(usage, "complete"), *detail = meter_sums_field(usage, "detail");
+    const redisReply *complete = redis_reply_field(usage, "complete"), *detail = redis_reply_field(usage, "detail");
     if (r->differences.failed) pipeline_fail(node_of(r), "%s", err_text(ERR_NOMEM));
-    m->is_pending = node_of(r)->failed || !complete || complete->integer != 1 || !meter_sums_total_is(usage, old_sum);
+    m->is_pending = node_of(r)->failed || complete->integer != 1 || !meter_sums_total_is(usage, old_sum);
     if (m->is_pending) {
         r->differences.len = known;
         snprintf(r->incomplete, sizeof r->incomplete, "the sums are not complete: %s",
-                 detail && detail->str ? detail->str : "another client is recording events in the range");
+                 detail->str ? detail->str : "another client is recording events in the range");
     } else if (r->round == 0) {
         m->old_sum = old_sum;
         m->new_sum = new_sum;
@@ -284,7 +273,7 @@ static void ask_to_remember(struct pipeline *node, const struct summed_meter *m,
         ids[count++] = (struct stored_id){ rows[(*at)++].id_hash, minute };
     pipeline_key_command(node, "QUIPU.ADDIDS", 3, buffer_view(&m->name));
     snprintf(text, sizeof text, IDS_PREFIX "%s", bucket_text_of(minute).text);
-    pipeline_bytes(node, bytes_of_text(text));
+    pipeline_text(node, text);
     pipeline_bytes(node, ids_text_of(ids, count, text));
 }
 

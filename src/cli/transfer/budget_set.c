@@ -27,7 +27,7 @@ static const uint8_t *find(struct bytes text, const char *part)
 
 static uint32_t facts_of(const struct budget_set *set, uint32_t db, struct bytes name)
 {
-    return set->table.count > 0 ? row_table_find(&set->table, row_table_hash(name, db))->value : 0;
+    return row_table_find(&set->table, row_table_hash(name, db))->value;
 }
 
 /* Both a name and an id may contain the infix. The longest name of a known budget wins, or else the shortest. */
@@ -207,21 +207,10 @@ static void prune_page(const struct budget_set *set, struct pipeline *node, uint
 
 bool budget_set_prune(const struct budget_set *set, struct pipeline *node, uint32_t db, bool writes, uint64_t *count)
 {
-    for (size_t shard = 0; shard < pipeline_shard_count(node); shard++) {
-        redisReply *page = NULL;
-        while (!node->failed && !(page && redis_reply_is_last_page(page))) {
-            pipeline_shard_command(node, shard, "SCAN", 3);
-            pipeline_bytes(node, page ? redis_reply_bytes(page->element[0]) : bytes_of_text("0"));
-            pipeline_bytes(node, bytes_of_text("COUNT"));
-            pipeline_integer(node, 1000);
-            freeReplyObject(page);
-            page = pipeline_read(node);
-            if (redis_reply_is_page(page) || pipeline_reject(node, "SCAN", page))
-                prune_page(set, node, db, page->element[1], writes ? "DEL" : "EXISTS", count);
-        }
-        freeReplyObject(page);
-    }
-    return !node->failed;
+    struct pipeline_scan scan = { node, "SCAN", .options = { bytes_of_text("COUNT"), bytes_of_text("1000") } };
+    for (const redisReply *keys; (keys = pipeline_scan_next(&scan));)
+        prune_page(set, node, db, keys, writes ? "DEL" : "EXISTS", count);
+    return pipeline_scan_end(&scan);
 }
 
 /* Renaming */

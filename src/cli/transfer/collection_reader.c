@@ -48,15 +48,12 @@ static int64_t read_length(struct pipeline *p)
 static void request_size(const struct collection_reader *r, const struct scanned_collection *key)
 {
     struct pipeline *p = r->server;
-    if (commands[r->type].length) {
-        pipeline_command(p, commands[r->type].length, 1);
-        pipeline_bytes(p, key->name);
-    }
+    if (commands[r->type].length) pipeline_key_command(p, commands[r->type].length, 1, key->name);
     if (r->is_quipu) return;
     pipeline_command(p, "MEMORY", 4);
-    pipeline_bytes(p, bytes_of_text("USAGE"));
+    pipeline_text(p, "USAGE");
     pipeline_bytes(p, key->name);
-    pipeline_bytes(p, bytes_of_text("SAMPLES"));
+    pipeline_text(p, "SAMPLES");
     pipeline_integer(p, GROUP_FIELDS); /* exact for any collection that fits a group */
 }
 
@@ -93,10 +90,7 @@ static struct group next_group(struct scanned_collection *begin, const struct sc
 
 static void read_field_names(struct pipeline *p, struct group *g)
 {
-    for (struct scanned_collection *key = g->begin; key < g->end; key++) {
-        pipeline_command(p, "HKEYS", 1);
-        pipeline_bytes(p, key->name);
-    }
+    for (struct scanned_collection *key = g->begin; key < g->end; key++) pipeline_key_command(p, "HKEYS", 1, key->name);
     for (struct scanned_collection *key = g->begin; key < g->end; key++) {
         read_reply(p, key);
         if (!redis_reply_is_strings(key->reply)) {
@@ -113,8 +107,7 @@ static void measure_values(const struct collection_reader *r, struct group *g)
     struct pipeline *p = r->server;
     for (struct scanned_collection *key = g->begin; key < g->end; key++) {
         for (size_t i = 0; key->state == COLLECTION_READING && i < key->reply->elements; i++) {
-            pipeline_command(p, "HSTRLEN", 2);
-            pipeline_bytes(p, key->name);
+            pipeline_key_command(p, "HSTRLEN", 2, key->name);
             pipeline_bytes(p, redis_reply_bytes(key->reply->element[i]));
         }
     }
@@ -160,12 +153,11 @@ static bool asks_ids(const struct collection_reader *r)
 static void request_page(const struct collection_reader *r, const struct group *g, const struct scanned_collection *key)
 {
     struct pipeline *p = r->server;
-    pipeline_command(p, commands[r->type].scan, 4U + asks_ids(r));
-    pipeline_bytes(p, key->name);
+    pipeline_key_command(p, commands[r->type].scan, 4U + asks_ids(r), key->name);
     pipeline_bytes(p, key->reply ? redis_reply_bytes(key->reply->element[0]) : bytes_of_text("0"));
-    pipeline_bytes(p, bytes_of_text("COUNT"));
+    pipeline_text(p, "COUNT");
     pipeline_integer(p, (int64_t)page_members(g, key));
-    if (asks_ids(r)) pipeline_bytes(p, bytes_of_text("WITHIDS"));
+    if (asks_ids(r)) pipeline_text(p, "WITHIDS");
 }
 
 /* NULL if the value can be copied. */
@@ -232,9 +224,8 @@ static bool has_fields_to_store(const struct scanned_collection *key)
 static void request_ttls(struct pipeline *p, const struct scanned_collection *key)
 {
     const redisReply *items = items_of(key);
-    pipeline_command(p, "HPTTL", 3 + items->elements / 2);
-    pipeline_bytes(p, key->name);
-    pipeline_bytes(p, bytes_of_text("FIELDS"));
+    pipeline_key_command(p, "HPTTL", 3 + items->elements / 2, key->name);
+    pipeline_text(p, "FIELDS");
     pipeline_integer(p, (int64_t)(items->elements / 2));
     for (size_t i = 0; i < items->elements; i += 2) pipeline_bytes(p, redis_reply_bytes(items->element[i]));
 }

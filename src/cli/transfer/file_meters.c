@@ -2,6 +2,7 @@
 #include "cli/transfer/file_meters.h"
 
 #include "base/alloc.h"
+#include "cli/transfer/meter_commands.h"
 #include "command/meter/meters.h"
 
 #include <inttypes.h>
@@ -61,12 +62,10 @@ static struct bytes event_id(const struct file_meter *m, struct bucket bucket, c
     return bytes_of_text(room);
 }
 
-/* The hash is event_hash_of, which is part of the data format. */
 struct stored_id file_meter_marker(const struct file_meter *m, struct bucket bucket)
 {
     char room[EVENT_ID_BYTES];
-    const struct request_id id = request_id_of(event_id(m, bucket, room));
-    return (struct stored_id){ request_id_derive(id, bucket_start_ms(bucket) % DAY_MS).low, bucket };
+    return (struct stored_id){ meter_id_hash(event_id(m, bucket, room), bucket_start_ms(bucket)), bucket };
 }
 
 bool file_meter_merge(const struct file_meter *m, row_consumer *consume, void *context)

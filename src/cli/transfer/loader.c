@@ -5,6 +5,7 @@
 #include "cli/ask.h"
 #include "cli/transfer/cluster_pipeline.h"
 #include "cli/transfer/lagging_members.h"
+#include "cli/transfer/meter_commands.h"
 #include "cli/transfer/type_check.h"
 #include "http/json.h"
 #include "os/text.h"
@@ -25,6 +26,12 @@ static const char *past_tense(const struct loader *l)
 static bool has_expiry(const struct row *row)
 {
     return row->expires_at_ms > 0 || row->ttl_ms > 0;
+}
+
+static bool report_failure(const struct loader *l)
+{
+    output_error(l->out, "%s", l->node.failure.text);
+    return false;
 }
 
 /* Refused rows */
@@ -86,8 +93,7 @@ static bool check_batch(struct loader *l, struct row_batch *batch)
             ok = pipeline_fail(&l->node, "%s", err_text(ERR_NOMEM));
     }
     report_refusal(l);
-    if (!ok) output_error(l->out, "%s", l->node.failure.text);
-    return ok;
+    return ok || report_failure(l);
 }
 
 /* RESP */
@@ -106,7 +112,6 @@ static const char *command_for(const struct loader *l, const struct row *row)
     };
     if (row->is_receipt) return "QUIPU.ADDRECEIPT";
     if (row_has_ids(row)) return "QUIPU.ADDIDS";
-    if (row->event_id.len > 0) return "QUIPU.RECORD";
     if (l->sets) return replacing[row->type];
     REQUIRE(!row->has_text && (row->type == DATA_COUNTER || row->type == DATA_HASH));
     return row->type == DATA_HASH ? "HINCRBY" : has_expiry(row) ? "INCREX" : "INCRBY";
@@ -125,10 +130,10 @@ static void queue_scalar(struct loader *l, const struct row *row)
     struct pipeline *p = &l->node;
     const bool expires = has_expiry(row);
     pipeline_key_command(p, command_for(l, row), !expires ? 2 : l->sets ? 4 : 5, row->name);
-    if (expires && !l->sets) pipeline_bytes(p, bytes_of_text("BYINT"));
+    if (expires && !l->sets) pipeline_text(p, "BYINT");
     queue_value(p, row);
     if (!expires) return;
-    pipeline_bytes(p, bytes_of_text(row->ttl_ms > 0 ? "PX" : "PXAT"));
+    pipeline_text(p, row->ttl_ms > 0 ? "PX" : "PXAT");
     pipeline_integer(p, row->ttl_ms > 0 ? row->ttl_ms : row->expires_at_ms);
 }
 
@@ -147,15 +152,9 @@ static void queue_member(struct loader *l, const struct row *row)
 
 static void queue_event(struct loader *l, const struct row *row)
 {
-    struct pipeline *p = &l->node;
     struct bucket bucket;
-    REQUIRE(bucket_text_parse(row->field, &bucket));
-    pipeline_key_command(p, command_for(l, row), 6, row->name);
-    queue_value(p, row);
-    pipeline_bytes(p, bytes_of_text("AT"));
-    pipeline_integer(p, (int64_t)bucket_start_ms(bucket));
-    pipeline_bytes(p, bytes_of_text("ID"));
-    pipeline_bytes(p, row->event_id);
+    REQUIRE(row->has_text && bucket_text_parse(row->field, &bucket));
+    meter_queue_event(&l->node, row->name, row->text, (int64_t)bucket_start_ms(bucket), "ID", row->event_id);
 }
 
 /* The values are still copied. */
@@ -225,7 +224,7 @@ static void add_ids(struct loader *l)
     struct row *const end = l->sent.rows + l->sent.count, *row;
     for (row = l->sent.rows; row < end; row++) {
         if (row->is_omitted || !row_has_ids(row)) continue;
-        if (l->refused_meters.count > 0 && row_table_find(&l->refused_meters, file_meter_key(row))->value)
+        if (row_table_find(&l->refused_meters, file_meter_key(row))->value)
             refuse_after_check(l, row, "the meter's ids need all of its buckets");
         else
             queue_member(l, row);
@@ -250,7 +249,7 @@ static bool read_results(struct loader *l)
     expire_collections(l);
     if (!l->node.failed) return true;
     char unsure[UNSURE_BYTES];
-    output_error(l->out, "%s", l->node.failure.text);
+    report_failure(l);
     if (l->sent.rows[l->sent.count - 1].line > 0) output_error(l->out, "%s", describe_unsure_batch(l, unsure));
     return false;
 }
@@ -267,9 +266,8 @@ static bool prepare(struct loader *l, uint32_t db)
 {
     const bool ok =
         (pipeline_keep_alive(&l->node) || connect_node(l)) && (db == l->db || pipeline_select(&l->node, db));
-    if (!ok) output_error(l->out, "%s", l->node.failure.text);
     l->db = db;
-    return ok;
+    return ok || report_failure(l);
 }
 
 /* Whether no meter is refused. */
@@ -281,10 +279,7 @@ static bool compare_meters(struct loader *l)
         struct row first = { .name = buffer_view(&m->name), .line = m->first.line };
         char reason[OVERLAP_REASON_BYTES];
         if (!prepare(l, m->first.db)) return false;
-        if (!meter_overlap_check(&l->overlap, m, reason)) {
-            output_error(l->out, "%s", l->node.failure.text);
-            return false;
-        }
+        if (!meter_overlap_check(&l->overlap, m, reason)) return report_failure(l);
         if (reason[0]) refuse(l, &first, reason);
         report_refusal(l);
     }
@@ -300,9 +295,7 @@ static bool prune_budgets(struct loader *l)
     for (uint32_t db = 0; db < DATABASES && l->mode != LOADER_VALIDATE; db++) {
         if (!(l->budgets->databases >> db & 1)) continue;
         if (!prepare(l, db)) return false;
-        if (budget_set_prune(l->budgets, &l->node, db, l->mode == LOADER_WRITE, &count)) continue;
-        output_error(l->out, "%s", l->node.failure.text);
-        return false;
+        if (!budget_set_prune(l->budgets, &l->node, db, l->mode == LOADER_WRITE, &count)) return report_failure(l);
     }
     if (count > 0)
         output_error(l->out, "%s %" PRIu64 " key%s that the imported budgets do not have",
@@ -394,12 +387,6 @@ static bool send_batch(struct loader *l)
     return pipeline_flush(&l->node) || complete_sent(l);
 }
 
-static struct bytes keep(struct row_batch *batch, struct bytes name)
-{
-    buffer_bytes(&batch->names, name);
-    return bytes_of(batch->names.ptr + batch->names.len - name.len, name.len);
-}
-
 static bool allocate(struct row_batch *batch)
 {
     batch->rows = mem_alloc_zero(BATCH_ROWS, sizeof *batch->rows);
@@ -420,8 +407,7 @@ bool loader_open(struct loader *l)
     l->uses_http = l->node.needs_http;
     l->batch_rows = LOADER_SMALL_BATCH_ROWS;
     l->is_offline = !l->uses_http && l->mode != LOADER_WRITE;
-    if (!l->uses_http && !l->is_offline) output_error(l->out, "%s", l->node.failure.text);
-    return l->uses_http || l->is_offline;
+    return l->uses_http || l->is_offline || report_failure(l);
 }
 
 bool loader_is_plain(const struct loader *l, const struct row *row)
@@ -431,8 +417,7 @@ bool loader_is_plain(const struct loader *l, const struct row *row)
 
 bool loader_require_resp(const struct loader *l)
 {
-    if (l->uses_http) output_error(l->out, "%s", l->node.failure.text);
-    return !l->uses_http;
+    return !l->uses_http || report_failure(l);
 }
 
 bool loader_add(struct loader *l, const struct row *row)
@@ -445,10 +430,10 @@ bool loader_add(struct loader *l, const struct row *row)
     struct row *copy = &batch->rows[batch->count++];
     *copy = *row;
     l->has_items = row->is_item;
-    copy->name = keep(batch, row->name);
-    copy->field = keep(batch, row->field);
-    copy->text = keep(batch, row->text);
-    copy->event_id = keep(batch, row->event_id);
+    copy->name = row_keep_text(&batch->names, row->name);
+    copy->field = row_keep_text(&batch->names, row->field);
+    copy->text = row_keep_text(&batch->names, row->text);
+    copy->event_id = row_keep_text(&batch->names, row->event_id);
     if (l->sets) budget_set_load(l->budgets, copy, &l->node, l->mode == LOADER_WRITE, l->out);
     const size_t rows_max = l->budgets->undecided ? BATCH_ROWS : l->batch_rows;
     const size_t bytes_max = l->uses_http ? HTTP_NAME_BYTES : BATCH_NAME_BYTES;

@@ -16,6 +16,7 @@ cli_sources += files(
   'lagging_members.c',
   'loader.c',
   'meter_check.c',
+  'meter_commands.c',
   'meter_overlap.c',
   'pipeline.c',
   'redis_cluster.c',

@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "cli/transfer/file_meters.h"
+#include "cli/transfer/meter_commands.h"
 #include "command/bucket_text.h"
 
 #include <stdio.h>
@@ -26,14 +27,6 @@ struct meter_batch {
 
 /* Asking the node */
 
-static void queue_dry_run(struct pipeline *node, struct bytes name, struct bucket bucket)
-{
-    pipeline_key_command(node, "QUIPU.SETBUCKET", 4, name);
-    pipeline_bytes(node, bytes_of_text(bucket_text_of(bucket).text));
-    pipeline_integer(node, 0);
-    pipeline_bytes(node, bytes_of_text("DRYRUN"));
-}
-
 static bool read_is_dropped(const struct meter_batch *b, struct row *row)
 {
     redisReply *reply = pipeline_read(b->node);
@@ -46,10 +39,11 @@ static bool read_is_dropped(const struct meter_batch *b, struct row *row)
 static bool find_dropped(const struct meter_batch *b)
 {
     struct bucket_row *r;
-    for (r = b->rows; r < b->end; r++) queue_dry_run(b->node, r->row->name, r->bucket);
+    for (r = b->rows; r < b->end; r++) meter_queue_dry_run(b->node, r->row->name, r->bucket);
     for (r = b->rows; r < b->end; r++) r->is_dropped = read_is_dropped(b, r->row);
     for (r = b->rows; r < b->end; r++)
-        if (r->is_dropped) queue_dry_run(b->node, r->row->name, bucket_at(RESOLUTION_DAY, bucket_start_ms(r->bucket)));
+        if (r->is_dropped)
+            meter_queue_dry_run(b->node, r->row->name, bucket_at(RESOLUTION_DAY, bucket_start_ms(r->bucket)));
     for (r = b->rows; r < b->end; r++) {
         r->is_expired = r->is_dropped && read_is_dropped(b, r->row);
         b->check->expired += r->is_expired;
@@ -70,21 +64,13 @@ static bool parse_pair(redisReply *const *pair, struct buffer *leaves, struct bu
 
 bool meter_check_read(struct pipeline *node, struct bytes name, struct buffer *leaves, struct buffer *ids)
 {
-    redisReply *page = NULL;
-    bool ok;
-    do {
-        pipeline_key_command(node, "QUIPU.BUCKETS", ids ? 3 : 2, name);
-        pipeline_bytes(node, page ? redis_reply_bytes(page->element[0]) : bytes_of_text("0"));
-        if (ids) pipeline_bytes(node, bytes_of_text("WITHIDS"));
-        freeReplyObject(page);
-        page = pipeline_read(node);
-        ok = redis_reply_is_page(page);
-        for (size_t i = 0; ok && i + 1 < page->element[1]->elements; i += 2)
-            ok = parse_pair(page->element[1]->element + i, leaves, ids);
-    } while (ok && !redis_reply_is_last_page(page));
-    if (!ok) pipeline_reject(node, "QUIPU.BUCKETS", page);
-    freeReplyObject(page);
-    return ok && (!(leaves->failed || (ids && ids->failed)) || pipeline_fail(node, "%s", err_text(ERR_NOMEM)));
+    struct pipeline_scan scan = { node, "QUIPU.BUCKETS", name, .options = { bytes_of_text(ids ? "WITHIDS" : "") } };
+    for (const redisReply *pairs; (pairs = pipeline_scan_next(&scan));) {
+        for (size_t i = 0; i + 1 < pairs->elements; i += 2)
+            if (!parse_pair(pairs->element + i, leaves, ids)) pipeline_reject(node, scan.command, pairs);
+    }
+    if (leaves->failed || (ids && ids->failed)) pipeline_fail(node, "%s", err_text(ERR_NOMEM));
+    return pipeline_scan_end(&scan);
 }
 
 /* Buckets that the meter has merged */

@@ -30,7 +30,7 @@ static bool mark(struct comparison *c, struct row_table *table, uint64_t hash, u
 
 static uint32_t places_of(const struct row_table *table, uint64_t hash)
 {
-    return table->count > 0 ? row_table_find(table, hash)->value : 0;
+    return row_table_find(table, hash)->value;
 }
 
 /* Ids */
@@ -97,23 +97,14 @@ static bool mark_receipt(struct comparison *c, redisReply *const *items)
 /* An event without a time has only a receipt. */
 static bool read_receipts(struct comparison *c)
 {
-    struct pipeline *node = c->overlap->node;
+    struct pipeline_scan scan = { c->overlap->node, .command = "QUIPU.RECEIPTS" };
     if (c->overlap->receipts_read >> c->key.db & 1) return true;
     c->overlap->receipts_read |= 1U << c->key.db;
-    for (size_t shard = 0; shard < pipeline_shard_count(node); shard++) {
-        redisReply *page = NULL;
-        do {
-            pipeline_shard_command(node, shard, "QUIPU.RECEIPTS", 1);
-            pipeline_bytes(node, page ? redis_reply_bytes(page->element[0]) : bytes_of_text("0"));
-            freeReplyObject(page);
-            page = pipeline_read(node);
-            if (!redis_reply_is_page(page)) pipeline_reject(node, "QUIPU.RECEIPTS", page);
-            for (size_t i = 0; !node->failed && i + 3 <= page->element[1]->elements; i += 3)
-                (void)mark_receipt(c, page->element[1]->element + i); /* it fails the connection */
-        } while (!node->failed && !redis_reply_is_last_page(page));
-        freeReplyObject(page);
+    for (const redisReply *items; (items = pipeline_scan_next(&scan));) {
+        for (size_t i = 0; i + 3 <= items->elements; i += 3)
+            (void)mark_receipt(c, items->element + i); /* it fails the connection */
     }
-    return !node->failed;
+    return pipeline_scan_end(&scan);
 }
 
 /* Periods */

@@ -6,6 +6,7 @@
 #include "cli/shard_set.h"
 #include "http/json.h"
 #include "os/clock.h"
+#include "resp/reply.h"
 #include "resp/session.h"
 
 #include <stdarg.h>
@@ -48,38 +49,29 @@ bool pipeline_fail(struct pipeline *p, const char *format, ...)
     return false;
 }
 
-/* Commands */
-
-static void queue_length(struct pipeline *p, char type, size_t length)
-{
-    char text[24], *end = text + sizeof text, *at = end;
-    *--at = '\n';
-    *--at = '\r';
-    do *--at = (char)('0' + length % 10);
-    while ((length /= 10) > 0);
-    *--at = type;
-    buffer_bytes(&p->queued, bytes_of(at, (size_t)(end - at)));
-}
+/* Commands. They have the same encoding as a reply that is an array of strings. */
 
 void pipeline_bytes(struct pipeline *p, struct bytes argument)
 {
-    if (p->addressed) p = p->addressed;
-    queue_length(p, '$', argument.len);
-    buffer_bytes(&p->queued, argument);
-    buffer_bytes(&p->queued, bytes_of_text("\r\n"));
+    reply_bulk(&(struct reply){ .out = p->addressed ? &p->addressed->queued : &p->queued }, argument);
+}
+
+void pipeline_text(struct pipeline *p, const char *argument)
+{
+    pipeline_bytes(p, bytes_of_text(argument));
 }
 
 void pipeline_integer(struct pipeline *p, int64_t argument)
 {
     char digits[INT128_TEXT_BYTES];
-    pipeline_bytes(p, bytes_of_text(int128_text(argument, digits)));
+    pipeline_text(p, int128_text(argument, digits));
 }
 
 void pipeline_command(struct pipeline *p, const char *name, size_t arguments)
 {
     REQUIRE(!p->shards);
-    queue_length(p, '*', arguments + 1);
-    pipeline_bytes(p, bytes_of_text(name));
+    reply_array(&(struct reply){ .out = &p->queued }, arguments + 1);
+    pipeline_text(p, name);
 }
 
 void pipeline_shard_command(struct pipeline *p, size_t shard, const char *name, size_t arguments)
@@ -164,6 +156,19 @@ redisReply *pipeline_read(struct pipeline *p)
     return reply;
 }
 
+const redisReply *redis_reply_field(const redisReply *map, const char *name)
+{
+    static const redisReply absent = { 0 };
+    for (size_t i = 0; map && i + 1 < map->elements; i += 2)
+        if (bytes_equal(redis_reply_bytes(map->element[i]), bytes_of_text(name))) return map->element[i + 1];
+    return &absent;
+}
+
+bool redis_reply_field_is(const redisReply *map, const char *name, const char *text)
+{
+    return bytes_equal(redis_reply_bytes(redis_reply_field(map, name)), bytes_of_text(text));
+}
+
 bool redis_reply_is_error(const redisReply *reply, const char *code)
 {
     return reply && reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, code, strlen(code)) == 0;
@@ -231,6 +236,31 @@ bool pipeline_keep_alive(struct pipeline *p)
         freeReplyObject(pipeline_read(p));
     }
     return !p->failed;
+}
+
+const redisReply *pipeline_scan_next(struct pipeline_scan *s)
+{
+    struct pipeline *p = s->pipeline;
+    size_t options = 0;
+    s->shard += s->reply && redis_reply_is_last_page(s->reply); /* its cursor, 0, starts the next shard */
+    if (p->failed || s->shard == (s->key.ptr ? 1 : pipeline_shard_count(p))) return NULL;
+    while (options < sizeof s->options / sizeof *s->options && s->options[options].len > 0) options++;
+    if (s->key.ptr)
+        pipeline_key_command(p, s->command, 2 + options, s->key);
+    else
+        pipeline_shard_command(p, s->shard, s->command, 1 + options);
+    pipeline_text(p, s->reply ? s->reply->element[0]->str : "0");
+    for (size_t i = 0; i < options; i++) pipeline_bytes(p, s->options[i]);
+    freeReplyObject(s->reply);
+    s->reply = pipeline_read(p);
+    return redis_reply_is_page(s->reply) ? s->reply->element[1] : NULL;
+}
+
+bool pipeline_scan_end(struct pipeline_scan *s)
+{
+    if (!redis_reply_is_page(s->reply)) pipeline_reject(s->pipeline, s->command, s->reply);
+    freeReplyObject(s->reply);
+    return !s->pipeline->failed;
 }
 
 /* Connecting */

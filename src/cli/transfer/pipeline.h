@@ -63,6 +63,7 @@ void pipeline_key_command(struct pipeline *p, const char *name, size_t arguments
 void pipeline_shard_command(struct pipeline *p, size_t shard, const char *name, size_t arguments);
 void pipeline_command(struct pipeline *p, const char *name, size_t arguments);
 void pipeline_bytes(struct pipeline *p, struct bytes argument);
+void pipeline_text(struct pipeline *p, const char *argument);
 void pipeline_integer(struct pipeline *p, int64_t argument);
 MUST_USE bool pipeline_flush(struct pipeline *p);
 
@@ -78,6 +79,24 @@ MUST_USE bool pipeline_select(struct pipeline *p, uint32_t db);
 /* Pings a connection that has been idle. No reply may be outstanding. */
 MUST_USE bool pipeline_keep_alive(struct pipeline *p);
 
+/* Follows the cursor of a command such as SCAN. The caller sets the first group. */
+struct pipeline_scan {
+    struct pipeline *pipeline;
+    const char *command;
+    struct bytes key;        /* precedes the cursor; without one, every shard is scanned */
+    struct bytes options[6]; /* follow the cursor, up to the first empty one */
+
+    size_t shard;
+    redisReply *reply; /* the last one */
+};
+/* The strings of the next page, until the next call. NULL at the end, after a failure, or if s->reply is no page. */
+const redisReply *pipeline_scan_next(struct pipeline_scan *s);
+/* Frees s->reply, which fails the pipeline if it is no page. False if the pipeline has failed. */
+bool pipeline_scan_end(struct pipeline_scan *s);
+
+/* A value in an array of names and values, which may be NULL. An absent one is all zeroes. */
+const redisReply *redis_reply_field(const redisReply *map, const char *name);
+bool redis_reply_field_is(const redisReply *map, const char *name, const char *text);
 bool redis_reply_is_error(const redisReply *reply, const char *code);
 bool redis_reply_is_strings(const redisReply *reply);
 /* The reply to SCAN or HSCAN: a cursor, and an array of strings. */

@@ -39,8 +39,7 @@ static void queue_probes(const struct redis_cluster *c, struct pipeline *p, size
     uint8_t room[PROBE_BYTES_MAX];
     for (uint32_t slot = 0; slot < ROUTING_SLOTS; slot++) {
         if (c->map.owners[slot] != owner) continue;
-        pipeline_command(p, "TYPE", 1);
-        pipeline_bytes(p, probe_key(c, c->suffixes[slot], room));
+        pipeline_key_command(p, "TYPE", 1, probe_key(c, c->suffixes[slot], room));
     }
 }
 
@@ -101,7 +100,7 @@ static bool discover_by_probes(struct redis_cluster *c, struct pipeline *p, cons
 bool redis_cluster_discover(struct redis_cluster *c, struct pipeline *p, const struct pipeline_target *seed)
 {
     pipeline_command(p, "CLUSTER", 1);
-    pipeline_bytes(p, bytes_of_text("SLOTS"));
+    pipeline_text(p, "SLOTS");
     redisReply *reply = pipeline_read(p);
     if (!reply) return false;
     const bool ok = redis_reply_is_error(reply, "")

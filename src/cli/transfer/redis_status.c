@@ -17,20 +17,6 @@ static void read_info(struct redis_status *status, const char *info)
         status->role = strstr(info, "\nmaster_link_status:") ? ROLE_REPLICA_LINK_DOWN : ROLE_REPLICA_LINK_UNKNOWN;
 }
 
-static bool is_text(const redisReply *reply, const char *text)
-{
-    return reply->type == REDIS_REPLY_STRING && strcmp(reply->str, text) == 0;
-}
-
-static void read_hello(struct redis_status *status, const redisReply *hello)
-{
-    for (size_t i = 0; hello->type == REDIS_REPLY_ARRAY && i + 1 < hello->elements; i += 2) {
-        const redisReply *name = hello->element[i], *value = hello->element[i + 1];
-        if (is_text(name, "mode")) status->is_cluster = is_text(value, "cluster");
-        if (is_text(name, "role")) status->role = is_text(value, "master") ? ROLE_PRIMARY : ROLE_REPLICA_LINK_UNKNOWN;
-    }
-}
-
 bool redis_status_read(struct redis_status *status, struct pipeline *p)
 {
     *status = (struct redis_status){ .role = ROLE_UNKNOWN, .may_evict = true };
@@ -45,7 +31,9 @@ bool redis_status_read(struct redis_status *status, struct pipeline *p)
     pipeline_command(p, "HELLO", 1);
     pipeline_integer(p, 2);
     reply = pipeline_read(p);
-    if (reply) read_hello(status, reply);
+    status->is_cluster = redis_reply_field_is(reply, "mode", "cluster");
+    if (redis_reply_field(reply, "role")->str)
+        status->role = redis_reply_field_is(reply, "role", "master") ? ROLE_PRIMARY : ROLE_REPLICA_LINK_UNKNOWN;
     freeReplyObject(reply);
     return !p->failed;
 }

@@ -48,6 +48,14 @@ static inline const char *row_unit(bool is_item)
     return is_item ? "item" : "line";
 }
 
+/* Copies a row's text to the buffer of a batch. That must have room, because earlier rows point into it. */
+static inline struct bytes row_keep_text(struct buffer *batch, struct bytes text)
+{
+    REQUIRE(text.len <= batch->cap - batch->len);
+    buffer_bytes(batch, text);
+    return bytes_after(buffer_view(batch), batch->len - text.len);
+}
+
 /* Receives the rows that fail a check. The callback sets is_omitted. */
 struct row_rejecter {
     void (*refuse)(void *context, struct row *row, const char *reason);

@@ -36,7 +36,8 @@ bool row_table_reserve(struct row_table *t, size_t count)
 
 const struct row_entry *row_table_find(const struct row_table *t, uint64_t hash)
 {
-    return find_slot(t, hash);
+    static const struct row_entry absent = { 0 };
+    return t->count > 0 ? find_slot(t, hash) : &absent;
 }
 
 struct row_entry *row_table_add(struct row_table *t, uint64_t hash)

@@ -19,7 +19,7 @@ struct row_table {
 
 /* Never 0. */
 uint64_t row_table_hash(struct bytes bytes, uint64_t seed);
-/* Makes room for a few more entries, and may move the others. Call it before the next two. False without memory. */
+/* Makes room for a few more entries, and may move the others. Call it before row_table_add. False without memory. */
 MUST_USE bool row_table_reserve(struct row_table *t, size_t count);
 /* An entry that is not in the table has only zeroes. */
 const struct row_entry *row_table_find(const struct row_table *t, uint64_t hash);

@@ -86,11 +86,8 @@ static const char *expiry_command(const struct scanner *s)
 
 static void ask_about(struct scanner *s, const struct key_page *page, enum key_state state, const char *command)
 {
-    for (const struct scanned_key *key = page->keys; key < page->keys + page->count; key++) {
-        if (key->state != state) continue;
-        pipeline_command(&s->details, command, 1);
-        pipeline_bytes(&s->details, key->name);
-    }
+    for (const struct scanned_key *key = page->keys; key < page->keys + page->count; key++)
+        if (key->state == state) pipeline_key_command(&s->details, command, 1, key->name);
 }
 
 /* Strings */
@@ -270,7 +267,7 @@ static void queue_scan(struct pipeline *p, struct bytes cursor)
 {
     pipeline_command(p, "SCAN", 3);
     pipeline_bytes(p, cursor);
-    pipeline_bytes(p, bytes_of_text("COUNT"));
+    pipeline_text(p, "COUNT");
     pipeline_integer(p, PAGE_KEYS);
 }
 
@@ -278,16 +275,12 @@ static void queue_reads(struct scanner *s, const struct key_page *page)
 {
     struct pipeline *p = &s->pages;
     for (size_t i = 0; i < page->count; i++) {
-        pipeline_command(p, s->lacks_getrange ? "GET" : "GETRANGE", s->lacks_getrange ? 1 : 3);
-        pipeline_bytes(p, page->keys[i].name);
+        pipeline_key_command(p, s->lacks_getrange ? "GET" : "GETRANGE", s->lacks_getrange ? 1 : 3, page->keys[i].name);
         if (s->lacks_getrange) continue;
         pipeline_integer(p, 0);
         pipeline_integer(p, REDIS_INTEGER_BYTES_MAX); /* inclusive, so a truncated value is never an integer */
     }
-    for (size_t i = 0; i < page->count; i++) {
-        pipeline_command(p, expiry_command(s), 1);
-        pipeline_bytes(p, page->keys[i].name);
-    }
+    for (size_t i = 0; i < page->count; i++) pipeline_key_command(p, expiry_command(s), 1, page->keys[i].name);
 }
 
 /* Reads a page of names, and requests the next page and then this page's values. The pattern is applied here and not by
@@ -375,24 +368,16 @@ static bool emit_receipt(struct scanner *s, redisReply *const *items)
 
 static bool emit_receipts(struct scanner *s)
 {
-    redisReply *page = NULL;
+    struct pipeline_scan scan = { &s->pages, .command = "QUIPU.RECEIPTS" };
     bool ok = true;
-    do {
-        pipeline_command(&s->pages, "QUIPU.RECEIPTS", 1);
-        pipeline_bytes(&s->pages, page ? redis_reply_bytes(page->element[0]) : bytes_of_text("0"));
-        freeReplyObject(page);
-        page = pipeline_read(&s->pages);
-        if (redis_reply_is_error(page, "ERR unknown command")) {
-            s->lacks_receipts = true;
-            break;
-        }
-        ok = redis_reply_is_page(page) || pipeline_reject(&s->pages, "QUIPU.RECEIPTS", page);
-        for (size_t i = 0; ok && i + 3 <= page->element[1]->elements; i += 3)
-            ok = emit_receipt(s, page->element[1]->element + i);
+    for (const redisReply *items; ok && (items = pipeline_scan_next(&scan));) {
+        for (size_t i = 0; ok && i + 3 <= items->elements; i += 3) ok = emit_receipt(s, items->element + i);
         ok = ok && !interruptions_pending() && pipeline_keep_alive(&s->details);
-    } while (ok && !redis_reply_is_last_page(page));
-    freeReplyObject(page);
-    return ok;
+    }
+    if (!redis_reply_is_error(scan.reply, "ERR unknown command")) return pipeline_scan_end(&scan) && ok;
+    s->lacks_receipts = true;
+    freeReplyObject(scan.reply);
+    return true;
 }
 
 /* Databases */
@@ -425,8 +410,8 @@ bool scanner_count(struct scanner *s, uint32_t db)
 static bool preserve_access_times(struct pipeline *p)
 {
     pipeline_command(p, "CLIENT", 2);
-    pipeline_bytes(p, bytes_of_text("NO-TOUCH"));
-    pipeline_bytes(p, bytes_of_text("ON"));
+    pipeline_text(p, "NO-TOUCH");
+    pipeline_text(p, "ON");
     freeReplyObject(pipeline_read(p));
     return !p->failed;
 }
