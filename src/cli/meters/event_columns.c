@@ -7,26 +7,24 @@
 #include <ctype.h>
 #include <strings.h>
 
-#define TITLE_BYTES 16
 #define TEMPLATE_ALLOWED                                                                                               \
     "up to 1024 bytes with up to 8 columns, as in usage:{customer}:{model|none}; write {{ and }} for braces"
 
 static const struct {
     const char *word, *option;
-    char titles[14][TITLE_BYTES];
 } roles[ROLE_PART] = {
-    [ROLE_NAME] = { "name", "--name", { "name", "meter", "metername", "key", "counter" } },
-    [ROLE_AMOUNT] = { "amount",
-                      "--amount-column",
-                      { "amount", "quantity", "qty", "value", "count", "usage", "delta" } },
-    [ROLE_TIME] = { "time",
-                    "--time-column",
-                    { "time", "at", "timestamp", "ts", "datetime", "eventtime", "occurredat", "createdat", "timeutc",
-                      "timestamputc", "timems", "timestampms", "atms" } },
-    [ROLE_DATE] = { "date", "--time-column", { "date", "day" } },
-    [ROLE_ID] = { "id",
-                  "--id-column",
-                  { "id", "eventid", "identifier", "idempotencykey", "requestid", "transactionid", "uuid" } },
+    [ROLE_NAME] = { "name", "--name" },        [ROLE_AMOUNT] = { "amount", "--amount-column" },
+    [ROLE_TIME] = { "time", "--time-column" }, [ROLE_DATE] = { "date", "--time-column" },
+    [ROLE_ID] = { "id", "--id-column" },
+};
+
+static const column_titles usual_titles[ROLES] = {
+    [ROLE_NAME] = { "name", "meter", "metername", "key", "counter" },
+    [ROLE_AMOUNT] = { "amount", "quantity", "qty", "value", "count", "usage", "delta" },
+    [ROLE_TIME] = { "time", "at", "timestamp", "ts", "datetime", "eventtime", "occurredat", "createdat", "timeutc",
+                    "timestamputc", "timems", "timestampms", "atms" },
+    [ROLE_DATE] = { "date", "day" },
+    [ROLE_ID] = { "id", "eventid", "identifier", "idempotencykey", "requestid", "transactionid", "uuid" },
 };
 
 const char *column_role_option(enum column_role role)
@@ -96,13 +94,9 @@ bool column_options_are_given(const struct column_options *o)
 /* Ignores letter case, spaces, punctuation and a unit, as in Amount (GB). ROLES if the title is unknown. */
 static enum column_role usual_role(struct bytes title)
 {
-    char letters[TITLE_BYTES] = { 0 };
-    for (size_t i = 0, len = 0; i < title.len && title.ptr[i] != '(' && len < sizeof letters; i++)
-        if (isalnum(title.ptr[i])) letters[len++] = (char)tolower(title.ptr[i]);
-    for (enum column_role role = 0; role < ROLE_PART; role++)
-        for (size_t i = 0; roles[role].titles[i][0]; i++)
-            if (memcmp(letters, roles[role].titles[i], sizeof letters) == 0) return role;
-    return ROLES;
+    size_t len = 0;
+    while (len < title.len && title.ptr[len] != '(') len++;
+    return (enum column_role)column_titles_find(usual_titles, ROLES, bytes_of(title.ptr, len));
 }
 
 /* Also as the end of a path, such as amount.currency or lineItem/CurrencyCode. */

@@ -62,9 +62,8 @@ static struct input *with_columns(struct event_reader *r)
 
 static bool refuse_absent_column(struct event_reader *r, enum column_role role)
 {
-    char reason[96];
-    snprintf(reason, sizeof reason, "is missing; pass one of the columns found to %s", column_role_option(role));
-    return input_reject(with_columns(r), "the column", r->options.titles[role], reason);
+    return input_reject(with_columns(r), "the column", r->options.titles[role],
+                        "is missing; pass one of the columns found to %s", column_role_option(role));
 }
 
 static bool refuse_header(struct input *in, struct row_cells row)
@@ -138,10 +137,9 @@ static bool read_titles(struct input *in, struct row_cells row)
     r->layout = column_layout_find(o, row);
     if (!r->has_listed_columns) list_titles(row, &r->titles);
     if (r->layout.rival != NO_COLUMN) {
-        char reason[96];
-        snprintf(reason, sizeof reason, "means the same as an earlier one; rename one, or choose one with %s",
-                 column_role_option(r->layout.rival_role));
-        return input_reject(with_columns(r), what, row.items[r->layout.rival].title, reason);
+        return input_reject(with_columns(r), what, row.items[r->layout.rival].title,
+                            "means the same as an earlier one; rename one, or choose one with %s",
+                            column_role_option(r->layout.rival_role));
     }
     for (enum column_role role = r->layout.absent_role; role < ROLE_PART; role++)
         if (o->titles[role].len > 0 && !has_source(r, &r->layout, role)) return refuse_absent_column(r, role);
@@ -191,10 +189,8 @@ static bool select_cells(struct event_reader *r, struct event_room *room)
         if (column >= room->row.count) continue;
         const struct row_cell *cell = &room->row.items[column];
         if (cell->kind == CELL_OTHER) {
-            char reason[96];
-            snprintf(reason, sizeof reason, "must be a string or a number; choose another with %s",
-                     column_role_option(role));
-            return input_reject(with_columns(r), "the member", cell->title, reason);
+            return input_reject(with_columns(r), "the member", cell->title,
+                                "must be a string or a number; choose another with %s", column_role_option(role));
         }
         const bool trims = in->format == FILE_CSV && !in->has_quotes;
         room->cells[role] = role != ROLE_NAME ? cell_value(in, cell->text) : trims ? text_trim(cell->text) : cell->text;
@@ -320,7 +316,7 @@ static bool read_amount(struct event_reader *r, struct bytes cell, struct event_
     const char *reason = in->format == FILE_JSONL && !is_money
                              ? read_json_amount(cell, &room->exact, &row->amount)
                              : read_table_amount(r, number, is_money, &room->amount, &row->amount);
-    return !reason || input_reject(in, "the amount", cell, reason);
+    return !reason || input_reject(in, "the amount", cell, "%s", reason);
 }
 
 static bool is_time_of_day(struct bytes text)
@@ -371,7 +367,7 @@ static bool read_time(struct event_reader *r, const struct bytes *cells, struct 
     struct event_time time;
     const bool is_default = text.ptr == r->default_time.ptr;
     const char *reason = event_time_read(text, is_default ? &r->times : &r->column_times, &time);
-    if (reason) return input_reject(in, "the time", text, reason);
+    if (reason) return input_reject(in, "the time", text, "%s", reason);
     r->has_two_times = date.len > 0 && text.ptr == cells[ROLE_TIME].ptr && !r->options.titles[ROLE_TIME].ptr;
     r->has_contradiction = r->has_two_times && date_contradicts(r, date, time);
     if (r->has_contradiction)
@@ -408,8 +404,8 @@ static bool check_currency(struct event_reader *r, const struct event_room *room
     snprintf(reason, sizeof reason,
              "differs from this meter's in %s %" PRIu32 "; convert the amounts, or give each currency its own meter",
              row_unit(in->has_items), line);
-    if (by_amount == 0) input_warn(in, WARN_CURRENCY, "the currency", code, reason);
-    return by_amount == 0 || input_reject(in, "the currency", room->currency, reason);
+    if (by_amount == 0) input_warn(in, WARN_CURRENCY, "the currency", code, "%s", reason);
+    return by_amount == 0 || input_reject(in, "the currency", room->currency, "%s", reason);
 }
 
 /* Totals */
@@ -490,12 +486,10 @@ static void warn_of_reused_id(struct event_reader *r, uint64_t meter, struct byt
     struct row_entry *first = row_table_add(&r->earlier, row_table_hash(id, meter + 1));
     if (first->line == 0) row_entry_set(first, r->input.line, (uint32_t)minute);
     if (first->value == (uint32_t)minute) return;
-    char reason[160];
-    snprintf(reason, sizeof reason,
-             "is also in %s %" PRIu32
-             ", in another minute, so both rows count; if they are one event, give them the same time",
-             row_unit(r->input.has_items), first->line);
-    input_warn(&r->input, WARN_REPEATED, "the id", id, reason);
+    input_warn(&r->input, WARN_REPEATED, "the id", id,
+               "is also in %s %" PRIu32
+               ", in another minute, so both rows count; if they are one event, give them the same time",
+               row_unit(r->input.has_items), first->line);
 }
 
 /* Invariant (3). */
@@ -511,12 +505,10 @@ static bool check_id(struct event_reader *r, uint64_t meter, struct event_row *r
     if (!row->is_repeat) row_entry_set(entry, row->line, amount);
     warn_of_reused_id(r, meter, row->id, minute);
     if (entry->value == amount) return true;
-    char reason[160];
-    snprintf(reason, sizeof reason,
-             "has another amount in the same minute in %s %" PRIu32
-             "; give each event its own id, or ignore the column with --id-column ''",
-             row_unit(in->has_items), entry->line);
-    return input_reject(in, "the id", row->id, reason);
+    return input_reject(in, "the id", row->id,
+                        "has another amount in the same minute in %s %" PRIu32
+                        "; give each event its own id, or ignore the column with --id-column ''",
+                        row_unit(in->has_items), entry->line);
 }
 
 /* Rows */

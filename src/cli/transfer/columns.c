@@ -22,20 +22,33 @@ bool input_fail(struct input *in, const char *format, ...)
     return false;
 }
 
-bool input_reject(struct input *in, const char *what, struct bytes text, const char *reason)
+__attribute__((format(printf, 4, 0))) static void describe(char message[INPUT_ERROR_BYTES], const char *what,
+                                                           struct bytes text, const char *format, va_list args)
 {
     char shown[INPUT_SHOWN_BYTES];
     text_show(text, shown, sizeof shown);
-    return input_fail(in, "%s \"%s\" %s", what, shown, reason);
+    snprintf(message, INPUT_ERROR_BYTES, "%s \"%s\" ", what, shown);
+    vsnprintf(message + strlen(message), INPUT_ERROR_BYTES - strlen(message), format, args);
 }
 
-void input_warn(struct input *in, enum input_warning kind, const char *what, struct bytes text, const char *reason)
+bool input_reject(struct input *in, const char *what, struct bytes text, const char *format, ...)
 {
-    char shown[INPUT_SHOWN_BYTES], message[INPUT_ERROR_BYTES];
+    va_list args;
+    va_start(args, format);
+    describe(in->error, what, text, format, args);
+    va_end(args);
+    return false;
+}
+
+void input_warn(struct input *in, enum input_warning kind, const char *what, struct bytes text, const char *format, ...)
+{
+    char message[INPUT_ERROR_BYTES];
+    va_list args;
     if (!in->warn || in->warned & 1U << kind) return;
     in->warned |= 1U << kind;
-    text_show(text, shown, sizeof shown);
-    snprintf(message, sizeof message, "%s \"%s\" %s", what, shown, reason);
+    va_start(args, format);
+    describe(message, what, text, format, args);
+    va_end(args);
     in->warn(in->context, in->line, message);
 }
 
@@ -49,54 +62,47 @@ bool input_skip_row(struct input *in)
 
 /* Titles */
 
-struct known_title {
-    char title[16];
-    enum column column;
-    bool needs_types;
+static const column_titles key_titles[COLUMNS_COUNT] = {
+    [COLUMN_NAME] = { "name", "key", "counter" },
+    [COLUMN_NAME_BASE64] = { "namebase64" },
+    [COLUMN_VALUE] = { "value", "count", "amount", "delta" },
+    [COLUMN_VALUE_STRING] = { "valuestring" },
+    [COLUMN_DB] = { "db", "database" },
+    [COLUMN_TYPE] = { "type" },
+    [COLUMN_FIELD] = { "field" },
+    [COLUMN_FIELD_BASE64] = { "fieldbase64" },
+    [COLUMN_ENCODING] = { "encoding" },
+    [COLUMN_EXPIRES_AT] = { "expiresat", "expires", "expiry" },
+    [COLUMN_EXPIRES_AT_MS] = { "expiresatms" },
+    [COLUMN_TTL_MS] = { "ttlms", "pttl" },
+    [COLUMN_TTL_SECONDS] = { "ttls", "ttlseconds" },
+    [COLUMN_TTL_NO_UNIT] = { "ttl" },
 };
 
-static const struct known_title key_titles[] = {
-    { "name", COLUMN_NAME, false },
-    { "value", COLUMN_VALUE, false },
-    { "db", COLUMN_DB, false },
-    { "field", COLUMN_FIELD, false },
-    { "expiresatms", COLUMN_EXPIRES_AT_MS, false },
-    { "valuestring", COLUMN_VALUE_STRING, false },
-    { "namebase64", COLUMN_NAME_BASE64, false },
-    { "fieldbase64", COLUMN_FIELD_BASE64, false },
-    { "key", COLUMN_NAME, false },
-    { "counter", COLUMN_NAME, false },
-    { "count", COLUMN_VALUE, false },
-    { "amount", COLUMN_VALUE, false },
-    { "delta", COLUMN_VALUE, false },
-    { "database", COLUMN_DB, false },
-    { "type", COLUMN_TYPE, false },
-    { "encoding", COLUMN_ENCODING, false },
-    { "expiresat", COLUMN_EXPIRES_AT, false },
-    { "expires", COLUMN_EXPIRES_AT, false },
-    { "expiry", COLUMN_EXPIRES_AT, false },
-    { "ttlms", COLUMN_TTL_MS, false },
-    { "pttl", COLUMN_TTL_MS, false },
-    { "ttls", COLUMN_TTL_SECONDS, false },
-    { "ttlseconds", COLUMN_TTL_SECONDS, false },
-    { "ttl", COLUMN_TTL_NO_UNIT, false },
-    { "text", COLUMN_TEXT, true },
-    { "textbase64", COLUMN_TEXT_BASE64, true },
-    { "member", COLUMN_FIELD, true },
-    { "score", COLUMN_VALUE, true },
-    { "", COLUMN_IGNORED, false },
+/* Known only with --types. */
+static const column_titles typed_titles[COLUMNS_COUNT] = {
+    [COLUMN_VALUE] = { "score" },
+    [COLUMN_FIELD] = { "member" },
+    [COLUMN_TEXT] = { "text" },
+    [COLUMN_TEXT_BASE64] = { "textbase64" },
 };
+
+size_t column_titles_find(const column_titles *columns, size_t count, struct bytes title)
+{
+    char letters[sizeof **columns] = { 0 };
+    for (size_t i = 0, len = 0; i < title.len && len < sizeof letters; i++)
+        if (isalnum(title.ptr[i])) letters[len++] = (char)tolower(title.ptr[i]);
+    for (size_t column = 0; column < count; column++)
+        for (size_t i = 0; columns[column][i][0]; i++)
+            if (memcmp(letters, columns[column][i], sizeof letters) == 0) return column;
+    return count;
+}
 
 enum column column_find(const struct input *in, struct bytes title)
 {
-    const struct known_title *known = key_titles;
-    char letters[sizeof known->title] = { 0 };
-    for (size_t i = 0, len = 0; i < title.len && len < sizeof letters; i++)
-        if (isalnum(title.ptr[i])) letters[len++] = (char)tolower(title.ptr[i]);
-    for (size_t i = 0; known[i].title[0]; i++)
-        if (memcmp(letters, known[i].title, sizeof letters) == 0)
-            return known[i].needs_types && !in->reads_all_types ? COLUMN_IGNORED : known[i].column;
-    return COLUMN_IGNORED;
+    size_t column = column_titles_find(key_titles, COLUMNS_COUNT, title);
+    if (column == COLUMNS_COUNT && in->reads_all_types) column = column_titles_find(typed_titles, COLUMNS_COUNT, title);
+    return column < COLUMNS_COUNT ? (enum column)column : COLUMN_IGNORED;
 }
 
 /* Names */
@@ -127,17 +133,17 @@ static bool decode(struct input *in, const char *what, bool is_base64, uint8_t *
         *text = bytes_of(text->ptr + 1, text->len - 1);
     if (is_base64) {
         const enum err err = base64_read(*text, room, max, &len);
-        if (err != ERR_OK) return input_reject(in, what, *text, err == ERR_TOO_LONG ? too_long : "is not base64");
+        if (err != ERR_OK) return input_reject(in, what, *text, "%s", err == ERR_TOO_LONG ? too_long : "is not base64");
         *text = bytes_of(room, len);
     } else if (in->format == FILE_TSV && memchr(text->ptr, '\\', text->len)) {
         if (!has_valid_escapes(*text))
             return input_reject(
                 in, what, *text,
                 "has a backslash that starts no escape (\\\\ or \\xHH); double it, or pass --format csv");
-        if (!text_read_shown(*text, room, max, &len)) return input_reject(in, what, *text, too_long);
+        if (!text_read_shown(*text, room, max, &len)) return input_reject(in, what, *text, "%s", too_long);
         *text = bytes_of(room, len);
     }
-    return text->len <= max || input_reject(in, what, *text, too_long);
+    return text->len <= max || input_reject(in, what, *text, "%s", too_long);
 }
 
 bool input_decode_name(struct input *in, const char *what, uint8_t room[NAME_BYTES_MAX], struct bytes *text)
@@ -195,17 +201,14 @@ static bool read_number(struct input *in, const char *what, struct bytes text, s
     const char *reason;
     if (!in->reads_all_types || row->type == DATA_COUNTER) {
         reason = cell_read_integer(text, &row->value);
-        if (!reason || in->reads_all_types || cell_read_decimal(text, false, room, &number))
-            return !reason || input_reject(in, what, text, reason);
-        char longer[INPUT_ERROR_BYTES / 2];
-        snprintf(longer, sizeof longer, "%s, or pass --types all", reason);
-        return input_reject(in, what, text, longer);
+        const bool needs_types = reason && !in->reads_all_types && !cell_read_decimal(text, false, room, &number);
+        return !reason || input_reject(in, what, text, "%s%s", reason, needs_types ? ", or pass --types all" : "");
     }
     reason = (row->type == DATA_ZSET ? cell_read_score : cell_read_decimal)(text, in->has_semicolons, room, &number);
     if (!reason) row_set_value(row, number);
     if (reason && !cell_is_numeric(text) && (row->type == DATA_DECIMAL || row->type == DATA_HASH))
         reason = "is not a number; other values belong in the column text";
-    return !reason || input_reject(in, what, text, reason);
+    return !reason || input_reject(in, what, text, "%s", reason);
 }
 
 static const char *missing_value_reason(const struct input *in, const struct row *row)
@@ -220,7 +223,8 @@ static bool read_numbers(struct input *in, const struct bytes *cells, struct val
     const struct bytes value = cells[COLUMN_VALUE], copy = cells[COLUMN_VALUE_STRING];
     struct row copied = *row;
     struct cell_number copy_room;
-    if (value.len == 0 && copy.len == 0) return input_reject(in, "the name", row->name, missing_value_reason(in, row));
+    if (value.len == 0 && copy.len == 0)
+        return input_reject(in, "the name", row->name, "%s", missing_value_reason(in, row));
     if (!read_number(in, "the value", value.len > 0 ? value : copy, &room->number, row)) return false;
     if (copy.len == 0) return true;
     if (!read_number(in, "value_string", copy, &copy_room, &copied)) return false;
@@ -295,7 +299,7 @@ static bool read_expiry(struct input *in, enum column column, struct bytes text,
 {
     int64_t number = 0;
     const char *reason = (column == COLUMN_EXPIRES_AT ? cell_read_time : cell_read_integer)(text, &number);
-    if (reason) return input_reject(in, "the expiry", text, reason);
+    if (reason) return input_reject(in, "the expiry", text, "%s", reason);
     if (number == -1) return true; /* Redis's reply for a key without a TTL */
     if (row->expires_at_ms > 0 || row->ttl_ms > 0) return input_fail(in, "the row has two expiry columns; remove one");
     if (column == COLUMN_TTL_NO_UNIT)

@@ -95,16 +95,21 @@ static inline unsigned input_row_mib_max(const struct input *in)
     return in->reads_all_types ? 4 : 1;
 }
 
-/* Both return false. The second writes: what "text" reason. */
+/* Both return false. The second writes: what "text", and then the formatted reason. */
 bool input_fail(struct input *in, const char *format, ...) __attribute__((format(printf, 2, 3)));
-bool input_reject(struct input *in, const char *what, struct bytes text, const char *reason);
-void input_warn(struct input *in, enum input_warning kind, const char *what, struct bytes text, const char *reason);
+bool input_reject(struct input *in, const char *what, struct bytes text, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+void input_warn(struct input *in, enum input_warning kind, const char *what, struct bytes text, const char *format, ...)
+    __attribute__((format(printf, 5, 6)));
 /* Call after an error that concerns only the current row. Returns whether reading goes on. */
 MUST_USE bool input_skip_row(struct input *in);
 /* Checks the encoding of a name, and removes the escapes of the format. *text may then be a view of `room`. */
 MUST_USE bool input_decode_name(struct input *in, const char *what, uint8_t room[NAME_BYTES_MAX], struct bytes *text);
 
-/* Ignores letter case, spaces and punctuation. */
+/* The usual titles of a column, as lower-case letters and digits. An empty one ends the list. */
+typedef char column_titles[14][16];
+/* The index of the column with this title, or `count`. Ignores letter case, spaces and punctuation. */
+size_t column_titles_find(const column_titles *columns, size_t count, struct bytes title);
 enum column column_find(const struct input *in, struct bytes title);
 /* Passes one row to the consumer. An absent cell has a NULL pointer. */
 MUST_USE bool columns_emit(struct input *in, const struct bytes cells[COLUMNS_COUNT]);

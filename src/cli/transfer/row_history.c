@@ -4,7 +4,6 @@
 #include "command/bucket_text.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 #define ENTRIES_PER_ROW_MAX 4u /* the key, the member, and a meter's first and last bucket */
 
@@ -21,12 +20,11 @@ static uint64_t tagged_hash(uint64_t key, uint32_t tag)
 static bool reject_order(struct input *in, const struct row *row, struct bucket bucket, struct bucket other,
                          uint32_t other_line)
 {
-    char reason[INPUT_ERROR_BYTES];
-    snprintf(reason, sizeof reason,
-             "cannot keep both %s and %s (%s %" PRIu32 "); its days must end before its first hour, and its hours "
-             "before its first minute",
-             bucket_text_of(bucket).text, bucket_text_of(other).text, row_unit(row->is_item), other_line);
-    return input_reject(in, "the meter", row->name, reason);
+    return input_reject(in, "the meter", row->name,
+                        "cannot keep both %s and %s (%s %" PRIu32
+                        "); its days must end before its first hour, and its hours "
+                        "before its first minute",
+                        bucket_text_of(bucket).text, bucket_text_of(other).text, row_unit(row->is_item), other_line);
 }
 
 static bool check_order(const struct row_history *h, struct input *in, const struct row *row, uint64_t key,
@@ -52,11 +50,10 @@ static bool add_bucket(struct row_history *h, struct input *in, const struct row
     struct row_entry *same =
         row_table_add(&h->table, row_table_hash(bucket_encode(bucket, &room), tagged_hash(key, ENTRY_MEMBER)));
     if (same->line > 0) {
-        char reason[INPUT_ERROR_BYTES];
-        snprintf(reason, sizeof reason,
-                 "already has %s in %s %" PRIu32 "; an import sets buckets, so add the amounts up in one row",
-                 bucket_text_of(bucket).text, row_unit(row->is_item), same->line);
-        return input_reject(in, "the meter", row->name, reason);
+        return input_reject(in, "the meter", row->name,
+                            "already has %s in %s %" PRIu32
+                            "; an import sets buckets, so add the amounts up in one row",
+                            bucket_text_of(bucket).text, row_unit(row->is_item), same->line);
     }
     row_entry_set(same, row->line, 0);
     struct row_entry *first = row_table_add(&h->table, tagged_hash(key, ENTRY_FIRST_BUCKET + bucket.resolution));
@@ -70,11 +67,10 @@ static bool add_bucket(struct row_history *h, struct input *in, const struct row
 
 static void warn_of_repeat(struct row_history *h, struct input *in, const struct row *row, uint32_t earlier_line)
 {
-    char reason[128];
     if (h->overwritten++ > 0) return;
-    snprintf(reason, sizeof reason, "%s also set in %s %" PRIu32 "; the last value counts, not the sum",
-             data_type_has_members(row->type) ? "has a field that is" : "is", row_unit(row->is_item), earlier_line);
-    input_warn(in, WARN_REPEATED, "the key", row->name, reason);
+    input_warn(in, WARN_REPEATED, "the key", row->name,
+               "%s also set in %s %" PRIu32 "; the last value counts, not the sum",
+               data_type_has_members(row->type) ? "has a field that is" : "is", row_unit(row->is_item), earlier_line);
 }
 
 bool row_history_add(struct row_history *h, struct input *in, const struct row *row)
@@ -84,10 +80,9 @@ bool row_history_add(struct row_history *h, struct input *in, const struct row *
     const uint64_t key = row_table_hash(row->name, h->seed + row->db);
     struct row_entry *entry = row_table_add(&h->table, key);
     if (entry->line > 0 && !data_types_agree(entry->value, row->type)) {
-        char reason[128];
-        snprintf(reason, sizeof reason, "is a %s here, but a %s in %s %" PRIu32, data_type_name(row->type),
-                 data_type_name(entry->value), row_unit(row->is_item), entry->line);
-        return input_reject(in, "the key", row->name, reason);
+        return input_reject(in, "the key", row->name, "is a %s here, but a %s in %s %" PRIu32,
+                            data_type_name(row->type), data_type_name(entry->value), row_unit(row->is_item),
+                            entry->line);
     }
     uint32_t earlier_line = entry->line;
     row_entry_set(entry, row->line, row->type);

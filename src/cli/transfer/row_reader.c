@@ -136,7 +136,7 @@ static bool read_unended_line(struct row_reader *r, struct bytes line)
         "when it is complete";
     if (in->must_be_whole) risk = "has no line end; if the file was cut off, repeat the command with the whole file";
     if (is_left_out) risk = "has no line end yet, and is left out";
-    input_warn(next_line(r), WARN_LINE_END, "the last line", line, risk);
+    input_warn(next_line(r), WARN_LINE_END, "the last line", line, "%s", risk);
     in->line--;
     return is_left_out || read_line(r, line);
 }
