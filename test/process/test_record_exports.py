@@ -4,10 +4,13 @@ import csv
 import gzip
 import io
 import json
+import re
+import shlex
 from decimal import Decimal
 
 import pytest
 
+from cluster import ROOT
 from test_cli import fails, quipu
 from test_record_file import AT, COMMA, MS, POINT, load, node, total  # noqa: F401 (fixture)
 
@@ -162,12 +165,78 @@ def test_an_event_with_an_array_is_no_wrapper(node):  # noqa: F811
     event = {"items": [{"name": "inner", "amount": 5, "time": AT}], "name": "m", "amount": 1, "time": AT}
     for number, text in enumerate((json.dumps(event), json.dumps(event, indent=1))):
         assert load(node, text, "--source", number)[0] == (1, 0, 0)
-    assert load(node, json.dumps({"items": [{"n": 4}, {"n": 8}]}), "--name", "m", "--amount-column", "items.0.n",
-                "--at", MS + 3_600_000) == ((1, 0, 0), "")  # in an hour of its own, which no other file has filled
+    counts, errors = load(node, json.dumps({"items": [{"n": 4}, {"n": 8}]}), "--name", "m", "--amount-column",
+                          "items.0.n", "--at", MS + 3_600_000)  # in an hour of its own, which no other file has filled
+    assert counts == (1, 0, 0) and errors.count("\n") == 1 and '"items.1.n" is not counted' in errors
     assert load(node, '{"name":"m","items":[{"n"\n' + json_lines(EVENTS[:1]))[0] == (1, 0, 1)
     counts, errors = load(node, json.dumps({"events": EVENTS}), "--name", "m", "--amount", 10, "--at", AT)
     assert counts == (1, 0, 0) and "line 1" in errors and "is read as one event" in errors
     assert total(node) == 17 and node.redis().dbsize() == 1
+
+
+def test_other_elements_of_an_array_warn(node):  # noqa: F811
+    def errors(rows, path, *options):
+        return load(node, json_lines(rows), "--dry-run", "--name", "m", "--at", AT, "--amount-column", path,
+                    *options)[1]
+
+    one, two, late = ({"results": items} for items in ([{"n": 10}], [{"n": 10}, {"n": 90}], [{}, {"n": 90}]))
+    assert 'line 2: the member "results.1.n" is not counted' in errors([one, two], "Results.0.n")
+    assert '"results.0.n" is not counted' in errors([two], "results.1.n")
+    assert '"results.1.n" is not counted' in errors([one, late], "results.0.n", "--amount", 0)
+    assert '"results.1.n" is not counted' in errors([{"data": [one, two]}], "results.0.n")
+    assert '"data.1.results.0.n" is not counted' in errors([{"data": [one, one]}], "data.0.results.0.n")
+    assert errors([two, one, {"results": [{"n": 1}, {"n": None}]}], "results.0.n", "--skip", 1) == ""
+    assert errors([{"sample": [MS, 5]}], "sample.1", "--time-column", "sample.0") == ""
+    assert load(node, json.dumps(two), "--name", "m", "--at", AT, "--amount-column", "n") == ((2, 0, 0), "")
+    assert total(node) == 100
+
+
+def test_other_elements_of_a_flattened_array_warn(node, write):  # noqa: F811
+    for title, warns in ("r.%d.n", 1), ("r/%d/n", 1), ("r[%d].n", 1), ("r__%d__n", 1), ("cost_202%d", 0), ("p9%d", 0):
+        text = write(("name", "time", title % 0, title % 1), ("m", AT, 10, 90))
+        counts, errors = load(node, text, "--dry-run", "--amount-column", title % 0)
+        assert counts == (1, 0, 0) and errors.count("is not counted") == warns, title
+
+
+def recipe(vendor):
+    return shlex.split(re.search(f"# {vendor}.*\n(.*)", (ROOT / "docs/reference/event-files.md").read_text())[1])
+
+
+def test_the_manuals_recipes_load_rows_with_empty_cells(node, write):  # noqa: F811
+    day, idle = MS // 1000, (None,) * 4
+    text = write(("start_time", "amount_value", "amount_currency", "quantity", "project_id"), (day - 86400, *idle),
+                 (day, "1.250000000000000000000000000", "usd", "", ""), (day, "0E-6176", "usd", "0.0", "p"),
+                 (day, 2, "usd", 7, "p"), (day + 86400, *idle))
+    assert load(node, text, *recipe("OpenAI")) == ((5, 0, 0), "")
+    assert (total(node, "cost:none"), total(node, "cost:p")) == (Decimal("1.25"), 2)
+    counts, errors = load(node, text, *(word for word in recipe("OpenAI") if word not in ("--amount", "0")))
+    assert counts == (0, 3, 2) and "pass --amount 0" in errors
+    text = write(("ChargePeriodStart", "BilledCost", "ServiceName", "SubAccountId"), (AT, 3, "tax", None))
+    assert load(node, text, *recipe("FOCUS"))[0] == (1, 0, 0) and total(node, "cost:none:tax") == 3
+
+
+def test_the_parts_of_an_export_are_replaced_together(node, write):  # noqa: F811
+    def replace(text, *options):
+        run = quipu("record", "--file", "-", "--replace", "--from", MS - MS % 86_400_000, *options, node=node,
+                    stdin=None, input=text.encode())
+        assert run.returncode == 0, run
+        return total(node), b"join all parts" in run.stderr
+
+    first, second = (write(("name", "amount", "time"), ("m", amount, AT)) for amount in (10, 5))
+    assert replace(first, "--source", "part1", "--dry-run") == (0, True)
+    assert replace(first) == (10, False)
+    assert replace(second, "--dry-run") == (10, True)
+    assert replace(second, "--source", "part2") == (5, True)
+    assert replace(first + second) == (15, True)
+    assert replace(first + second) == (15, False)
+
+
+def test_import_drops_no_element_silently(node):  # noqa: F811
+    for row, status, message in (({"value": [10, 90]}, 1, b"must be a string or an exact integer"),
+                                 ({"results": [{"amount": 10}]}, 1, b"has no value"),
+                                 ({"value": 1, "results": [{"amount": 10}]}, 0, b'"results" is ignored')):
+        run = quipu("import", "-", node=node, stdin=None, input=json.dumps({"name": "a", **row}).encode())
+        assert run.returncode == status and message in run.stderr, run
 
 
 def test_import_reads_wrappers(node, tmp_path):  # noqa: F811

@@ -7,6 +7,7 @@
 #include <ctype.h>
 #include <strings.h>
 
+#define INDEX_DIGITS_MAX 3 /* a longer number may be a year */
 #define TEMPLATE_ALLOWED                                                                                               \
     "up to 1024 bytes with up to 8 columns, as in usage:{customer}:{model|none}; write {{ and }} for braces"
 
@@ -161,6 +162,42 @@ bool column_layout_uses(const struct column_layout *layout, size_t column)
     enum column_role role = 0;
     while (role < ROLES && layout->columns[role] != column) role++;
     return role < ROLES;
+}
+
+/* Takes an array's index from the start of a path. Tools that turn JSON into a table write .0, /0, _0 or [0]. */
+static bool take_index(struct bytes *path)
+{
+    size_t end = 1;
+    while (end < path->len && end <= INDEX_DIGITS_MAX && isdigit(path->ptr[end])) end++;
+    if (end == 1 || !strchr("./_[", path->ptr[0]) || (end < path->len && isalnum(path->ptr[end]))) return false;
+    *path = bytes_after(*path, end);
+    return true;
+}
+
+static bool differ_only_in_indexes(struct bytes a, struct bytes b)
+{
+    bool has_index = false;
+    while (a.len > 0 && b.len > 0 && tolower(a.ptr[0]) == tolower(b.ptr[0])) {
+        const bool is_index = take_index(&a);
+        if (is_index != take_index(&b)) return false;
+        has_index |= is_index;
+        if (is_index) continue;
+        a = bytes_after(a, 1);
+        b = bytes_after(b, 1);
+    }
+    return has_index && a.len == 0 && b.len == 0;
+}
+
+size_t column_layout_other_amount(const struct column_options *o, const struct column_layout *layout,
+                                  struct row_cells titles)
+{
+    for (size_t i = 0; i < titles.count; i++) {
+        const struct row_cell *cell = &titles.items[i];
+        if (cell->kind != CELL_NULL && differ_only_in_indexes(o->titles[ROLE_AMOUNT], text_trim(cell->title)) &&
+            !column_layout_uses(layout, i))
+            return i;
+    }
+    return NO_COLUMN;
 }
 
 bool column_layout_is_header(const struct column_options *o, const struct column_layout *layout)

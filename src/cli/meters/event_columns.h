@@ -47,6 +47,10 @@ struct column_layout {
 
 struct column_layout column_layout_find(const struct column_options *o, struct row_cells titles);
 bool column_layout_uses(const struct column_layout *layout, size_t column);
+/* An unused column that is the chosen amount in another element of an array, as results.1.cost is for results.0.cost.
+ * NO_COLUMN if there is none. */
+size_t column_layout_other_amount(const struct column_options *o, const struct column_layout *layout,
+                                  struct row_cells titles);
 /* Whether a row with this layout is a table's header. */
 bool column_layout_is_header(const struct column_options *o, const struct column_layout *layout);
 /* Writes each role and its column to the empty buffer. */

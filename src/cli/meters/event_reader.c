@@ -13,6 +13,7 @@
 #define ROUNDED "was rounded by a spreadsheet; open the original with this column as text"
 #define NOT_A_NUMBER "is not a number such as 1250 or -0.25"
 #define LOOKS_LIKE_SUM "has no time and looks like a sum of other rows; remove it, or give it a time"
+#define IDLE_HINT "if such rows mean no usage, pass --amount 0"
 #define SUM_TOLERANCE 0.01 /* a report rounds its rows and its totals separately */
 #define TIME_BYTES_MAX 128
 #define LISTED_BYTES_MAX 4096
@@ -62,8 +63,10 @@ static struct input *with_columns(struct event_reader *r)
 
 static bool refuse_absent_column(struct event_reader *r, enum column_role role)
 {
+    const bool may_be_idle = role == ROLE_AMOUNT && r->input.format == FILE_JSONL;
     return input_reject(with_columns(r), "the column", r->options.titles[role],
-                        "is missing; pass one of the columns found to %s", column_role_option(role));
+                        "is missing; pass one of the columns found to %s%s", column_role_option(role),
+                        may_be_idle ? "; " IDLE_HINT : "");
 }
 
 static bool refuse_header(struct input *in, struct row_cells row)
@@ -145,6 +148,11 @@ static bool read_titles(struct input *in, struct row_cells row)
         if (o->titles[role].len > 0 && !has_source(r, &r->layout, role)) return refuse_absent_column(r, role);
     report_layout(r, row);
     read_title_zone(r, row);
+    const size_t other = column_layout_other_amount(o, &r->layout, row);
+    if (other != NO_COLUMN && !is_skipped_object(in))
+        input_warn(in, WARN_ELEMENT, what, row.items[other].title,
+                   "is not counted, because --amount-column reads one element of the array; to count all, write a row "
+                   "for each element, and if this file has been loaded, correct it with --replace");
     buffer_clear(&r->title_hashes);
     for (size_t i = 0; i < row.count; i++) {
         const struct bytes title = text_trim(row.items[i].title);
@@ -309,8 +317,8 @@ static bool read_amount(struct event_reader *r, struct bytes cell, struct event_
     row->amount = r->default_amount;
     if (cell.len == 0)
         return row->amount.len > 0 ||
-               input_fail(with_columns(r),
-                          "the amount is missing; fill in a column titled amount, or pass --amount-column or --amount");
+               input_fail(with_columns(r), "the amount is missing; %s",
+                          cell.ptr ? IDLE_HINT : "fill in a column titled amount, or pass --amount-column or --amount");
     const struct bytes number = cell_strip_money(cell, &room->money, &room->currency);
     const bool is_money = number.ptr != cell.ptr;
     const char *reason = in->format == FILE_JSONL && !is_money

@@ -38,6 +38,7 @@ struct summed_meter {
     decimal old_sum, new_sum;    /* of a replacement */
     uint64_t from_ms, to_ms;     /* the range to compare */
     bool is_pending, has_differed;
+    bool is_overwritten; /* a replacement changes a period that had usage */
 };
 
 /* The caller sets the first group. */

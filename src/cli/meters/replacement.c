@@ -15,6 +15,8 @@
 #include <stdlib.h>
 #include <uv.h>
 
+#define JOIN_HINT                                                                                                      \
+    "if the file is one part of an export, join all parts with cat, and repeat the command with the result"
 #define ROUNDS_MAX 50u
 #define RETRY_MS 250u
 #define ID_COMMANDS_MAX 5000u /* whose replies are outstanding */
@@ -157,6 +159,7 @@ static void take_meter(void *context, struct summed_meter *m)
         const struct difference d = { p->amounts[SUM_ON_NODE], p->amounts[SUM_IN_FILE], p->start_ms,
                                       (uint32_t)(m - r->sums->items) };
         if (d.old_sum != d.new_sum) buffer_bytes(&r->differences, bytes_of(&d, sizeof d));
+        m->is_overwritten |= r->round == 0 && d.old_sum != 0 && d.old_sum != d.new_sum;
         old_sum += d.old_sum;
         new_sum += d.new_sum;
     }
@@ -184,7 +187,7 @@ static void read_differences(struct replacement *r)
             add_matching_meters(r, bytes_of_text(r->flags->match));
 }
 
-/* Meters that the file no longer has */
+/* Usage that the file lacks */
 
 static void ask_absent(void *context, struct summed_meter *m)
 {
@@ -219,6 +222,21 @@ static bool warn_of_absent(struct replacement *r)
                      r->absent, (int)r->first_absent->name.len, (const char *)r->first_absent->name.ptr, (int)glob->len,
                      (const char *)glob->ptr);
     return true;
+}
+
+/* A meter does not know which file an amount came from, so a second part of an export looks like a correction of the
+ * first. --source suggests parts even before any usage is lost. */
+static void warn_of_other_parts(const struct replacement *r)
+{
+    uint32_t count = 0;
+    for (const struct summed_meter *m = r->sums->items; m < r->sums->items + r->sums->count; m++)
+        count += m->is_overwritten && m->minutes.len > 0;
+    if (r->flags->source)
+        output_error(r->out,
+                     "warning: --replace replaces the usage from all sources, whatever --source is; " JOIN_HINT);
+    else if (count > 0)
+        output_error(r->out, "warning: the file replaces earlier usage of %" PRIu32 " meter%s; " JOIN_HINT, count,
+                     output_plural(count));
 }
 
 /* Writing */
@@ -378,6 +396,7 @@ bool replacement_run(struct replacement *r)
         output_error(r->out, "nothing was recorded");
         return false;
     }
+    warn_of_other_parts(r);
     if (!r->flags->dry_run && !write_meters(r)) {
         output_error(r->out, "the meters may be partly replaced; run the same command again");
         return false;

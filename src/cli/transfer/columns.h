@@ -44,6 +44,7 @@ enum input_warning {
     WARN_ZONE,
     WARN_WRAPPER,
     WARN_CURRENCY,
+    WARN_ELEMENT,
     WARN_NO_VALUE /* comes last, since a column's role is added to it */
 };
 
