@@ -6,7 +6,6 @@
 #include "cli/shard_set.h"
 #include "http/json.h"
 #include "os/clock.h"
-#include "resp/reply.h"
 #include "resp/session.h"
 
 #include <stdarg.h>
@@ -53,7 +52,7 @@ bool pipeline_fail(struct pipeline *p, const char *format, ...)
 
 void pipeline_bytes(struct pipeline *p, struct bytes argument)
 {
-    reply_bulk(&(struct reply){ .out = p->addressed ? &p->addressed->queued : &p->queued }, argument);
+    reply_bulk(p->addressed ? &p->addressed->encoder : &p->encoder, argument);
 }
 
 void pipeline_text(struct pipeline *p, const char *argument)
@@ -70,7 +69,8 @@ void pipeline_integer(struct pipeline *p, int64_t argument)
 void pipeline_command(struct pipeline *p, const char *name, size_t arguments)
 {
     REQUIRE(!p->shards);
-    reply_array(&(struct reply){ .out = &p->queued }, arguments + 1);
+    p->encoder.out = &p->queued;
+    reply_array(&p->encoder, arguments + 1);
     pipeline_text(p, name);
 }
 

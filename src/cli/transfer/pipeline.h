@@ -10,6 +10,7 @@
 #define QUIPU_CLI_TRANSFER_PIPELINE_H
 
 #include "cli/options.h"
+#include "resp/reply.h"
 
 #include <hiredis/hiredis.h>
 
@@ -33,6 +34,7 @@ struct pipeline {
     struct resp_session *local; /* in place of the stream */
     redisReader *reader;
     struct buffer queued;
+    struct reply encoder; /* writes to `queued` */
     uint64_t sent_ms;
     uint32_t reply_timeout_ms;
     bool failed, is_loading;
