@@ -2,8 +2,8 @@
 /* A limit's key is an ordinary hash, so a client can store anything in it. Each line of the input is a field,
  * "=NAME VALUE", or a request, "LIMIT WINDOW [COST]", which a leading "!" forces. Replies must be in range, and only an
  * admission may write. */
-#include "command/fields.h"
 #include "command/limit.h"
+#include "command/members.h"
 #include "fuzz/harness.h"
 #include "test/unit/resp/resp_fixture.h"
 
@@ -20,8 +20,8 @@ static void store(struct command_context *c, struct key key, struct bytes line)
 {
     struct member_value field = { .name = take_until(&line, ' ') };
     member_value_set(&field, line);
-    const enum err err = command_fields_write(c, key, &(struct field_write){ .kind = CHANGE_SET }, &field, 1,
-                                              &(struct read_result){ 0 });
+    const enum err err = command_members_write(c, key, KEY_HASH, &(struct member_write){ .kind = CHANGE_SET }, &field,
+                                               1, &(struct read_result){ 0 });
     REQUIRE(err == ERR_OK || err == ERR_TOO_LONG || err == ERR_VALUE_TOO_LONG);
 }
 

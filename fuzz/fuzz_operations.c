@@ -22,7 +22,7 @@
 #include "fuzz/operations_model.h"
 #include "fuzz/peer_write.h"
 #include "fuzz/replica_log.h"
-#include "keyspace/hash/fields.h"
+#include "keyspace/keys/named_members.h"
 #include "keyspace/replica.h"
 #include "keyspace/store/counter.h"
 #include "keyspace/store/table.h"
@@ -258,10 +258,10 @@ static void call_set_if_absent(struct world *w, uint32_t which, int64_t value, u
     enum err err;
     if (is_field(which)) {
         const struct key_ref key = hash_key(w);
-        const struct field_write write = { .kind = CHANGE_SET, .conditions = IF_ABSENT };
+        const struct member_write write = { .kind = CHANGE_SET, .conditions = IF_ABSENT };
         struct member_value field = { .name = own_name_of(which), .value = value };
         struct read_result hash;
-        WITH_RETRY(w, err, keyspace_fields_write(w->keyspace, &key, &write, &field, 1, &hash));
+        WITH_RETRY(w, err, keyspace_members_write(w->keyspace, &key, KEY_HASH, &write, &field, 1, &hash));
         REQUIRE(err == ERR_OK && field.exists == existed);
     } else {
         const struct bytes name = name_of(which);

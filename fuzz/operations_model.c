@@ -104,7 +104,7 @@ static void check_hash(struct world *w)
     struct read_result hash;
     const struct key_ref key = hash_key(w);
     for (uint32_t i = FIELD_FIRST; i < HEAD; i++) fields[i - FIELD_FIRST].name = own_name_of(i);
-    REQUIRE(keyspace_fields_read(w->keyspace, &key, fields, HEAD - FIELD_FIRST, NULL, &hash) == ERR_OK);
+    REQUIRE(keyspace_members_read(w->keyspace, &key, KEY_HASH, fields, HEAD - FIELD_FIRST, NULL, &hash) == ERR_OK);
     key_view_init(&expected, w, HEAD, w->own, 0);
     REQUIRE(hash.exists == (expected.length > 0) && hash.value == expected.length);
     REQUIRE(hash.expires_ms == survey_expires_ms(&expected.survey));

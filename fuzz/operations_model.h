@@ -8,7 +8,7 @@
 #include "crdt/reset.h"
 #include "fuzz/operations_names.h"
 #include "fuzz/replica_log.h"
-#include "keyspace/hash/fields.h"
+#include "keyspace/keys/named_members.h"
 #include "keyspace/replica.h"
 #include "keyspace/store/counter.h"
 #include "keyspace/store/table.h"

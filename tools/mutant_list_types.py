@@ -48,10 +48,10 @@ TYPE_MUTANTS = (
     Mutant(
         "sadd_skips_a_member",
         "SADD of an existing member survives a concurrent SREM",
-        "src/keyspace/set/set.c",
-        "    struct read_result added = { 0 };\n",
-        "    if (member->exists) return ERR_OK;\n"
-        "    struct read_result added = { 0 };\n",
+        "src/keyspace/ops/named_members.c",
+        "    if (!member->is_written) return ERR_OK;\n",
+        "    if (!member->is_written) return ERR_OK;\n"
+        "    if (type == KEY_SET && write->kind == CHANGE_SET && member->exists) return ERR_OK;\n",
         scenario="SIM-82b"),
     Mutant(
         "store_skips_a_member",
@@ -66,9 +66,8 @@ TYPE_MUTANTS = (
         "smove_skips_a_present_member",
         "a member that SMOVE adds survives a concurrent SREM",
         "src/keyspace/set/set.c",
-        "        if (err == ERR_OK) err = write_member(&pair.to, &add, &added, ret_commit);\n",
-        "        (void)look_up(&pair.to, &added, ret_commit);\n"
-        "        if (err == ERR_OK && !added.exists) err = write_member(&pair.to, &add, &added, ret_commit);\n",
+        "    if (err == ERR_OK) err = set_add_member(to, &target, commit);\n",
+        "    if (err == ERR_OK && !reading.exists) err = set_add_member(to, &target, commit);\n",
         scenario="SIM-82d"),
     Mutant(
         "readers_pass_a_writing_job",

@@ -96,10 +96,10 @@ static enum err add_groups(const struct board_client *c, struct keyspace *k, con
             struct read_result seen;
             const struct bytes name = bytes_of(text, (size_t)snprintf(text, sizeof text, "%c%u", 'A' + group, i));
             err = c->boards->type == KEY_SET
-                      ? keyspace_set_write(k, key, &(struct set_write){ .kind = SET_ADD },
-                                           &(struct member_value){ .name = name }, 1, &seen)
-                      : keyspace_scores_write(k, key, &(struct score_write){ .kind = CHANGE_SET },
-                                              &(struct scored_member){ .name = name, .score = i }, 1, &seen);
+                      ? keyspace_members_write(k, key, KEY_SET, &(struct member_write){ .kind = CHANGE_SET },
+                                               &(struct member_value){ .name = name }, 1, &seen)
+                      : keyspace_members_write(k, key, KEY_SORTED_SET, &(struct member_write){ .kind = CHANGE_SET },
+                                               &(struct member_value){ .name = name, .score = i }, 1, &seen);
         }
     }
     return err;

@@ -78,8 +78,8 @@ static enum err write_field(struct keyspace *k, const struct key_ref *ref, const
     struct member_value field = { .name = field_name(command->field), .value = change->amount };
     changed->done = true;
     if (change->kind == CHANGE_ADD) return keyspace_field_add(k, ref, field.name, field.value, &changed->after);
-    const struct field_write write = { .kind = change->kind, .conditions = change->conditions };
-    const enum err err = keyspace_fields_write(k, ref, &write, &field, 1, &changed->after);
+    const struct member_write write = { .kind = change->kind, .conditions = change->conditions };
+    const enum err err = keyspace_members_write(k, ref, KEY_HASH, &write, &field, 1, &changed->after);
     changed->done = field.exists ? !(change->conditions & IF_ABSENT) : change->kind == CHANGE_SET;
     return err;
 }
@@ -145,7 +145,7 @@ struct key_view client_read(struct client *c, struct request *request, const str
     int64_t found = 0;
     for (uint32_t i = 0; i < KEY_FIELDS; i++) {
         struct member_value field = { .name = field_name(i) };
-        REQUIRE(keyspace_fields_read(k, &ref, &field, 1, NULL, &reading) == ERR_OK);
+        REQUIRE(keyspace_members_read(k, &ref, KEY_HASH, &field, 1, NULL, &reading) == ERR_OK);
         request_wait_for(request, reading.commit);
         view.has_field[i] = field.exists;
         view.values[i] = field.value;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/application/typed.h"
 
-#include "keyspace/hash/fields.h"
 #include "keyspace/hyperloglog/hyperloglog.h"
+#include "keyspace/keys/named_members.h"
 #include "keyspace/set/set.h"
 #include "keyspace/sorted_set/sorted_set.h"
 #include "sim/world/world.h"
@@ -76,24 +76,23 @@ static enum err write_hash(const struct target *t, const struct typed_command *c
 {
     struct decimal_text room;
     struct member_value field = { .name = bytes_of_text(command->member) };
-    struct decimal_field sum = { .name = field.name, .number = decimal_of_quanta(command->quanta) };
+    decimal number = decimal_of_quanta(command->quanta);
     if (command->verb == VERB_ASSIGN) member_value_set(&field, assigned_bytes(command, &room));
-    const struct field_write write = { .kind = change_kinds[command->verb],
-                                       .conditions = command->if_absent ? IF_ABSENT : 0 };
-    const enum err err = command->verb == VERB_ADD
-                             ? keyspace_field_add_decimal(t->k, &t->ref, &write, &sum, &changed->after)
-                             : keyspace_fields_write(t->k, &t->ref, &write, &field, 1, &changed->after);
+    const struct member_write write = { .kind = change_kinds[command->verb],
+                                        .conditions = command->if_absent ? IF_ABSENT : 0,
+                                        .number = &number };
+    const enum err err = keyspace_members_write(t->k, &t->ref, KEY_HASH, &write, &field, 1, &changed->after);
     changed->done = was_done(command, field.exists);
     return err;
 }
 
 static enum err write_sorted_set(const struct target *t, const struct typed_command *command, struct changed *changed)
 {
-    struct scored_member member = { .name = bytes_of_text(command->member),
-                                    .score = (double)command->quanta / QUANTA_PER_ONE };
-    const struct score_write write = { .kind = change_kinds[command->verb],
-                                       .conditions = command->if_absent ? IF_ABSENT : 0 };
-    const enum err err = keyspace_scores_write(t->k, &t->ref, &write, &member, 1, &changed->after);
+    struct member_value member = { .name = bytes_of_text(command->member),
+                                   .score = (double)command->quanta / QUANTA_PER_ONE };
+    const struct member_write write = { .kind = change_kinds[command->verb],
+                                        .conditions = command->if_absent ? IF_ABSENT : 0 };
+    const enum err err = keyspace_members_write(t->k, &t->ref, KEY_SORTED_SET, &write, &member, 1, &changed->after);
     changed->done = was_done(command, member.exists);
     return err;
 }
@@ -101,8 +100,8 @@ static enum err write_sorted_set(const struct target *t, const struct typed_comm
 static enum err write_set(const struct target *t, const struct typed_command *command, struct changed *changed)
 {
     struct member_value member = { .name = bytes_of_text(command->member) };
-    const struct set_write write = { .kind = command->verb == VERB_REMOVE ? SET_REMOVE : SET_ADD };
-    const enum err err = keyspace_set_write(t->k, &t->ref, &write, &member, 1, &changed->after);
+    const struct member_write write = { .kind = command->verb == VERB_REMOVE ? CHANGE_DELETE : CHANGE_SET };
+    const enum err err = keyspace_members_write(t->k, &t->ref, KEY_SET, &write, &member, 1, &changed->after);
     changed->done = was_done(command, member.exists);
     return err;
 }
@@ -227,13 +226,13 @@ static void read_members(const struct target *t, struct typed_view *view)
 }
 
 /* ZSCORE and ZRANK must agree with ZRANGE. */
-static void check_score(const struct target *t, const struct scored_member *listed, uint32_t rank)
+static void check_score(const struct target *t, const struct member_value *listed, uint32_t rank)
 {
     const struct sorted_range range = { .kind = RANGE_OF_MEMBER, .low.name = listed->name };
-    struct scored_member member = { .name = listed->name };
+    struct member_value member = { .name = listed->name };
     struct rank_span span;
     struct read_result reading;
-    REQUIRE(keyspace_scores_get(t->k, &t->ref, &member, 1, &reading) == ERR_OK);
+    REQUIRE(keyspace_members_read(t->k, &t->ref, KEY_SORTED_SET, &member, 1, NULL, &reading) == ERR_OK);
     REQUIRE(keyspace_range_locate(t->k, &t->ref, &range, &span, &reading) == ERR_OK);
     expect(t, member.exists && member.score == listed->score, "SCORE_ORDER", "ZRANGE and ZSCORE disagree");
     expect(t, span.count == 1 && span.first == rank, "SCORE_ORDER", "ZRANGE and ZRANK disagree");
@@ -247,7 +246,7 @@ static void read_scores(const struct target *t, struct typed_view *view)
     double previous = 0;
     REQUIRE(keyspace_range_read(t->k, &t->ref, &all, &page, &reading) == ERR_OK);
     request_wait_for(t->request, reading.commit);
-    for (struct scored_member m; scored_page_next(&page, &m); previous = m.score) {
+    for (struct member_value m; scored_page_next(&page, &m); previous = m.score) {
         struct typed_member *member = append_member(t, view, m.name);
         const double quanta = m.score * QUANTA_PER_ONE;
         member->quanta = quanta > -0x1p62 && quanta < 0x1p62 ? (int64_t)quanta : 0;

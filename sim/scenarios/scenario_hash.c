@@ -88,7 +88,7 @@ static void expect_totals(struct hash_fixture *t, const char *what)
         const uint64_t keys = keyspace_count_keys(k, 0, &expiring);
         for (uint32_t i = 0; i < FIELDS; i++) {
             struct member_value field = { .name = field_at(i) };
-            scenario_expect(t->sim, keyspace_fields_read(k, &ref, &field, 1, NULL, &hash) == ERR_OK,
+            scenario_expect(t->sim, keyspace_members_read(k, &ref, KEY_HASH, &field, 1, NULL, &hash) == ERR_OK,
                             "the key is no counter");
             scenario_expect(t->sim, field.value == t->totals[i], what);
             length += field.exists;
@@ -280,8 +280,9 @@ static void any_command(struct hash_fixture *t, uint32_t node)
     struct read_result hash;
     if (choice < 11) {
         struct member_value field = { .name = field_at(draw(t, 4)), .value = 1 };
-        (void)has_written(t->sim, node,
-                          keyspace_fields_write(k, &ref, &(struct field_write){ .kind = kind }, &field, 1, &hash));
+        (void)has_written(
+            t->sim, node,
+            keyspace_members_write(k, &ref, KEY_HASH, &(struct member_write){ .kind = kind }, &field, 1, &hash));
     } else if (choice < 17) {
         const enum ttl_change ttl = draw(t, 8) ? TTL_CHANGE_AFTER : TTL_CHANGE_PERSIST;
         (void)change_key(
@@ -304,7 +305,7 @@ static int64_t fields_checksum(struct keyspace *k, const struct key_ref *ref)
     for (uint32_t i = 0; i < FIELDS; i++) {
         struct member_value field = { .name = field_at(i) };
         struct read_result hash;
-        REQUIRE(keyspace_fields_read(k, ref, &field, 1, NULL, &hash) == ERR_OK);
+        REQUIRE(keyspace_members_read(k, ref, KEY_HASH, &field, 1, NULL, &hash) == ERR_OK);
         sum = (sum * 1009 + (uint64_t)field.value) % 1000000007;
     }
     return (int64_t)sum;

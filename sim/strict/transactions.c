@@ -2,10 +2,9 @@
 #include "sim/strict/transactions.h"
 
 #include "command/atomic.h"
-#include "command/fields.h"
 #include "command/hyperloglog.h"
+#include "command/members.h"
 #include "command/meter/meters.h"
-#include "command/sets.h"
 #include "command/sorted_sets.h"
 #include "sim/oracle/registry.h"
 
@@ -117,18 +116,18 @@ static int32_t read_hash(const struct target *t)
 {
     struct member_value fields[] = { { .name = bytes_of_text("sum") }, { .name = bytes_of_text("copy") } };
     struct read_result hash;
-    REQUIRE(command_fields_read(t->context, t->key, fields, 2, NULL, &hash) == ERR_OK);
+    REQUIRE(command_members_read(t->context, t->key, KEY_HASH, fields, 2, NULL, &hash) == ERR_OK);
     return fields[0].value == fields[1].value ? (int32_t)fields[0].value : MALFORMED;
 }
 
 static void write_hash(const struct target *t, int32_t from, int32_t to)
 {
-    const struct field_write write = { .kind = CHANGE_SET };
+    const struct member_write write = { .kind = CHANGE_SET };
     struct member_value copy = { .name = bytes_of_text("copy"), .value = to };
     struct read_result hash;
     int64_t sum;
     REQUIRE(command_field_add(t->context, t->key, bytes_of_text("sum"), to - from, &sum) == ERR_OK);
-    REQUIRE(command_fields_write(t->context, t->key, &write, &copy, 1, &hash) == ERR_OK);
+    REQUIRE(command_members_write(t->context, t->key, KEY_HASH, &write, &copy, 1, &hash) == ERR_OK);
 }
 
 /* --- Sets and sorted sets: they grow by members that are new, and shrink by pops --- */
@@ -152,8 +151,8 @@ static void write_set(const struct target *t, int32_t from, int32_t to)
     struct read_result set;
     for (int32_t i = from; i < to; i++) {
         struct member_value member = { .name = new_member(t, i, name) };
-        REQUIRE(command_set_write(t->context, t->key, &(struct set_write){ .kind = SET_ADD }, &member, 1, &set) ==
-                ERR_OK);
+        REQUIRE(command_members_write(t->context, t->key, KEY_SET, &(struct member_write){ .kind = CHANGE_SET },
+                                      &member, 1, &set) == ERR_OK);
     }
     if (to >= from) return;
     struct member_page popped = { 0 };
@@ -166,9 +165,9 @@ static void write_sorted_set(const struct target *t, int32_t from, int32_t to)
     char name[TEXT_BYTES];
     struct read_result set;
     for (int32_t i = from; i < to; i++) {
-        const struct score_write write = { .kind = i % 2 ? CHANGE_ADD : CHANGE_SET };
-        struct scored_member member = { .name = new_member(t, i, name), .score = i };
-        REQUIRE(command_scores_write(t->context, t->key, &write, &member, 1, &set) == ERR_OK);
+        const struct member_write write = { .kind = i % 2 ? CHANGE_ADD : CHANGE_SET };
+        struct member_value member = { .name = new_member(t, i, name), .score = i };
+        REQUIRE(command_members_write(t->context, t->key, KEY_SORTED_SET, &write, &member, 1, &set) == ERR_OK);
     }
     if (to >= from) return;
     const struct sorted_range lowest = { .kind = RANGE_BY_RANK, .high.rank = from - to - 1 };

@@ -22,12 +22,12 @@ enum err change_by_name(struct keyspace *k, struct bytes name, const struct chan
     REQUIRE(change->kind == CHANGE_SET || change->kind == CHANGE_DELETE);
     const struct name_parts parts = name_decode(name);
     const struct key_ref key = key_of_field(k, &parts);
-    const struct field_write write = { .kind = change->kind, .conditions = change->conditions };
+    const struct member_write write = { .kind = change->kind, .conditions = change->conditions };
     struct member_value field = { .name = parts.field, .value = change->amount };
     struct read_result whole;
     *ret_changed = (struct changed){ 0 };
     keyspace_get(k, hash, name, &ret_changed->before);
-    const enum err err = keyspace_fields_write(k, &key, &write, &field, 1, &whole);
+    const enum err err = keyspace_members_write(k, &key, KEY_HASH, &write, &field, 1, &whole);
     if (err != ERR_OK) return err;
     keyspace_get(k, hash, name, &ret_changed->after);
     ret_changed->after.commit = whole.commit;

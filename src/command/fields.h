@@ -1,29 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* fields: reading and changing the fields of a hash for a client, under the rules of context.h. A user's prefixes apply
- * to the key, not to the fields. Errors are those of command_check_key and keyspace/hash/fields.h, and ERR_TOO_LONG for
- * a field of more than NAME_BYTES_MAX bytes. */
+/* fields: members.h under the names that the HTTP routes use. */
 #ifndef QUIPU_COMMAND_FIELDS_H
 #define QUIPU_COMMAND_FIELDS_H
 
-#include "command/counter.h"
+#include "command/members.h"
 
-MUST_USE enum err command_fields_read(struct command_context *c, struct key key, struct member_value *fields,
-                                      uint32_t count, struct buffer *text, struct read_result *ret_hash);
-MUST_USE enum err command_fields_write(struct command_context *c, struct key key, const struct field_write *write,
-                                       struct member_value *fields, uint32_t count, struct read_result *ret_hash);
-MUST_USE enum err command_field_add(struct command_context *c, struct key key, struct bytes field, int64_t delta,
-                                    int64_t *ret_value);
-MUST_USE enum err command_field_add_decimal(struct command_context *c, struct key key, const struct field_write *write,
-                                            struct decimal_field *field, struct read_result *ret_hash);
+#define field_write member_write
+#define score_write member_write
+#define command_fields_read(c, key, ...) command_members_read(c, key, KEY_HASH, __VA_ARGS__)
+#define command_fields_write(c, key, ...) command_members_write(c, key, KEY_HASH, __VA_ARGS__)
+#define command_scores_get(c, key, m, n, ret) command_members_read(c, key, KEY_SORTED_SET, m, n, NULL, ret)
+#define command_scores_write(c, key, ...) command_members_write(c, key, KEY_SORTED_SET, __VA_ARGS__)
 
-/* As command_would_grow (atomic.h). */
-bool command_would_grow_field(const struct command_context *c, struct key key, struct bytes field, size_t text_len);
+struct decimal_field {
+    struct bytes name;
+    decimal number;
+};
 
-/* The hash to pass to command_prefetch for a field. That function mixes the database in again, so it is cancelled
- * here. */
-static inline uint64_t command_field_hash(const struct command_context *c, uint64_t key_hash, struct bytes field)
+MUST_USE static inline enum err command_field_add_decimal(struct command_context *c, struct key key,
+                                                          const struct member_write *write, struct decimal_field *field,
+                                                          struct read_result *ret_hash)
 {
-    return key_hash_in_db(keyspace_hash_member(key_hash_in_db(key_hash, c->db), NAME_FIELD, field), c->db);
+    struct member_write add = *write;
+    add.number = &field->number;
+    return command_members_write(c, key, KEY_HASH, &add, &(struct member_value){ .name = field->name }, 1, ret_hash);
 }
 
 #endif

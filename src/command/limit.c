@@ -3,7 +3,7 @@
 
 #include "command/admission.h"
 #include "command/atomic.h"
-#include "command/fields.h"
+#include "command/members.h"
 
 #define BUCKETS_PER_LIMIT 10
 #define FEW_BUCKETS 16u     /* below this, a changed limit opens a bucket, so that the key records it */
@@ -146,11 +146,11 @@ static struct limit_bucket choose_bucket(const struct limit_state *s)
     return (struct limit_bucket){ r->window_ms, s->now_ms, r->limit, r->cost };
 }
 
-static enum err write_bucket(struct limit_state *s, const struct limit_bucket *b, struct field_write write)
+static enum err write_bucket(struct limit_state *s, const struct limit_bucket *b, struct member_write write)
 {
     char room[LIMIT_NAME_BYTES];
     struct member_value field = { .name = limit_bucket_name(b, room), .value = b->count };
-    return command_fields_write(s->context, s->item->key, &write, &field, 1, &s->hash.key);
+    return command_members_write(s->context, s->item->key, KEY_HASH, &write, &field, 1, &s->hash.key);
 }
 
 /* For the reply. A legacy bucket stays whole, since each part would be rounded up. */
@@ -172,11 +172,11 @@ static enum err add_cost(struct limit_state *s)
     const struct limit_buckets lapsed = limit_buckets_in(&s->hash.lapsed);
     note_added(s, &added);
     if (s->hash.live.failed) return ERR_NOMEM;
-    const struct field_write add = { .kind = CHANGE_ADD, .ttl_ms = needed_ttl_ms(s) };
+    const struct member_write add = { .kind = CHANGE_ADD, .ttl_ms = needed_ttl_ms(s) };
     enum err err = write_bucket(s, &added, add);
     REQUIRE(added.start_ms <= s->now_ms && limit_bucket_end_ms(&added) > s->now_ms);
     for (size_t i = 0; err == ERR_OK && i < lapsed.count; i++)
-        err = write_bucket(s, &lapsed.items[i], (struct field_write){ .kind = CHANGE_DELETE });
+        err = write_bucket(s, &lapsed.items[i], (struct member_write){ .kind = CHANGE_DELETE });
     return err;
 }
 
@@ -192,7 +192,7 @@ static enum err refund_cost(struct limit_state *s)
         change.count = -clamp(change.count, rest);
         live.items[i].count += change.count;
         rest += change.count;
-        if (change.count < 0) err = write_bucket(s, &change, (struct field_write){ .kind = CHANGE_ADD });
+        if (change.count < 0) err = write_bucket(s, &change, (struct member_write){ .kind = CHANGE_ADD });
     }
     return err;
 }

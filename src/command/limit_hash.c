@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/limit_hash.h"
 
-#include "command/fields.h"
 #include "command/listing.h"
+#include "command/members.h"
 
 #define DAY_MS INT64_C(86400000)
 #define WINDOW_MS_MAX (366 * DAY_MS)
@@ -143,7 +143,7 @@ static enum err read_cached(struct limit_hash *h, struct command_context *c, str
     struct member_value fields[PAGE_FIELDS];
     uint32_t count = 0;
     while (count < PAGE_FIELDS && member_page_next(&page, &fields[count])) count++;
-    enum err err = command_fields_read(c, key, fields, count, NULL, &h->key);
+    enum err err = command_members_read(c, key, KEY_HASH, fields, count, NULL, &h->key);
     bool is_whole = h->key.value == count;
     for (uint32_t i = 0; i < count; i++) is_whole &= fields[i].exists;
     if (err == ERR_OK && !is_whole) return ERR_STALE;

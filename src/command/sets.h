@@ -1,22 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sets: reading and changing a set for a client, under the rules of context.h. Errors are those of command_check_key
- * and keyspace/set/set.h. listing.h lists the members. */
+/* sets: members.h under the names that the HTTP routes use. */
 #ifndef QUIPU_COMMAND_SETS_H
 #define QUIPU_COMMAND_SETS_H
 
-#include "command/counter.h"
+#include "command/members.h"
 
-MUST_USE enum err command_set_contains(struct command_context *c, struct key key, struct member_value *members,
-                                       uint32_t count, struct read_result *ret_set);
-MUST_USE enum err command_set_write(struct command_context *c, struct key key, const struct set_write *write,
-                                    struct member_value *members, uint32_t count, struct read_result *ret_set);
-MUST_USE enum err command_set_move(struct command_context *c, struct key from, struct key to,
-                                   struct member_value *member);
-/* It may leave jobs in the context (jobs.h), which keep writing to *popped. */
-MUST_USE enum err command_set_pop(struct command_context *c, struct key key, uint64_t count,
-                                  struct member_page *popped);
+#define command_set_contains(c, key, m, n, ret) command_members_read(c, key, KEY_SET, m, n, NULL, ret)
 
-/* For a preflight (atomic.h). */
-bool command_would_create_set_member(const struct command_context *c, struct key key, struct bytes member);
+struct set_write {
+    enum { SET_ADD, SET_REMOVE } kind;
+    uint64_t ttl_ms;
+    bool keeps_ttl;
+};
+
+MUST_USE static inline enum err command_set_write(struct command_context *c, struct key key, const struct set_write *w,
+                                                  struct member_value *members, uint32_t count,
+                                                  struct read_result *ret_set)
+{
+    const struct member_write write = { w->kind == SET_ADD ? CHANGE_SET : CHANGE_DELETE, .ttl_ms = w->ttl_ms,
+                                        .keeps_ttl = w->keeps_ttl };
+    return command_members_write(c, key, KEY_SET, &write, members, count, ret_set);
+}
 
 #endif

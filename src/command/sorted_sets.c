@@ -9,40 +9,6 @@ static enum err record_read(struct command_context *c, enum err err, const struc
     return err;
 }
 
-enum err command_scores_get(struct command_context *c, struct key key, struct scored_member *members, uint32_t count,
-                            struct read_result *ret_set)
-{
-    const struct key_ref ref = command_key_ref(c, key);
-    const enum err err = command_check_key(c, RIGHT_READ, key.name);
-    if (err != ERR_OK) return err;
-    return record_read(c, keyspace_scores_get(c->service->keyspace, &ref, members, count, ret_set), ret_set);
-}
-
-enum err command_scores_write(struct command_context *c, struct key key, const struct score_write *write,
-                              struct scored_member *members, uint32_t count, struct read_result *ret_set)
-{
-    const struct key_ref ref = command_key_ref(c, key);
-    enum err err = command_check_key(c, RIGHT_WRITE, key.name);
-    for (uint32_t i = 0; i < count && err == ERR_OK && write->kind != CHANGE_DELETE; i++) {
-        if (members[i].name.len > NAME_BYTES_MAX) err = ERR_TOO_LONG;
-    }
-    if (err != ERR_OK) return err;
-    err = keyspace_scores_write(c->service->keyspace, &ref, write, members, count, ret_set);
-    if (err != ERR_OK) command_audit_refusal(c, err);
-    if (err == ERR_OK && write->kind == CHANGE_ADD) stats_add(c->service->stats, STAT_increments, count);
-    if (result_reveals_key(err)) command_depend_on(c, ret_set->commit);
-    return err;
-}
-
-bool command_would_create_scored(const struct command_context *c, struct key key, struct bytes member)
-{
-    const struct key_ref ref = command_key_ref(c, key);
-    struct scored_member one = { .name = member };
-    struct read_result set;
-    return command_check_key(c, RIGHT_READ, key.name) == ERR_OK &&
-           keyspace_scores_get(c->service->keyspace, &ref, &one, 1, &set) == ERR_OK && !one.exists;
-}
-
 enum err command_range_locate(struct command_context *c, struct key key, const struct sorted_range *range,
                               struct rank_span *ret_span, struct read_result *ret_set)
 {

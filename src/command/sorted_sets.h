@@ -1,18 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sorted_sets: reading and changing sorted sets for a client, under the rules of context.h. A user's prefixes apply to
- * the key, not to the members. Errors are those of command_check_key and keyspace/sorted_set/sorted_set.h, and
- * ERR_TOO_LONG for writing a member of more than NAME_BYTES_MAX bytes. */
+/* sorted_sets: reading and removing ranges of sorted sets for a client, under the rules of context.h. Errors are those
+ * of command_check_key and keyspace/sorted_set/sorted_set.h. */
 #ifndef QUIPU_COMMAND_SORTED_SETS_H
 #define QUIPU_COMMAND_SORTED_SETS_H
 
 #include "command/counter.h"
 
-MUST_USE enum err command_scores_get(struct command_context *c, struct key key, struct scored_member *members,
-                                     uint32_t count, struct read_result *ret_set);
-MUST_USE enum err command_scores_write(struct command_context *c, struct key key, const struct score_write *write,
-                                       struct scored_member *members, uint32_t count, struct read_result *ret_set);
-/* For a preflight (atomic.h). */
-bool command_would_create_scored(const struct command_context *c, struct key key, struct bytes member);
+#define scored_member member_value /* as the HTTP routes call it */
 
 MUST_USE enum err command_range_locate(struct command_context *c, struct key key, const struct sorted_range *range,
                                        struct rank_span *ret_span, struct read_result *ret_set);

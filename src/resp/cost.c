@@ -5,7 +5,6 @@
 #include "command/memory.h"
 #include "command/write_group.h"
 #include "resp/claims.h"
-#include "resp/commands/zadd_options.h"
 #include "resp/locking.h"
 
 #define SKETCH_BYTES_MAX (16u << 10)
@@ -56,16 +55,14 @@ static size_t bytes_from(const struct request *q, uint32_t first)
 /* The type of the members that the command's arguments name; KEY_COUNTER if they name none. */
 static enum key_type member_type(const struct command *c)
 {
-    if (command_may_replace(c)) return KEY_COUNTER;
-    if (c->categories & CATEGORY_HASH) return KEY_HASH;
-    return c->categories & CATEGORY_SORTEDSET ? KEY_SORTED_SET : c->categories & CATEGORY_SET ? KEY_SET : KEY_COUNTER;
+    return command_may_replace(c) ? KEY_COUNTER : command_member_type(c);
 }
 
 static void add_members(struct estimate *e, const struct request *q, enum key_type type)
 {
     const bool creates = q->command->flags & COMMAND_DENYOOM;
-    const uint32_t first = creates && type == KEY_SORTED_SET ? zadd_read_options(q, &(uint32_t){ 0 }) + 1 : 2;
-    for (uint32_t i = first; i < q->argc; i += creates && type != KEY_SET ? 2 : 1) {
+    const struct key_range names = request_members(q, type);
+    for (uint32_t i = names.first; i < names.end; i += names.step) {
         const size_t text_len = creates && type == KEY_HASH ? request_text_len(q, i + 1) : 0;
         const struct planned_write write = { type, request_arg(q, i), text_len, .creates = creates };
         add_item(e, request_arg(q, 1), write.member, &write);

@@ -153,6 +153,12 @@ static inline void reply_syntax_error(struct resp_session *s)
     reply_error(&s->reply, "ERR syntax error");
 }
 
+/* For a number of arguments that the arity in the command's row cannot rule out. */
+static inline void reply_arity_error(struct resp_session *s, const struct request *q)
+{
+    reply_errorf(&s->reply, "ERR wrong number of arguments for '%s' command", q->command->name);
+}
+
 /* `started` is the result of a blocking call (command/blocked.h). Replies with its error, or pauses the session and
  * calls finish once the result is ready. */
 static inline void session_block(struct resp_session *s, enum err started, resp_finish *finish)
@@ -207,8 +213,8 @@ command_handler assign_set, assign_setnx, assign_setex, assign_psetex, assign_ge
 command_handler expiry_expire, expiry_pexpire, expiry_expireat, expiry_pexpireat, expiry_persist, expiry_ttl,
     expiry_pttl, expiry_expiretime, expiry_pexpiretime;
 command_handler keys_del, keys_type, keys_encoding, keys_flush, keys_flushdb, keys_rename, keys_renamenx, keys_copy;
-command_handler hash_hincrby, hash_hset, hash_hsetnx, hash_hmset, hash_hdel, hash_hget, hash_hexists, hash_hmget,
-    hash_hlen, hash_hgetall, hash_hkeys, hash_hvals, hash_hincrbyfloat, hash_hstrlen, hash_hrandfield;
+command_handler hash_hincrby, hash_hsetnx, hash_hmset, hash_hgetall, hash_hkeys, hash_hvals, hash_hincrbyfloat,
+    hash_hstrlen, hash_hrandfield;
 command_handler command_wait, command_waitaof;
 command_handler slowlog_get, slowlog_len, slowlog_reset, latency_latest, latency_history, latency_reset,
     command_monitor;

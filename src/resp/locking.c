@@ -2,9 +2,8 @@
 #include "resp/locking.h"
 
 #include "command/atomic.h"
-#include "command/fields.h"
-#include "resp/commands/sets.h"
-#include "resp/commands/sorted_sets.h"
+#include "command/members.h"
+#include "resp/commands/zadd_options.h"
 
 /* The argument before the first key is the number of keys. */
 static uint32_t counted_keys_end(const struct request *q, uint32_t first)
@@ -54,12 +53,21 @@ static size_t stored_text_len(const struct request *q, uint32_t key_index)
     return request_text_len(q, c->arity > 0 ? q->argc - 1 : key_index + 1);
 }
 
-/* In the commands that can add to a hash, fields alternate with values. */
-static bool would_grow_hash(struct resp_session *s, const struct request *q)
+struct key_range request_members(const struct request *q, enum key_type type)
+{
+    if (!(q->command->flags & COMMAND_DENYOOM) || type == KEY_SET) return (struct key_range){ 2, q->argc, 1, 0 };
+    return (struct key_range){ type == KEY_HASH ? 2 : zadd_read_options(q, &(uint32_t){ 0 }) + 1, q->argc, 2, 0 };
+}
+
+static bool would_grow_members(struct resp_session *s, const struct request *q, enum key_type type)
 {
     const struct key key = command_key(&s->context, request_arg(q, 1));
-    for (uint32_t i = 2; i < q->argc; i += 2) {
-        if (command_would_grow_field(&s->context, key, request_arg(q, i), request_text_len(q, i + 1))) return true;
+    const struct key_range names = request_members(q, type);
+    uint32_t options = 0;
+    if (type == KEY_SORTED_SET) (void)zadd_read_options(q, &options);
+    for (uint32_t i = names.first; i < names.end && !(options & ZADD_XX); i += names.step) {
+        const size_t text_len = type == KEY_HASH ? request_text_len(q, i + 1) : 0;
+        if (command_would_grow_member(&s->context, key, type, request_arg(q, i), text_len)) return true;
     }
     return false;
 }
@@ -77,10 +85,8 @@ bool request_would_create(struct resp_session *s, const struct request *q)
     const struct command *c = q->command;
     if (c->flags & COMMAND_READONLY || !(c->flags & COMMAND_DENYOOM || c->traits & TRAIT_RUNS_SCRIPT)) return false;
     if (c->traits & TRAIT_STORES_RESULT) return true;
-    if (c->categories & CATEGORY_SORTEDSET) return zset_would_create(s, q);
-    if (c->categories & CATEGORY_SET) return set_would_grow(s, q);
     if (c->categories & CATEGORY_HYPERLOGLOG) return true;
-    if (c->categories & CATEGORY_HASH) return would_grow_hash(s, q);
+    if (command_member_type(c) != KEY_COUNTER) return would_grow_members(s, q, command_member_type(c));
     if (copies_text(s, q)) return true;
     const struct key_range keys = request_keys(q, q->command);
     for (uint32_t i = keys.first; i < keys.end; i = key_range_next(q, keys, i)) {

@@ -33,6 +33,15 @@ static inline bool key_is_placeholder(const struct command *c, struct bytes key)
 /* Adds the request's keys to the route. Requires a shard table. */
 void request_route_keys(struct key_route *route, const struct resp_session *s, const struct request *q,
                         const struct command *c);
+
+/* The type of collection that the command is for; KEY_COUNTER unless that is a hash, set or sorted set. */
+static inline enum key_type command_member_type(const struct command *c)
+{
+    if (c->categories & CATEGORY_HASH) return KEY_HASH;
+    return c->categories & CATEGORY_SORTEDSET ? KEY_SORTED_SET : c->categories & CATEGORY_SET ? KEY_SET : KEY_COUNTER;
+}
+/* The arguments that name members. With a step of 2, each field has a value after it, or each member a score before. */
+struct key_range request_members(const struct request *q, enum key_type type);
 /* The length of the text that this argument would store; 0 for a number, or if there is no such argument. */
 size_t request_text_len(const struct request *q, uint32_t index);
 /* Whether the request would create a key or member. A script is assumed to create its declared keys. */

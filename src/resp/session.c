@@ -6,7 +6,7 @@
 #include "resp/session.h"
 
 #include "base/alloc.h"
-#include "command/fields.h"
+#include "command/members.h"
 #include "resp/admission.h"
 #include "resp/call.h"
 #include "resp/claims.h"

@@ -30,7 +30,7 @@ struct tally {
     int sign;
 };
 
-static void tally_hold(void *context, struct scored_member member)
+static void tally_hold(void *context, struct member_value member)
 {
     const struct tally *tally = context;
     decimal amount;
@@ -89,7 +89,7 @@ void carried_holds_end(struct terms *t, struct bytes request, decimal amount)
     if (mark != 0) run_delete_field(t->run, run_key(t->run, t->name, PART_SUMS), mark_field(request, &room));
 }
 
-static void unmark_hold(void *terms, struct scored_member member)
+static void unmark_hold(void *terms, struct member_value member)
 {
     (void)word_take(&member.name);
     carried_holds_end(terms, member.name, 0);

@@ -89,7 +89,7 @@ struct summing {
     decimal sum;
 };
 
-static void sum_entry(void *context, struct scored_member member)
+static void sum_entry(void *context, struct member_value member)
 {
     struct summing *s = context;
     struct credit entry;
@@ -150,9 +150,9 @@ static void load_holds(struct ledger *l, struct bytes cache, int64_t version)
     l->held = l->holds_sum - sum_holds(l, 0, l->ended_count);
 }
 
-static struct scored_member find_hold(struct ledger *l, struct hold hold)
+static struct member_value find_hold(struct ledger *l, struct hold hold)
 {
-    struct scored_member member =
+    struct member_value member =
         run_find_member(l->run, key_of(l, PART_ENTRIES), name_entry(l, "", hold.amount, hold.request));
     member.exists &= member.score < INFINITY;
     return member;
@@ -165,7 +165,7 @@ uint32_t ledger_open_holds(const struct ledger *l)
 
 bool ledger_is_held(struct ledger *l, struct hold hold)
 {
-    const struct scored_member member = find_hold(l, hold);
+    const struct member_value member = find_hold(l, hold);
     return member.exists && member.score > (double)l->run->now_ms;
 }
 
@@ -181,8 +181,8 @@ static void count_hold(struct ledger *l, decimal amount, double end_ms, int sign
 
 void ledger_hold(struct ledger *l, struct hold hold, int64_t end_ms)
 {
-    const struct scored_member old = find_hold(l, hold);
-    const struct score_write write = { .kind = CHANGE_SET, .direction = SCORE_ONLY_UP };
+    const struct member_value old = find_hold(l, hold);
+    const struct member_write write = { .kind = CHANGE_SET, .direction = SCORE_ONLY_UP };
     (void)run_write_member(l->run, key_of(l, PART_ENTRIES), write, old.name, (double)end_ms);
     if (old.exists) count_hold(l, hold.amount, old.score, -1);
     count_hold(l, hold.amount, (double)end_ms, 1);
@@ -192,9 +192,10 @@ void ledger_hold(struct ledger *l, struct hold hold, int64_t end_ms)
 
 void ledger_end_hold(struct ledger *l, struct hold hold)
 {
-    const struct scored_member old = find_hold(l, hold);
+    const struct member_value old = find_hold(l, hold);
     if (!old.exists) return;
-    (void)run_write_member(l->run, key_of(l, PART_ENTRIES), (struct score_write){ .kind = CHANGE_DELETE }, old.name, 0);
+    (void)run_write_member(l->run, key_of(l, PART_ENTRIES), (struct member_write){ .kind = CHANGE_DELETE }, old.name,
+                           0);
     count_hold(l, hold.amount, old.score, -1);
     carried_holds_end(&l->terms, hold.request, old.score > (double)l->run->now_ms ? hold.amount : 0);
     l->has_new_entries = true;
@@ -377,7 +378,7 @@ void ledger_add_credit(struct ledger *l, const struct credit *credit)
     if (credit->end_ms == 0) {
         const struct bytes entry =
             name_entry(l, strcmp(credit->kind, "refund") == 0 ? "+" : "", credit->amount, credit->request);
-        const struct score_write write = { .kind = CHANGE_SET };
+        const struct member_write write = { .kind = CHANGE_SET };
         const bool is_new = !run_write_member(l->run, key_of(l, PART_ENTRIES), write, entry, INFINITY).exists;
         l->credits_count += is_new;
         if (is_new) count_credit(l, credit);

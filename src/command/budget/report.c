@@ -110,7 +110,7 @@ static void add_credit(struct budget_call *call, const struct credit *credit, do
     end_row(call);
 }
 
-static void report_hold(struct budget_run *r, struct scored_member member)
+static void report_hold(struct budget_run *r, struct member_value member)
 {
     struct credit hold;
     if (!entry_parse(member.name, &hold)) return;
@@ -118,7 +118,7 @@ static void report_hold(struct budget_run *r, struct scored_member member)
                member.score);
 }
 
-static void report_credit(struct budget_run *r, struct scored_member member)
+static void report_credit(struct budget_run *r, struct member_value member)
 {
     struct credit credit;
     if (history_parse_credit(member.name, &credit)) add_credit(r->call, &credit, member.score, (double)credit.end_ms);
@@ -132,7 +132,7 @@ static bool is_in_history(struct budget_run *r, struct credit credit, const char
 }
 
 /* The script does not write the history, so its credits have no time. A revocation has the entry of a top-up. */
-static void report_undated_credit(struct budget_run *r, struct scored_member member)
+static void report_undated_credit(struct budget_run *r, struct member_value member)
 {
     struct credit credit;
     if (!entry_parse(member.name, &credit) || is_in_history(r, credit, credit.kind) ||
@@ -152,7 +152,7 @@ static void add_period(struct budget_call *call, const struct past_period *perio
     end_row(call);
 }
 
-static void report_period(struct budget_run *r, struct scored_member member)
+static void report_period(struct budget_run *r, struct member_value member)
 {
     struct past_period period;
     (void)word_take(&member.name);
@@ -167,7 +167,7 @@ enum { HOLDS, CREDITS, UNDATED_CREDITS, LATEST_PERIOD, PERIODS, SECTIONS };
 static const struct {
     enum budget_part part;
     double low, high;
-    void (*report)(struct budget_run *r, struct scored_member member);
+    void (*report)(struct budget_run *r, struct member_value member);
 } sections[SECTIONS] = {
     [HOLDS] = { PART_ENTRIES, 0, DBL_MAX, report_hold },
     [CREDITS] = { PART_HISTORY, 1, DBL_MAX, report_credit },
@@ -203,7 +203,7 @@ static uint32_t read_section(struct budget_run *r, struct bytes name, struct pos
     uint32_t read = 0;
     (void)run_note(r, command_range_read(r->context, run_key(r, name, sections[at->section].part), &range, &page,
                                          &(struct read_result){ 0 }));
-    for (struct scored_member member; r->err == ERR_OK && scored_page_next(&page, &member); read++) {
+    for (struct member_value member; r->err == ERR_OK && scored_page_next(&page, &member); read++) {
         const int64_t score = fabs(member.score) < 0x1p62 ? (int64_t)ceil(member.score) : INT64_MAX;
         *at = (struct position){ at->section, score == at->score ? at->skip + 1 : 1, score };
         sections[at->section].report(r, member);

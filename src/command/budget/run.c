@@ -164,7 +164,7 @@ struct read_result run_read_fields(struct budget_run *r, struct key key, struct 
         fields[i].text = bytes_of(NULL, 0);
     }
     buffer_clear(room);
-    if (r->err != ERR_OK || !run_note(r, command_fields_read(r->context, key, values, count, room, &hash)))
+    if (r->err != ERR_OK || !run_note(r, command_members_read(r->context, key, KEY_HASH, values, count, room, &hash)))
         return (struct read_result){ 0 };
     /* The texts lie in the buffer in order. The integers are printed after them, which may move it. */
     size_t starts[RUN_FIELDS_MAX], at = 0;
@@ -185,19 +185,20 @@ struct read_result run_read_fields(struct budget_run *r, struct key key, struct 
 void run_write_field(struct budget_run *r, struct key key, struct bytes field, int64_t ttl_ms)
 {
     if (!run_note(r, buffer_end(&r->text))) return;
-    const struct field_write write = { .kind = CHANGE_SET, .ttl_ms = (uint64_t)ttl_ms };
+    const struct member_write write = { .kind = CHANGE_SET, .ttl_ms = (uint64_t)ttl_ms };
     struct member_value value = { .name = field };
     r->has_written = true;
     member_value_set(&value, buffer_view(&r->text));
-    (void)run_note(r, command_fields_write(r->context, key, &write, &value, 1, &(struct read_result){ 0 }));
+    (void)run_note(r, command_members_write(r->context, key, KEY_HASH, &write, &value, 1, &(struct read_result){ 0 }));
 }
 
 void run_delete_field(struct budget_run *r, struct key key, struct bytes field)
 {
-    const struct field_write write = { .kind = CHANGE_DELETE };
+    const struct member_write write = { .kind = CHANGE_DELETE };
     struct member_value value = { .name = field };
     if (r->err == ERR_OK)
-        (void)run_note(r, command_fields_write(r->context, key, &write, &value, 1, &(struct read_result){ 0 }));
+        (void)run_note(r,
+                       command_members_write(r->context, key, KEY_HASH, &write, &value, 1, &(struct read_result){ 0 }));
 }
 
 int64_t run_count_field(struct budget_run *r, struct key key, const char *field)
@@ -227,17 +228,18 @@ void run_visit(struct budget_run *r, struct key key, const struct sorted_range *
     enum err err =
         r->err != ERR_OK ? r->err : command_range_read(r->context, key, range, &page, &(struct read_result){ 0 });
     for (; run_note(r, err); err = scored_page_advance(&page)) {
-        for (struct scored_member member; scored_page_next(&page, &member);) visit(context, member);
+        for (struct member_value member; scored_page_next(&page, &member);) visit(context, member);
         if (!page.rest) break;
     }
     scored_page_release(&page);
 }
 
-struct scored_member run_find_member(struct budget_run *r, struct key key, struct bytes name)
+struct member_value run_find_member(struct budget_run *r, struct key key, struct bytes name)
 {
-    struct scored_member member = { .name = name };
+    struct member_value member = { .name = name };
     if (run_note(r, buffer_end(&r->text)))
-        (void)run_note(r, command_scores_get(r->context, key, &member, 1, &(struct read_result){ 0 }));
+        (void)run_note(
+            r, command_members_read(r->context, key, KEY_SORTED_SET, &member, 1, NULL, &(struct read_result){ 0 }));
     return member;
 }
 
@@ -250,13 +252,14 @@ void run_remove_first(struct budget_run *r, struct key key, uint32_t count)
     scored_page_release(&page);
 }
 
-struct scored_member run_write_member(struct budget_run *r, struct key key, struct score_write write, struct bytes name,
-                                      double score)
+struct member_value run_write_member(struct budget_run *r, struct key key, struct member_write write, struct bytes name,
+                                     double score)
 {
-    struct scored_member member = { .name = name, .score = score };
+    struct member_value member = { .name = name, .score = score };
     r->has_written = true;
     if (run_note(r, buffer_end(&r->text)))
-        (void)run_note(r, command_scores_write(r->context, key, &write, &member, 1, &(struct read_result){ 0 }));
+        (void)run_note(
+            r, command_members_write(r->context, key, KEY_SORTED_SET, &write, &member, 1, &(struct read_result){ 0 }));
     return member;
 }
 

@@ -8,7 +8,7 @@
 
 #include "command/budget/call.h"
 #include "command/budget/words.h"
-#include "command/fields.h"
+#include "command/members.h"
 #include "command/sorted_sets.h"
 
 #define REQUEST_INFIX ":request:"
@@ -89,15 +89,15 @@ int64_t run_count_field(struct budget_run *r, struct key key, const char *field)
 
 /* The members with scores in this range. ret_length, unless NULL, gets the number of all. */
 uint32_t run_count_scores(struct budget_run *r, struct key key, double low, double high, int64_t *ret_length);
-typedef void member_visitor(void *context, struct scored_member member);
+typedef void member_visitor(void *context, struct member_value member);
 void run_visit(struct budget_run *r, struct key key, const struct sorted_range *range, member_visitor *visit,
                void *context);
 /* Returns it with `exists` and its score. */
-struct scored_member run_find_member(struct budget_run *r, struct key key, struct bytes name);
+struct member_value run_find_member(struct budget_run *r, struct key key, struct bytes name);
 void run_remove_first(struct budget_run *r, struct key key, uint32_t count);
 /* Returns the member with the results of the write. */
-struct scored_member run_write_member(struct budget_run *r, struct key key, struct score_write write, struct bytes name,
-                                      double score);
+struct member_value run_write_member(struct budget_run *r, struct key key, struct member_write write, struct bytes name,
+                                     double score);
 /* Does nothing for a ttl_ms of 0. */
 void run_set_ttl(struct budget_run *r, struct key key, int64_t ttl_ms);
 /* Returns whether the key existed. */

@@ -84,8 +84,8 @@ static bool has_any_field(struct budget_run *r, struct bytes key, const char *co
 {
     struct member_value fields[RECORDED_STEPS];
     for (uint32_t i = 0; i < count; i++) fields[i] = (struct member_value){ .name = bytes_of_text(names[i]) };
-    const enum err err =
-        command_fields_read(r->context, command_key(r->context, key), fields, count, NULL, &(struct read_result){ 0 });
+    const enum err err = command_members_read(r->context, command_key(r->context, key), KEY_HASH, fields, count, NULL,
+                                              &(struct read_result){ 0 });
     while (err == ERR_OK && count > 0 && !fields[count - 1].exists) count--;
     return err != ERR_WRONG_TYPE && run_note(r, err) && count > 0;
 }
@@ -97,7 +97,7 @@ bool budget_exists(struct command_context *c, struct bytes name)
     struct read_result hash = { 0 };
     struct member_value marks[] = { { .name = bytes_of_text("version") }, { .name = bytes_of_text("cap") } };
     const struct key_ref sums = command_key_ref(c, command_lock_key(c, name_join(name, ":sums", &room)));
-    const enum err err = keyspace_fields_read(c->service->keyspace, &sums, marks, 2, NULL, &hash);
+    const enum err err = keyspace_members_read(c->service->keyspace, &sums, KEY_HASH, marks, 2, NULL, &hash);
     command_depend_on(c, hash.commit);
     return err == ERR_OK && (marks[0].exists || marks[1].exists);
 }

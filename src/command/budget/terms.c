@@ -43,7 +43,7 @@ bool history_parse_credit(struct bytes member, struct credit *ret_credit)
 static void add_history(struct terms *t, double score)
 {
     struct budget_run *r = t->run;
-    const struct score_write write = { .kind = CHANGE_SET, .conditions = IF_ABSENT };
+    const struct member_write write = { .kind = CHANGE_SET, .conditions = IF_ABSENT };
     (void)run_write_member(r, run_key(r, t->name, PART_HISTORY), write, buffer_view(&r->text), score);
 }
 
@@ -61,7 +61,7 @@ static void store_past_period(struct terms *t)
     if (count > PAST_PERIODS_MAX) run_remove_first(r, history, count - PAST_PERIODS_MAX);
 }
 
-static void add_later_topup(void *later, struct scored_member member)
+static void add_later_topup(void *later, struct member_value member)
 {
     struct credit credit;
     if (history_parse_credit(member.name, &credit) && credit.end_ms == 0 && strcmp(credit.kind, "refund") != 0)
@@ -80,7 +80,7 @@ decimal terms_sum_later_topups(struct terms *t, const struct credit *topup)
     struct budget_run *r = t->run;
     const struct key history = run_key(r, t->name, PART_HISTORY);
     history_name_credit(run_text(r), topup);
-    const struct scored_member own = run_find_member(r, history, buffer_view(&r->text));
+    const struct member_value own = run_find_member(r, history, buffer_view(&r->text));
     const struct sorted_range range = { RANGE_BY_SCORE, .low.score = own.exists ? own.score + 1 : 1,
                                         .high.score = INFINITY };
     struct buffer later = { 0 };
@@ -117,7 +117,7 @@ void terms_add_credit(struct terms *t, const struct credit *credit)
     t->credits.topups_added = run_count_field(r, run_key(r, t->name, PART_SUMS), "expiring");
 }
 
-static void restore_grant(void *context, struct scored_member member)
+static void restore_grant(void *context, struct member_value member)
 {
     struct terms *t = context;
     struct credit credit;
@@ -126,7 +126,7 @@ static void restore_grant(void *context, struct scored_member member)
         add_grant(t, credit.hash, &credit);
 }
 
-static void restore_revocation(void *context, struct scored_member member)
+static void restore_revocation(void *context, struct member_value member)
 {
     struct terms *t = context;
     struct credit credit;

@@ -312,7 +312,7 @@ uint32_t combiner_count(const struct combiner *c)
     return member_table_count(&c->result);
 }
 
-struct scored_member combiner_member(const struct combiner *c, uint32_t index)
+struct member_value combiner_member(const struct combiner *c, uint32_t index)
 {
     return member_table_at(&c->result, index);
 }

@@ -53,7 +53,7 @@ MUST_USE enum err keyspace_combine(struct keyspace *k, const struct combination 
 MUST_USE enum err combiner_step(struct combiner *c, uint64_t *commit);
 /* Of a complete result. The name is a view of the combiner. */
 uint32_t combiner_count(const struct combiner *c);
-struct scored_member combiner_member(const struct combiner *c, uint32_t index);
+struct member_value combiner_member(const struct combiner *c, uint32_t index);
 void combiner_free(struct combiner *c);
 
 /* --- Storing --- */

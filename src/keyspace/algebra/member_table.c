@@ -61,9 +61,9 @@ enum err member_table_sort(struct member_table *t, uint32_t members_max)
     return ERR_OK;
 }
 
-struct scored_member member_table_at(const struct member_table *t, uint32_t index)
+struct member_value member_table_at(const struct member_table *t, uint32_t index)
 {
     REQUIRE(index < member_table_count(t));
     if (t->by_score.count > 0) index = order_tree_at(&t->by_score, index, &(uint32_t){ 0 })->id;
-    return (struct scored_member){ row_name(t, index), row_at(t, index)->score, .exists = true };
+    return (struct member_value){ row_name(t, index), .score = row_at(t, index)->score, .exists = true };
 }

@@ -29,6 +29,6 @@ MUST_USE enum err member_table_add(struct member_table *t, struct bytes name, do
 /* Sorts up to members_max more by score and name. ERR_PARTIAL: call again. */
 MUST_USE enum err member_table_sort(struct member_table *t, uint32_t members_max);
 /* In the sorted order, or else in that of addition. The name is valid until the next addition. */
-struct scored_member member_table_at(const struct member_table *t, uint32_t index);
+struct member_value member_table_at(const struct member_table *t, uint32_t index);
 
 #endif

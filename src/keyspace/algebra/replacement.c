@@ -22,7 +22,7 @@ static enum err clear_target(struct replacement *r, struct open_key *target, uin
     return err;
 }
 
-static enum err write_member(struct open_key *target, enum key_type type, struct scored_member member)
+static enum err write_member(struct open_key *target, enum key_type type, struct member_value member)
 {
     struct key_member m = key_member_find(target, type, member.name);
     if (type == KEY_SET) return key_member_add(target, &m, 0, &(struct read_result){ 0 });

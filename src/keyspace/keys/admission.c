@@ -68,22 +68,35 @@ struct write_cost keyspace_write_cost(struct keyspace *k, const struct key_ref *
 
 /* Admitting */
 
-enum err key_admit_members(const struct open_key *o, const struct member_writes *writes)
+static struct planned_write plan_member(const struct open_key *o, enum key_type type, const struct member_write *write,
+                                        const struct member_value *member)
+{
+    struct planned_write plan = { type, member->name,
+                                  .creates = write->kind != CHANGE_DELETE && !(write->conditions & IF_PRESENT) };
+    struct read_result reading = { 0 };
+    if (write->kind != CHANGE_SET || member->form != VALUE_TEXT) return plan;
+    if (write->conditions & IF_ABSENT) (void)key_member_look_up(o, type, member->name, &(uint64_t){ 0 }, &reading);
+    if (!reading.exists) plan.text_len = member->text.len;
+    return plan;
+}
+
+enum err key_admit_members(const struct open_key *o, enum key_type type, const struct member_write *write,
+                           const struct member_value *members, uint32_t count)
 {
     const bool is_capped = keyspace_is_capped(o->k);
     if (keyspace_in_section() || (keyspace_bytes_limit(o->k) == 0 && !is_capped)) return ERR_OK;
     struct write_cost cost = { 0 };
     bool has_text = false;
-    for (uint32_t i = 0; i < writes->count; i++) {
-        const struct planned_write write = writes->plan(writes->write, writes->items, i);
-        cost_add(&cost, cost_of_plan(o, &write));
-        has_text |= write.text_len > 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct planned_write plan = plan_member(o, type, write, &members[i]);
+        cost_add(&cost, cost_of_plan(o, &plan));
+        has_text |= plan.text_len > 0;
     }
     if (!is_capped && memory_usage_has_room(o->k, cost.stored)) return ERR_OK; /* even if all are new */
     cost = (struct write_cost){ 0 };
-    for (uint32_t i = 0; i < writes->count; i++) {
-        const struct planned_write write = writes->plan(writes->write, writes->items, i);
-        cost_add(&cost, member_cost(o, &write));
+    for (uint32_t i = 0; i < count; i++) {
+        const struct planned_write plan = plan_member(o, type, write, &members[i]);
+        cost_add(&cost, member_cost(o, &plan));
     }
     if (cost.stored > 0 && !memory_usage_has_room(o->k, has_text ? cost.stored : 0)) return ERR_NOMEM;
     return keyspace_can_store(o->k, cost.stored) && keyspace_reserve(o->k, cost.working) ? ERR_OK : ERR_NOMEM;

@@ -4,18 +4,13 @@
 #ifndef QUIPU_KEYSPACE_KEYS_ADMISSION_H
 #define QUIPU_KEYSPACE_KEYS_ADMISSION_H
 
+#include "keyspace/keys/named_members.h"
 #include "keyspace/keys/open_key.h"
 #include "keyspace/write_cost.h"
 
-/* A write to the members that a request names. */
-struct member_writes {
-    const void *items;
-    uint32_t count;
-    struct planned_write (*plan)(const void *write, const void *items, uint32_t index);
-    const void *write;
-};
-/* ERR_NOMEM. At the memory limit, it refuses new members and longer text. */
-MUST_USE enum err key_admit_members(const struct open_key *o, const struct member_writes *writes);
+/* For the members that a request names. ERR_NOMEM. At the memory limit, it refuses new members and longer text. */
+MUST_USE enum err key_admit_members(const struct open_key *o, enum key_type type, const struct member_write *write,
+                                    const struct member_value *members, uint32_t count);
 
 /* For removing `count` members that the request does not name. ERR_NOMEM. */
 MUST_USE enum err key_admit_removal(const struct open_key *o, uint64_t count);

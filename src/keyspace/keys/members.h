@@ -9,8 +9,11 @@
 
 struct member_value {
     struct bytes name;
-    int64_t value; /* 0 unless it is an integer */
-    bool exists;   /* a result: after a read, or before a write */
+    int64_t value;      /* 0 unless it is an integer */
+    double score;       /* in place of the value in a sorted set, except on a member_page */
+    bool exists;        /* a result: after a read, or before a write */
+    bool is_written;    /* a result of a write: its conditions held */
+    bool has_new_score; /* a result of a write to a sorted set: the member is new, or has moved */
     enum value_form form;
     struct bytes text; /* the bytes of a decimal or of text */
 };

@@ -132,6 +132,16 @@ void key_member_read(const struct open_key *o, const struct key_member *m, struc
     if (m->cell > 0) stripe_read(o->k, o->s, m->cell, o->by, ret_reading);
 }
 
+struct key_member key_member_look_up(const struct open_key *o, enum key_type type, struct bytes name, uint64_t *commit,
+                                     struct read_result *ret_reading)
+{
+    const struct key_member m =
+        name.len <= NAME_BYTES_MAX ? key_member_find(o, type, name) : (struct key_member){ .type = type, .name = name };
+    key_member_read(o, &m, ret_reading);
+    if (ret_reading->commit > *commit) *commit = ret_reading->commit;
+    return m;
+}
+
 struct value key_member_value(const struct open_key *o, const struct key_member *m, const struct read_result *reading)
 {
     return stripe_value(o->s, m->cell, o->by, reading);

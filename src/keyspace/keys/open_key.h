@@ -81,6 +81,9 @@ struct key_member {
 
 struct key_member key_member_find(const struct open_key *o, enum key_type type, struct bytes name);
 void key_member_read(const struct open_key *o, const struct key_member *m, struct read_result *ret_reading);
+/* The two together, for a name of any length. Raises *commit to cover the read. */
+struct key_member key_member_look_up(const struct open_key *o, enum key_type type, struct bytes name, uint64_t *commit,
+                                     struct read_result *ret_reading);
 /* After key_member_read; as key_value. */
 struct value key_member_value(const struct open_key *o, const struct key_member *m, const struct read_result *reading);
 /* The text that it stores, live or not, and that a write to it may have to copy. */

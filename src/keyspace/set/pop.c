@@ -26,10 +26,8 @@ static void begin_sample(struct pop *p)
 
 static enum err remove_member(struct pop *p, struct open_key *o, struct bytes name, uint64_t *commit)
 {
-    struct key_member m = key_member_find(o, KEY_SET, name);
     struct read_result reading;
-    key_member_read(o, &m, &reading);
-    if (reading.commit > *commit) *commit = reading.commit;
+    struct key_member m = key_member_look_up(o, KEY_SET, name, commit, &reading);
     if (!reading.exists) return ERR_OK;
     member_page_add(p->popped, o, &m, &reading);
     return p->popped->bytes.failed ? ERR_NOMEM : key_member_delete(o, &m);
@@ -78,15 +76,15 @@ enum err keyspace_set_pop(struct keyspace *k, const struct key_ref *key, const s
 {
     static const struct job_work work = { pop_step, pop_free, NULL };
     struct read_result set;
-    enum err err = keyspace_set_contains(k, key, NULL, 0, &set);
+    const struct open_key o = key_lock(k, key);
+    enum err err = key_read_as(&o, KEY_SET, &set);
+    const uint64_t count = set.exists ? lesser(pop->count, (uint64_t)set.value) : 0;
+    if (err == ERR_OK) err = keyspace_may_write(k);
+    if (err == ERR_OK && count > 0) err = key_admit_removal(&o, count);
+    key_unlock(&o);
     *ret_commit = set.commit;
     *ret_job = NULL;
-    if (err == ERR_OK) err = keyspace_may_write(k);
-    if (err != ERR_OK || !set.exists || pop->count == 0) return err;
-    const struct open_key o = key_lock(k, key);
-    err = key_admit_removal(&o, pop->count < (uint64_t)set.value ? pop->count : (uint64_t)set.value);
-    key_unlock(&o);
-    if (err != ERR_OK) return err;
+    if (err != ERR_OK || count == 0) return err;
     struct pop *p = mem_alloc(sizeof *p + key->name.len);
     if (!p) return ERR_NOMEM;
     const uint32_t wanted = pop->count < UINT32_MAX ? (uint32_t)pop->count : UINT32_MAX;

@@ -119,7 +119,7 @@ static void page_put(struct scored_page *page, const struct stripe *s, struct or
     page->bytes.len += sizeof record + name.len;
 }
 
-bool scored_page_next(struct scored_page *page, struct scored_member *ret_member)
+bool scored_page_next(struct scored_page *page, struct member_value *ret_member)
 {
     if (page->read == page->bytes.len) {
         page->read = page->bytes.len = 0;
@@ -128,7 +128,8 @@ bool scored_page_next(struct scored_page *page, struct scored_member *ret_member
     struct page_record record;
     const uint8_t *at = page->bytes.ptr + page->read;
     memcpy(&record, at, sizeof record);
-    *ret_member = (struct scored_member){ bytes_of(at + sizeof record, record.name_len), record.score, .exists = true };
+    *ret_member =
+        (struct member_value){ bytes_of(at + sizeof record, record.name_len), .score = record.score, .exists = true };
     page->read += sizeof record + record.name_len;
     return true;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sorted_set: reading and writing sorted sets, from any thread. A member's stored value is its score (score.h). The key
- * layer (keys/) does everything that concerns a set as a whole.
+/* sorted_set: ranges of sorted sets, from any thread. A member's stored value is its score (score.h). The key layer
+ * (keys/) does everything that concerns single members, or a set as a whole.
  *
  * Keys have 1 to NAME_BYTES_MAX bytes and members at most as many. Scores are never NaN. Calls fail with ERR_WRONG_TYPE
  * if the key has another type. Writes also fail like keyspace_change; only a failed allocation can leave one partly
@@ -8,34 +8,9 @@
 #ifndef QUIPU_KEYSPACE_SORTED_SET_SORTED_SET_H
 #define QUIPU_KEYSPACE_SORTED_SET_SORTED_SET_H
 
-#include "keyspace/change.h"
 #include "keyspace/keys/key_job.h"
+#include "keyspace/keys/named_members.h"
 #include "keyspace/sorted_set/score.h"
-
-/* --- Single members. Each call is atomic on this node. --- */
-
-struct scored_member {
-    struct bytes name;
-    double score;
-    bool exists;                 /* a result: after a read, or before a write */
-    bool is_written, is_changed; /* results of a write: its conditions held; the member is new, gone or has moved */
-};
-
-MUST_USE enum err keyspace_scores_get(struct keyspace *k, const struct key_ref *key, struct scored_member *members,
-                                      uint32_t count, struct read_result *ret_set);
-
-enum score_direction { SCORE_ANY_WAY, SCORE_ONLY_UP, SCORE_ONLY_DOWN };
-
-struct score_write {
-    enum change_kind kind;          /* CHANGE_ADD, which replaces each score with the sum; CHANGE_SET; CHANGE_DELETE */
-    uint32_t conditions;            /* IF_ABSENT, IF_PRESENT */
-    enum score_direction direction; /* in which an existing member may move */
-    uint64_t ttl_ms;                /* unless 0, also sets the TTL of the set if a member was written */
-    bool keeps_ttl;                 /* but not if it has one */
-};
-/* An increment that score_to_decimal rejects, or of such a score, assigns the sum. ERR_NOT_NUMBER if that is NaN. */
-MUST_USE enum err keyspace_scores_write(struct keyspace *k, const struct key_ref *key, const struct score_write *write,
-                                        struct scored_member *members, uint32_t count, struct read_result *ret_set);
 
 /* --- Ranges. Members are ordered by score, then by name. --- */
 
@@ -83,7 +58,7 @@ struct scored_page {
     struct range_snapshot *rest; /* NULL: there is no further page */
 };
 /* False after the last. The name is a view of the page. */
-bool scored_page_next(struct scored_page *page, struct scored_member *ret_member);
+bool scored_page_next(struct scored_page *page, struct member_value *ret_member);
 void scored_page_release(struct scored_page *page);
 
 /* Reads the first page; only thousands of members need more. All pages show the set as it is now, except that they may

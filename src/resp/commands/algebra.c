@@ -119,7 +119,7 @@ static enum err write_members(struct reply *r, struct result_writer *writer)
     if (writer->written == 0) write_header(r, writer->output, count);
     for (uint32_t i = 0; writer->output != OUTPUT_SIZE && writer->written < count && !r->out->failed; i++) {
         if (i == KEY_ATOMIC_MEMBERS_MAX) return ERR_PARTIAL;
-        const struct scored_member member = combiner_member(writer->combiner, writer->written++);
+        const struct member_value member = combiner_member(writer->combiner, writer->written++);
         if (writer->output == OUTPUT_SCORED && r->version >= 3) reply_array(r, 2);
         reply_bulk(r, member.name);
         if (writer->output == OUTPUT_SCORED) reply_score(r, member.score);

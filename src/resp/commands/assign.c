@@ -126,8 +126,7 @@ void assign_getex(struct resp_session *s, const struct request *q)
 static bool items_read(struct resp_session *s, const struct request *q, struct named_amount **ret_items)
 {
     if (q->argc % 2 == 0) {
-        reply_errorf(&s->reply, "ERR wrong number of arguments for '%.*s' command", q->command->name_len,
-                     q->command->name);
+        reply_arity_error(s, q);
         return false;
     }
     if (!check_key_names(s, q, 1, 2)) return false;

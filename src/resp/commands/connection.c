@@ -19,7 +19,7 @@ void command_ping(struct resp_session *s, const struct request *q)
     } else if (q->argc == 2) {
         reply_bulk(&s->reply, request_arg(q, 1));
     } else {
-        reply_error(&s->reply, "ERR wrong number of arguments for 'ping' command");
+        reply_arity_error(s, q);
     }
 }
 

@@ -17,6 +17,7 @@ resp_sources += files(
   'keys.c',
   'limit.c',
   'login.c',
+  'members.c',
   'meters.c',
   'explain.c',
   'random_members.c',

@@ -286,7 +286,7 @@ static enum err match_all_scored(struct resp_session *s, struct key key)
     const struct sorted_range all = { RANGE_BY_RANK, .high.rank = -1, .defers = true };
     enum err err = command_range_read(&s->context, key, &all, page, &set);
     for (; err == ERR_OK; err = scored_page_advance(page)) {
-        for (struct scored_member m; scored_page_next(page, &m);) {
+        for (struct member_value m; scored_page_next(page, &m);) {
             struct score_text room;
             const bool is_whole = __builtin_fabs(m.score) <= WHOLE_SCORE_MAX && m.score == (double)(int64_t)m.score;
             if (is_whole)

@@ -5,12 +5,9 @@
 
 #include "resp/handler.h"
 
-command_handler set_sadd, set_srem, set_scard, set_sismember, set_smismember, set_smembers, set_smove, set_spop,
-    set_srandmember, scan_sscan;
+command_handler set_smembers, set_smove, set_spop, set_srandmember, scan_sscan;
 
 /* The optional count of SPOP, ZPOPMIN and ZPOPMAX. False after an error reply. */
 bool read_pop_count(struct resp_session *s, const struct request *q, int64_t *ret_count);
-/* Whether this SADD has a new member. */
-bool set_would_grow(struct resp_session *s, const struct request *q);
 
 #endif

@@ -88,7 +88,7 @@ static bool is_deferred(struct resp_session *s, const struct request *q, enum er
 
 static void write_page(struct reply *r, enum scored_layout layout, struct scored_page *page)
 {
-    for (struct scored_member member; scored_page_next(page, &member);) {
+    for (struct member_value member; scored_page_next(page, &member);) {
         if (layout == LAYOUT_PAIRS) reply_array(r, 2);
         reply_bulk(r, member.name);
         if (layout != LAYOUT_NAMES) reply_score(r, member.score);
@@ -278,7 +278,7 @@ static void reply_rank(struct resp_session *s, const struct request *q, bool is_
     struct read_result set;
     const bool has_score = q->argc > 3;
     if (q->argc > 4) {
-        reply_errorf(&s->reply, "ERR wrong number of arguments for '%s' command", q->command->name);
+        reply_arity_error(s, q);
         return;
     }
     if (has_score && !arg_is(request_arg(q, 3), "withscore")) {

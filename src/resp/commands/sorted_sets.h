@@ -4,14 +4,10 @@
 #define QUIPU_RESP_COMMANDS_SORTED_SETS_H
 
 #include "command/sorted_sets.h"
-#include "resp/commands/counter.h"
+#include "resp/commands/values.h"
 
 /* sorted_sets.c */
-command_handler zset_zadd, zset_zincrby, zset_zrem, zset_zscore, zset_zmscore, zset_zcard;
-/* A double in RESP3, otherwise a bulk string. */
-void reply_score(struct reply *r, double score);
-/* Whether a ZADD or ZINCRBY may create a member. */
-bool zset_would_create(struct resp_session *s, const struct request *q);
+command_handler zset_zadd, zset_zincrby;
 
 /* sorted_ranges.c */
 command_handler zset_zrange, zset_zrevrange, zset_zrangebyscore, zset_zrevrangebyscore, zset_zrangebylex,

@@ -1,6 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "resp/commands/values.h"
 
+void reply_score(struct reply *r, double score)
+{
+    struct score_text room;
+    reply_double(r, score_format(score, &room));
+}
+
+void reply_member_name(struct reply *r, const struct member_value *member)
+{
+    reply_bulk(r, member->name);
+}
+
 void reply_member_value(struct reply *r, const struct member_value *member)
 {
     if (!member->exists)

@@ -16,6 +16,9 @@ static inline void reply_value(struct resp_session *s, const struct read_result 
         reply_bulk(&s->reply, buffer_view(text));
 }
 
+/* A double in RESP3, otherwise a bulk string. */
+void reply_score(struct reply *r, double score);
+void reply_member_name(struct reply *r, const struct member_value *member);
 void reply_member_value(struct reply *r, const struct member_value *member);
 /* For a reply that began at `start` of the output and can repeat a value. If it has outgrown READ_BYTES_MAX, this
  * replaces it by an error and returns false. */

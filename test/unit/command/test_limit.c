@@ -3,8 +3,8 @@
 #include "test/unit/resp/resp_fixture.h"
 #include "test/unit/testing.h"
 
-#include "command/fields.h"
 #include "command/limit.h"
+#include "command/members.h"
 
 #include <stdio.h>
 
@@ -97,14 +97,14 @@ static struct limit_result force(int64_t limit, int64_t window_ms, int64_t cost)
 static struct read_result hash(void)
 {
     struct read_result reading;
-    assert_ok(command_fields_read(&context, key("k"), NULL, 0, NULL, &reading));
+    assert_ok(command_members_read(&context, key("k"), KEY_HASH, NULL, 0, NULL, &reading));
     return reading;
 }
 
 static int64_t field(const char *name)
 {
     struct member_value member = { .name = bytes_of_text(name) };
-    assert_ok(command_fields_read(&context, key("k"), &member, 1, NULL, &(struct read_result){ 0 }));
+    assert_ok(command_members_read(&context, key("k"), KEY_HASH, &member, 1, NULL, &(struct read_result){ 0 }));
     return member.value;
 }
 
@@ -112,8 +112,8 @@ static void store(const char *name, const char *value)
 {
     struct member_value member = { .name = bytes_of_text(name) };
     member_value_set(&member, bytes_of_text(value));
-    assert_ok(command_fields_write(&context, key("k"), &(struct field_write){ .kind = CHANGE_SET }, &member, 1,
-                                   &(struct read_result){ 0 }));
+    assert_ok(command_members_write(&context, key("k"), KEY_HASH, &(struct member_write){ .kind = CHANGE_SET }, &member,
+                                    1, &(struct read_result){ 0 }));
 }
 
 static void store_bucket(int64_t window_ms, int64_t start_ms, int64_t limit, const char *count)
@@ -429,8 +429,8 @@ static void test_legacy_counts_keep_their_weight_until_they_lapse(void **state)
     (void)state;
     store("1m:29999999", "40");
     struct member_value current = { .name = bytes_of_text("1m:30000000"), .value = 60 };
-    const struct field_write add = { .kind = CHANGE_ADD, .ttl_ms = 2 * MINUTE_MS };
-    assert_ok(command_fields_write(&context, key("k"), &add, &current, 1, &(struct read_result){ 0 }));
+    const struct member_write add = { .kind = CHANGE_ADD, .ttl_ms = 2 * MINUTE_MS };
+    assert_ok(command_members_write(&context, key("k"), KEY_HASH, &add, &current, 1, &(struct read_result){ 0 }));
     assert_result(ask(100, MINUTE_MS, 100), false, 0, MINUTE_MS);
     set_clock(START_MS + 15000);
     assert_result(ask(100, MINUTE_MS, 10), true, 0, 1500);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "test/unit/keyspace/keyspace_script.h"
 
-#include "keyspace/hash/fields.h"
+#include "keyspace/keys/named_members.h"
 #include "keyspace/receipts/batch.h"
 #include "keyspace/receipts/duplicates.h"
 
@@ -58,7 +58,7 @@ static struct changed change(const struct node *n, struct change what)
 }
 
 static void write_value(const struct script_runner *p, const struct node *n, const struct step *s,
-                        struct field_write write)
+                        struct member_write write)
 {
     const struct key_ref key = key_on(n);
     struct member_value field = { .name = bytes_of_text(s->field), .value = s->number };
@@ -68,7 +68,7 @@ static void write_value(const struct script_runner *p, const struct node *n, con
     else if (write.kind == CHANGE_ADD)
         assert_ok(keyspace_add(n->keyspace, key.hash, key.name, s->number, &reading));
     else if (p->type == KEY_HASH)
-        assert_ok(keyspace_fields_write(n->keyspace, &key, &write, &field, 1, &reading));
+        assert_ok(keyspace_members_write(n->keyspace, &key, KEY_HASH, &write, &field, 1, &reading));
     else
         (void)change(
             n, (struct change){ write.kind, s->number, .ttl = TTL_CHANGE_PERSIST, .conditions = write.conditions });
@@ -114,11 +114,11 @@ static void correct(struct script_runner *p, const struct node *n, int64_t expec
 static bool run_write(struct script_runner *p, struct node *n, const struct step *s)
 {
     if (is(s->command, "add"))
-        write_value(p, n, s, (struct field_write){ .kind = CHANGE_ADD });
+        write_value(p, n, s, (struct member_write){ .kind = CHANGE_ADD });
     else if (is(s->command, "set") || is(s->command, "nx"))
-        write_value(p, n, s, (struct field_write){ CHANGE_SET, .conditions = is(s->command, "nx") ? IF_ABSENT : 0 });
+        write_value(p, n, s, (struct member_write){ CHANGE_SET, .conditions = is(s->command, "nx") ? IF_ABSENT : 0 });
     else if (is(s->command, "hdel"))
-        write_value(p, n, &(struct step){ .field = s->words[2] }, (struct field_write){ .kind = CHANGE_DELETE });
+        write_value(p, n, &(struct step){ .field = s->words[2] }, (struct member_write){ .kind = CHANGE_DELETE });
     else if (is(s->command, "setex"))
         (void)change(n, (struct change){ CHANGE_SET, s->number, .ttl = TTL_CHANGE_AFTER,
                                          .at_ms = 1000 * strtoull(s->field, NULL, 10) });
@@ -155,7 +155,7 @@ static int64_t read_number(const struct script_runner *p, const struct node *n, 
                                       : NONE;
     assert_true(is(s->command, "get") || is(s->command, "len"));
     if (is(s->command, "len") || p->type == KEY_COUNTER) return reading.exists ? reading.value : NONE;
-    assert_ok(keyspace_fields_read(n->keyspace, &key, &field, 1, NULL, &reading));
+    assert_ok(keyspace_members_read(n->keyspace, &key, KEY_HASH, &field, 1, NULL, &reading));
     return field.exists ? field.value : NONE;
 }
 

@@ -2,8 +2,8 @@
 #include "test/unit/keyspace/random_writes.h"
 
 #include "keyspace/algebra/algebra.h"
-#include "keyspace/hash/fields.h"
 #include "keyspace/hyperloglog/hyperloglog.h"
+#include "keyspace/keys/named_members.h"
 #include "keyspace/meter/meter.h"
 #include "keyspace/ops/snapshot_blocks.h"
 #include "keyspace/set/set.h"
@@ -97,17 +97,17 @@ static enum err write_hash(struct write *w)
     static const enum change_kind kinds[] = { CHANGE_ADD, CHANGE_SET, CHANGE_DELETE };
     struct read_result reading;
     struct member_value field = { .name = bytes_of_text(PICK(w, member_names)), .value = 3 };
-    struct field_write write = { .kind = PICK(w, kinds) };
+    struct member_write write = { .kind = PICK(w, kinds) };
     write.ttl_ms = rare_ttl_ms(w);
     const uint32_t kind = below(w, 5);
     if (kind == 0) return keyspace_field_add(w->k, &w->key, field.name, 4, &reading);
+    decimal half = DECIMAL_ONE / 2;
     if (kind == 1) {
-        struct decimal_field number = { .name = field.name, .number = DECIMAL_ONE / 2 };
         write.kind = CHANGE_ADD;
-        return keyspace_field_add_decimal(w->k, &w->key, &write, &number, &reading);
+        write.number = &half;
     }
     if (write.kind == CHANGE_SET) member_value_set(&field, bytes_of_text(PICK(w, values)));
-    return keyspace_fields_write(w->k, &w->key, &write, &field, 1, &reading);
+    return keyspace_members_write(w->k, &w->key, KEY_HASH, &write, &field, 1, &reading);
 }
 
 static enum err store_union(struct write *w, enum key_type type)
@@ -133,11 +133,11 @@ static enum err write_sorted_set(struct write *w)
         scored_page_release(&page);
         return err;
     }
-    struct scored_member member = { .name = bytes_of_text(PICK(w, member_names)) };
-    struct score_write write = { .kind = PICK(w, kinds) };
+    struct member_value member = { .name = bytes_of_text(PICK(w, member_names)) };
+    struct member_write write = { .kind = PICK(w, kinds) };
     member.score = PICK(w, scores);
     write.ttl_ms = rare_ttl_ms(w);
-    return keyspace_scores_write(w->k, &w->key, &write, &member, 1, &(struct read_result){ 0 });
+    return keyspace_members_write(w->k, &w->key, KEY_SORTED_SET, &write, &member, 1, &(struct read_result){ 0 });
 }
 
 static enum err write_set(struct write *w)
@@ -155,8 +155,8 @@ static enum err write_set(struct write *w)
         buffer_release(&page.bytes);
         return err;
     }
-    const struct set_write write = { kind < 5 ? SET_REMOVE : SET_ADD, .ttl_ms = rare_ttl_ms(w) };
-    return keyspace_set_write(w->k, &w->key, &write, &member, 1, &(struct read_result){ 0 });
+    const struct member_write write = { kind < 5 ? CHANGE_DELETE : CHANGE_SET, .ttl_ms = rare_ttl_ms(w) };
+    return keyspace_members_write(w->k, &w->key, KEY_SET, &write, &member, 1, &(struct read_result){ 0 });
 }
 
 static enum err write_hyperloglog(struct write *w)
@@ -246,7 +246,7 @@ static void read_members(struct description *d, struct keyspace *k, const struct
 static void read_sorted_set(struct description *d, struct keyspace *k, const struct key_ref *key, uint32_t index)
 {
     struct scored_page page = { 0 };
-    struct scored_member m;
+    struct member_value m;
     const struct sorted_range all = { RANGE_BY_RANK, .high.rank = -1 };
     assert_ok(keyspace_range_read(k, key, &all, &page, &(struct read_result){ 0 }));
     for (uint32_t rank = 0; scored_page_next(&page, &m); rank++)

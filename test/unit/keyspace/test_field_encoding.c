@@ -5,7 +5,7 @@
 #include "test/unit/keyspace/keyspace_cluster.h"
 
 #include "base/force.h"
-#include "keyspace/hash/fields.h"
+#include "keyspace/keys/named_members.h"
 #include "keyspace/store/position.h"
 
 #define HISTORIES 600u
@@ -35,12 +35,12 @@ static int64_t add(const struct node *n, const char *field)
     return reading.value;
 }
 
-static int64_t write_field(const struct node *n, const char *field, struct field_write write)
+static int64_t write_field(const struct node *n, const char *field, struct member_write write)
 {
     const struct key_ref key = key_on(n);
     struct member_value one = { .name = bytes_of_text(field), .value = 7 };
     struct read_result reading;
-    assert_ok(keyspace_fields_write(n->keyspace, &key, &write, &one, 1, &reading));
+    assert_ok(keyspace_members_write(n->keyspace, &key, KEY_HASH, &write, &one, 1, &reading));
     return one.value;
 }
 
@@ -136,9 +136,9 @@ static int64_t run_step(struct cluster *c, const struct step *s, bool collects)
     c->now_us += 1000;
     (void)cluster_advance_clock(c, n);
     if (s->dice < 30) return add(n, field);
-    if (s->dice < 32) return write_field(n, field, (struct field_write){ .kind = CHANGE_ADD, .ttl_ms = ttl_ms });
-    if (s->dice < 34) return write_field(n, field, (struct field_write){ .kind = CHANGE_SET });
-    if (s->dice < 38) return write_field(n, field, (struct field_write){ .kind = CHANGE_DELETE });
+    if (s->dice < 32) return write_field(n, field, (struct member_write){ .kind = CHANGE_ADD, .ttl_ms = ttl_ms });
+    if (s->dice < 34) return write_field(n, field, (struct member_write){ .kind = CHANGE_SET });
+    if (s->dice < 38) return write_field(n, field, (struct member_write){ .kind = CHANGE_DELETE });
     if (s->dice < 53)
         cluster_take(c, n, s->number);
     else if (s->dice < 68)
@@ -158,7 +158,7 @@ static void use_up_positions(const struct node *n)
     (void)add(n, "first");
     for (uint32_t i = 0; i < UINT8_MAX - 2; i++) {
         (void)add(n, "churn");
-        (void)write_field(n, "churn", (struct field_write){ .kind = CHANGE_DELETE });
+        (void)write_field(n, "churn", (struct member_write){ .kind = CHANGE_DELETE });
     }
 }
 

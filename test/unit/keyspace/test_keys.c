@@ -5,7 +5,7 @@
 
 #include "base/random.h"
 #include "keyspace/feed.h"
-#include "keyspace/hash/fields.h"
+#include "keyspace/keys/named_members.h"
 #include "keyspace/keys/open_key.h"
 #include "keyspace/ops/list.h"
 
@@ -39,16 +39,16 @@ static int64_t hget(struct fixture *f, const char *name, uint32_t field)
     const struct key_ref key = key_of(f, name);
     struct member_value member = { .name = bytes_of(&field, sizeof field) };
     struct read_result reading;
-    assert_ok(keyspace_fields_read(f->keyspace, &key, &member, 1, NULL, &reading));
+    assert_ok(keyspace_members_read(f->keyspace, &key, KEY_HASH, &member, 1, NULL, &reading));
     return member.value;
 }
 
-static enum err write_field(struct fixture *f, const char *name, uint32_t field, struct field_write write)
+static enum err write_field(struct fixture *f, const char *name, uint32_t field, struct member_write write)
 {
     const struct key_ref key = key_of(f, name);
     struct member_value member = { bytes_of(&field, sizeof field), .value = 1 };
     struct read_result reading;
-    return keyspace_fields_write(f->keyspace, &key, &write, &member, 1, &reading);
+    return keyspace_members_write(f->keyspace, &key, KEY_HASH, &write, &member, 1, &reading);
 }
 
 static enum err try_change(struct fixture *f, const char *name, struct change what, struct changed *ret_changed)
@@ -380,9 +380,9 @@ static void test_the_writer_and_its_peer_report_events_of_the_key(void **state)
     expect_events(&l, 0);
     for (uint32_t i = 0; i < 3; i++) (void)hincrby(&f, "h", i, 1);
     expect_events(&l, FEED_NEW | FEED_HINCRBY);
-    assert_ok(write_field(&f, "h", 3, (struct field_write){ .kind = CHANGE_SET }));
+    assert_ok(write_field(&f, "h", 3, (struct member_write){ .kind = CHANGE_SET }));
     expect_events(&l, FEED_HSET);
-    assert_ok(write_field(&f, "h", 0, (struct field_write){ .kind = CHANGE_DELETE }));
+    assert_ok(write_field(&f, "h", 0, (struct member_write){ .kind = CHANGE_DELETE }));
     expect_events(&l, FEED_HDEL);
     (void)change(&f, "h", expiry(1000));
     expect_events(&l, FEED_EXPIRE);
@@ -505,7 +505,7 @@ static void test_set_hides_a_large_hash_at_once(void **state)
     struct key_job *job = change(&f, "h", set).job;
     do {
         assert_int_equal(get(&f, "h").value, 7);
-        assert_err(write_field(&f, "h", 0, (struct field_write){ .kind = CHANGE_ADD }), ERR_WRONG_TYPE);
+        assert_err(write_field(&f, "h", 0, (struct member_write){ .kind = CHANGE_ADD }), ERR_WRONG_TYPE);
     } while (job_step(&f, job));
     set_time(&f, 1000);
     assert_false(get(&f, "h").exists);
@@ -620,7 +620,7 @@ static enum err scenario_rename(struct fixture *f)
 
 static enum err scenario_set_with_ttl(struct fixture *f)
 {
-    const enum err err = write_field(f, "g", 0, (struct field_write){ .kind = CHANGE_SET, .ttl_ms = 500 });
+    const enum err err = write_field(f, "g", 0, (struct member_write){ .kind = CHANGE_SET, .ttl_ms = 500 });
     if (err == ERR_OK) assert_int_equal(get(f, "g").expires_ms, START_MS + 500);
     return err;
 }
@@ -628,7 +628,7 @@ static enum err scenario_set_with_ttl(struct fixture *f)
 static enum err scenario_add_after_expiry(struct fixture *f)
 {
     set_time(f, 1000);
-    const enum err err = write_field(f, "h", 0, (struct field_write){ .kind = CHANGE_ADD, .ttl_ms = 500 });
+    const enum err err = write_field(f, "h", 0, (struct member_write){ .kind = CHANGE_ADD, .ttl_ms = 500 });
     if (err != ERR_OK) return err;
     assert_int_equal(hget(f, "h", 0), 1);
     assert_int_equal(get(f, "h").value, 1);

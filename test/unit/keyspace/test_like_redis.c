@@ -3,7 +3,7 @@
  * the same names, with garbage collection and failing allocations in between. */
 #include "test/unit/keyspace/keyspace_cluster.h"
 
-#include "keyspace/hash/fields.h"
+#include "keyspace/keys/named_members.h"
 
 #include <stdio.h>
 
@@ -143,13 +143,15 @@ static void command_write_fields(const struct command *c)
     const struct key_ref key = key_on(c->k, c->index);
     const bool sets = draw(c->h, 2), if_absent = sets && draw(c->h, 2);
     const uint32_t first = draw(c->h, FIELDS), count = 1 + draw(c->h, FIELDS - first);
-    const struct field_write write = { sets ? CHANGE_SET : CHANGE_DELETE, if_absent ? IF_ABSENT : 0,
-                                       sets ? c->ttl_ms : 0, false };
+    const struct member_write write = { sets ? CHANGE_SET : CHANGE_DELETE, if_absent ? IF_ABSENT : 0,
+                                        sets ? c->ttl_ms : 0, false };
     struct member_value fields[FIELDS];
     struct read_result reading;
     for (uint32_t i = 0; i < FIELDS; i++)
         fields[i] = (struct member_value){ bytes_of_text(field_names[i]), .value = c->amount };
-    if (is_wrong_type(c, KEY_HASH, keyspace_fields_write(c->k, &key, &write, fields + first, count, &reading))) return;
+    if (is_wrong_type(c, KEY_HASH,
+                      keyspace_members_write(c->k, &key, KEY_HASH, &write, fields + first, count, &reading)))
+        return;
     for (uint32_t i = first; i < first + count; i++) {
         expect(c->h, fields[i].exists, c->model->has[i]);
         if (if_absent && c->model->has[i]) continue;
@@ -184,7 +186,7 @@ static void compare_fields(const struct history *h, struct keyspace *k, uint32_t
     struct read_result reading;
     for (uint32_t i = 0; i < FIELDS; i++) {
         struct member_value field = { .name = bytes_of_text(field_names[i]) };
-        assert_ok(keyspace_fields_read(k, &key, &field, 1, NULL, &reading));
+        assert_ok(keyspace_members_read(k, &key, KEY_HASH, &field, 1, NULL, &reading));
         expect(h, field.exists, model->has[i]);
         expect(h, field.value, model->values[i]);
     }

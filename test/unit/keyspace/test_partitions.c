@@ -3,7 +3,7 @@
  * restart would compute from its entries. In the end all nodes agree, and all memory is collected. */
 #include "test/unit/keyspace/keyspace_cluster.h"
 
-#include "keyspace/hash/fields.h"
+#include "keyspace/keys/named_members.h"
 
 #define HISTORIES 150u
 #define FIELDS 3u
@@ -15,7 +15,7 @@ static struct key_ref key_on(const struct node *n)
 
 static void write_randomly(struct random *random, const struct node *n)
 {
-    static const struct field_write writes[] = {
+    static const struct member_write writes[] = {
         { .kind = CHANGE_ADD }, { .kind = CHANGE_ADD },    { CHANGE_SET, .conditions = IF_ABSENT },
         { .kind = CHANGE_SET }, { .kind = CHANGE_DELETE },
     };
@@ -34,11 +34,11 @@ static void write_randomly(struct random *random, const struct node *n)
         assert_ok(keyspace_change(n->keyspace, key.hash, key.name, &change, &changed));
         return;
     }
-    struct field_write write = writes[random_below(random, sizeof writes / sizeof *writes)];
+    struct member_write write = writes[random_below(random, sizeof writes / sizeof *writes)];
     struct member_value field = { bytes_of("fff", random_below(random, FIELDS)), .value = 1 + (int64_t)ttl_ms };
     struct read_result reading;
     write.ttl_ms = random_below(random, 2) ? ttl_ms : 0;
-    const enum err err = keyspace_fields_write(n->keyspace, &key, &write, &field, 1, &reading);
+    const enum err err = keyspace_members_write(n->keyspace, &key, KEY_HASH, &write, &field, 1, &reading);
     assert_err(err, reading.exists && reading.type == KEY_COUNTER ? ERR_WRONG_TYPE : ERR_OK);
 }
 
@@ -54,7 +54,7 @@ static struct key_state read_key(const struct cluster *c, const struct node *n)
     int64_t length = 0;
     (void)cluster_advance_clock(c, n);
     for (uint32_t i = 0; i < FIELDS; i++) fields[i] = (struct member_value){ .name = bytes_of("fff", i) };
-    const enum err err = keyspace_fields_read(n->keyspace, &key, fields, FIELDS, NULL, &reading);
+    const enum err err = keyspace_members_read(n->keyspace, &key, KEY_HASH, fields, FIELDS, NULL, &reading);
     struct key_state r = { reading.exists, reading.value, (int64_t)reading.expires_ms, { 0 } };
     if (err == ERR_WRONG_TYPE) return r;
     for (uint32_t i = 0; i < FIELDS; i++) {

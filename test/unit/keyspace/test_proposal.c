@@ -4,8 +4,8 @@
 
 #include "keyspace/feed.h"
 #include "keyspace/gc/discard.h"
-#include "keyspace/hash/fields.h"
 #include "keyspace/hyperloglog/hyperloglog.h"
+#include "keyspace/keys/named_members.h"
 #include "keyspace/proposal.h"
 #include "keyspace/receipts/batch.h"
 #include "keyspace/receipts/duplicates.h"
@@ -627,9 +627,9 @@ static void deletion_of_a_hyperloglog_is_completed_afterwards(void **state)
 static void fill_sorted_set(struct world *w, struct key_ref key)
 {
     for (uint32_t i = 0; i < LARGE_MEMBERS; i++) {
-        struct scored_member member = { bytes_of(&i, sizeof i), .score = i % 100 };
-        assert_ok(keyspace_scores_write(w->k, &key, &(struct score_write){ .kind = CHANGE_SET }, &member, 1,
-                                        &(struct read_result){ 0 }));
+        struct member_value member = { bytes_of(&i, sizeof i), .score = i % 100 };
+        assert_ok(keyspace_members_write(w->k, &key, KEY_SORTED_SET, &(struct member_write){ .kind = CHANGE_SET },
+                                         &member, 1, &(struct read_result){ 0 }));
     }
 }
 

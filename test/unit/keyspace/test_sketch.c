@@ -349,19 +349,19 @@ static void test_a_failed_allocation_loses_no_register(void **state)
 }
 
 /* Returns whether it was a member. */
-static bool write_member(struct node *n, const char *name, struct set_write write)
+static bool write_member(struct node *n, const char *name, struct member_write write)
 {
     const struct key_ref key = key_on(n, "k");
     struct member_value member = { .name = bytes_of_text(name) };
     struct read_result reading;
-    assert_ok(keyspace_set_write(n->keyspace, &key, &write, &member, 1, &reading));
+    assert_ok(keyspace_members_write(n->keyspace, &key, KEY_SET, &write, &member, 1, &reading));
     return member.exists;
 }
 
 static void test_an_add_to_a_set_survives_a_concurrent_removal(void **state)
 {
     (void)state;
-    const struct set_write add = { .kind = SET_ADD }, remove = { .kind = SET_REMOVE };
+    const struct member_write add = { .kind = CHANGE_SET }, remove = { .kind = CHANGE_DELETE };
     assert_false(write_member(a, "x", add) || write_member(a, "y", add));
     cluster_sync(&cluster);
     assert_true(write_member(b, "x", add));

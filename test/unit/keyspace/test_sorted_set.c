@@ -34,18 +34,18 @@ static struct key_ref key_on(const struct node *n, const char *name)
     return key_in_db(bytes_of_text(name), keyspace_hash_key(n->keyspace, bytes_of_text(name)), 0);
 }
 
-static enum err try_write(struct node *n, struct score_write write, uint32_t member, double score)
+static enum err try_write(struct node *n, struct member_write write, uint32_t member, double score)
 {
     const struct key_ref key = key_on(n, "z");
-    struct scored_member one = { .name = bytes_of(&member, sizeof member), .score = score };
+    struct member_value one = { .name = bytes_of(&member, sizeof member), .score = score };
     struct read_result set;
     c.now_us++;
-    return keyspace_scores_write(n->keyspace, &key, &write, &one, 1, &set);
+    return keyspace_members_write(n->keyspace, &key, KEY_SORTED_SET, &write, &one, 1, &set);
 }
 
 static void change(struct node *n, enum change_kind kind, uint32_t member, double score)
 {
-    assert_ok(try_write(n, (struct score_write){ .kind = kind }, member, score));
+    assert_ok(try_write(n, (struct member_write){ .kind = kind }, member, score));
 }
 
 static void expire(struct node *n, uint64_t ms)
@@ -66,7 +66,7 @@ static struct summary summarize(struct scored_page *page)
 {
     struct summary s = { 0 };
     for (double last = -__builtin_inf();;) {
-        for (struct scored_member m; scored_page_next(page, &m); last = m.score) {
+        for (struct member_value m; scored_page_next(page, &m); last = m.score) {
             assert_true(m.score >= last);
             s.count++;
             s.sum += m.score;
@@ -258,7 +258,7 @@ static enum err random_write(struct node *n, struct random *random, uint32_t mem
     static const double scores[] = { 1, 1, 2, -3, 0.25, 1e-30, 1e19 };
     const struct key_ref key = key_on(n, "z");
     const uint32_t what = (uint32_t)random_below(random, 100), member = (uint32_t)random_below(random, members);
-    struct score_write write = { .kind = what < 60 ? CHANGE_ADD : what < 85 ? CHANGE_SET : CHANGE_DELETE };
+    struct member_write write = { .kind = what < 60 ? CHANGE_ADD : what < 85 ? CHANGE_SET : CHANGE_DELETE };
     if (what % 10 == 0) write.conditions = IF_ABSENT;
     if (what % 16 == 0) write.ttl_ms = 300 + random_below(random, 900);
     if (what < 98) return try_write(n, write, member, scores[random_below(random, what < 40 ? 4 : 7)]);
