@@ -136,58 +136,45 @@ static const char *refuse(struct resp_session *s, const struct command *c)
     return "EXECABORT Transaction discarded because of:";
 }
 
-static void reply_arity(struct resp_session *s, const struct command *parent, const struct command *c)
+static void reply_arity(struct resp_session *s, const struct command *c)
 {
-    char name[COMMAND_FULL_NAME_BYTES_MAX];
-    command_full_name(parent, c, name);
-    reply_errorf(&s->reply, "%s wrong number of arguments for '%s' command", refuse(s, c), name);
+    reply_errorf(&s->reply, "%s wrong number of arguments for '%s' command", refuse(s, c), command_full_name(c).text);
 }
 
 static void reply_unknown_child(struct resp_session *s, const struct request *q)
 {
     struct bytes child = request_arg(q, 1);
-    char container[COMMAND_NAME_BYTES_MAX + 1] = { 0 };
-    for (uint32_t i = 0; i < q->command->name_len; i++) {
-        char c = q->command->name[i];
-        container[i] = (char)(c >= 'a' && c <= 'z' ? c - 'a' + 'A' : c);
-    }
     reply_errorf(&s->reply, "ERR unknown subcommand '%.*s'. Try %s HELP.", reply_shown(child, 128),
-                 (const char *)child.ptr, container);
+                 (const char *)child.ptr, command_upper_name(q->command).text);
 }
 
 /* A subscribed RESP2 client could not distinguish a reply from a message. True after an error reply. */
-static bool is_refused_while_subscribed(struct resp_session *s, const struct command *parent, const struct command *c)
+static bool is_refused_while_subscribed(struct resp_session *s, const struct command *c)
 {
     if (s->reply.version >= 3 || !session_is_subscribed(s) || c->traits & TRAIT_WHILE_SUBSCRIBED) return false;
-    char name[COMMAND_FULL_NAME_BYTES_MAX];
-    command_full_name(parent, c, name);
     reply_errorf(&s->reply,
                  "%s Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in "
                  "this context",
-                 refuse(s, c), name);
+                 refuse(s, c), command_full_name(c).text);
     return true;
 }
 
 /* Returns the command or subcommand to run; NULL after an error reply. */
 static const struct command *command_resolve(struct resp_session *s, const struct request *q)
 {
-    const struct command *c = q->command, *parent = NULL;
-    if (c && c->children && q->argc > 1) {
-        parent = c;
-        c = command_find_child(parent, request_arg(q, 1));
-    }
+    const struct command *c = request_resolve(q);
     if (command_has_forwarded(&s->context)) return c; /* it has passed the checks below, and may have run */
-    if (!c && parent)
+    if (!c && q->command)
         reply_unknown_child(s, q);
     else if (!c)
         reply_unknown(s, q);
     else if (!command_takes(c, q->argc))
-        reply_arity(s, parent, c);
-    else if ((s->service->resp->access && !login_permits(s, q, parent, c)) ||
+        reply_arity(s, c);
+    else if ((s->service->resp->access && !login_permits(s, q, c)) ||
              (s->service->shard_table && redirect_refuses_keys(s, q, c)) ||
              (s->redirect.view && redirect_refuses(s, q, c)))
         return NULL;
-    else if (!s->subscriptions || !is_refused_while_subscribed(s, parent, c))
+    else if (!s->subscriptions || !is_refused_while_subscribed(s, c))
         return c;
     return NULL;
 }

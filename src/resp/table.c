@@ -16,6 +16,7 @@
 #include "resp/script/commands.h"
 #include "resp/topology/commands.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -759,23 +760,33 @@ const struct command *command_find_child(const struct command *container, struct
     return find_in_list(name, container->children, container->children_count);
 }
 
-const struct command *command_find_full(struct bytes name, const struct command **ret_parent)
+const struct command *command_find_full(struct bytes name)
 {
-    *ret_parent = NULL;
     const uint8_t *bar = name.len > 0 ? memchr(name.ptr, '|', name.len) : NULL;
     if (!bar) return command_find(name);
     size_t len = (size_t)(bar - name.ptr);
-    *ret_parent = command_find(bytes_of(name.ptr, len));
-    return *ret_parent ? command_find_child(*ret_parent, bytes_of(bar + 1, name.len - len - 1)) : NULL;
+    const struct command *parent = command_find(bytes_of(name.ptr, len));
+    return parent ? command_find_child(parent, bytes_of(bar + 1, name.len - len - 1)) : NULL;
 }
 
-const struct command *command_parent(const struct command *c)
+/* The container of a subcommand; NULL for a top-level command. */
+static const struct command *command_parent(const struct command *c)
 {
+    if (c >= commands && c < commands + COMMANDS_COUNT) return NULL;
     for (uint32_t i = 0; i < COMMANDS_COUNT; i++) {
         const struct command *first = commands[i].children;
         if (first && c >= first && c < first + commands[i].children_count) return &commands[i];
     }
     return NULL;
+}
+
+const struct command *command_next(const struct command *c)
+{
+    if (!c) return commands;
+    if (c->children) return c->children;
+    const struct command *parent = command_parent(c), *top = parent ? parent : c;
+    if (parent && c + 1 < parent->children + parent->children_count) return c + 1;
+    return top + 1 < commands + COMMANDS_COUNT ? top + 1 : NULL;
 }
 
 uint32_t command_number(const struct command *c)
@@ -810,10 +821,19 @@ uint32_t command_categories(const struct command *c)
     return categories | (c->flags & COMMAND_FAST ? CATEGORY_FAST : CATEGORY_SLOW);
 }
 
-void command_full_name(const struct command *parent, const struct command *c,
-                       char ret_name[COMMAND_FULL_NAME_BYTES_MAX])
+struct command_name command_full_name(const struct command *c)
 {
-    int len = snprintf(ret_name, COMMAND_FULL_NAME_BYTES_MAX, "%.*s%s%.*s", parent ? parent->name_len : 0,
-                       parent ? parent->name : "", parent ? "|" : "", c->name_len, c->name);
-    REQUIRE(len > 0 && len < (int)COMMAND_FULL_NAME_BYTES_MAX);
+    const struct command *parent = command_parent(c);
+    struct command_name name;
+    const int len = snprintf(name.text, sizeof name.text, "%.*s%s%.*s", parent ? parent->name_len : 0,
+                             parent ? parent->name : "", parent ? "|" : "", c->name_len, c->name);
+    REQUIRE(len > 0 && len < (int)sizeof name.text);
+    return name;
+}
+
+struct command_name command_upper_name(const struct command *c)
+{
+    struct command_name name = { 0 };
+    for (uint32_t i = 0; i < c->name_len; i++) name.text[i] = (char)toupper((unsigned char)c->name[i]);
+    return name;
 }

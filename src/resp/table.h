@@ -108,10 +108,10 @@ struct command {
 const struct command *command_find(struct bytes name);
 /* Finds a container's subcommand; NULL for an unknown name. */
 const struct command *command_find_child(const struct command *container, struct bytes name);
-/* Also accepts "container|child", as COMMAND INFO does. *ret_parent is NULL for a top-level command. */
-const struct command *command_find_full(struct bytes name, const struct command **ret_parent);
-/* The container of a subcommand; NULL for a top-level command. */
-const struct command *command_parent(const struct command *c);
+/* Also accepts "container|child", as COMMAND INFO does. */
+const struct command *command_find_full(struct bytes name);
+/* Iterates over all commands, each followed by its subcommands. NULL stands before the first and after the last. */
+const struct command *command_next(const struct command *c);
 /* A unique index over all commands and subcommands, from 0. */
 uint32_t command_number(const struct command *c);
 uint32_t command_table_count(void);
@@ -162,9 +162,13 @@ static inline enum command_scope command_scope(const struct command *c)
 }
 
 uint32_t command_categories(const struct command *c);
-/* "get" or "client|id"; parent is NULL for a top-level command. The size includes the NUL. */
-#define COMMAND_FULL_NAME_BYTES_MAX (2 * COMMAND_NAME_BYTES_MAX + 2)
-void command_full_name(const struct command *parent, const struct command *c,
-                       char ret_name[COMMAND_FULL_NAME_BYTES_MAX]);
+
+struct command_name {
+    char text[2 * COMMAND_NAME_BYTES_MAX + 2];
+};
+/* "get" or "client|id" */
+struct command_name command_full_name(const struct command *c);
+/* "GET" or "ID" */
+struct command_name command_upper_name(const struct command *c);
 
 #endif

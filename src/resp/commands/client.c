@@ -131,9 +131,8 @@ static const char *name_of_user(struct client *c)
 static void put_client(struct buffer *out, struct client *c, uint64_t now_ms)
 {
     const struct peer_info *peer = c->peer;
-    char command[COMMAND_FULL_NAME_BYTES_MAX] = "NULL";
     const struct command *last = atomic_load(&c->command);
-    if (last) command_full_name(command_parent(last), last, command);
+    const struct command_name command = last ? command_full_name(last) : (struct command_name){ "NULL" };
     buffer_printf(out, "id=%" PRIu64 " addr=%s laddr=%s fd=-1", peer->id, peer->address, peer->local);
     put_pair(out, " name=", &c->labels.name);
     buffer_printf(out, " age=%" PRIu64 " idle=%" PRIu64 " flags=%c db=%u sub=%u psub=%u ssub=0 multi=%" PRId64,
@@ -144,7 +143,7 @@ static void put_client(struct buffer *out, struct client *c, uint64_t now_ms)
                   " qbuf=%" PRIu64 " qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=%" PRIu64
                   " oll=0 omem=0 tot-mem=%" PRIu64 " events=r cmd=%s user=%s redir=-1 resp=%u",
                   (uint64_t)atomic_load(&c->input_bytes), (uint64_t)atomic_load(&c->output_bytes),
-                  (uint64_t)atomic_load(&c->memory_bytes), command, name_of_user(c), atomic_load(&c->version));
+                  (uint64_t)atomic_load(&c->memory_bytes), command.text, name_of_user(c), atomic_load(&c->version));
     put_pair(out, " lib-name=", &c->labels.library);
     put_pair(out, " lib-ver=", &c->labels.library_version);
     buffer_text(out, "\n");

@@ -5,18 +5,6 @@
 #include "resp/locking.h"
 #include "resp/topology/tips.h"
 
-/* parent is NULL for a top-level command. */
-struct command_ref {
-    const struct command *parent, *command;
-};
-
-static void put_name(struct reply *r, const struct command_ref *ref)
-{
-    char name[COMMAND_FULL_NAME_BYTES_MAX];
-    command_full_name(ref->parent, ref->command, name);
-    reply_bulk_text(r, name);
-}
-
 /* A set of words, one for each bit. */
 static void put_words(struct reply *r, uint32_t bits, const char *const *words)
 {
@@ -92,30 +80,27 @@ static void put_key_specs(struct reply *r, const struct command *c)
     }
 }
 
-static void put_info(struct resp_session *s, const struct command_ref *ref)
+static void put_info(struct resp_session *s, const struct command *c)
 {
     struct reply *r = &s->reply;
-    const struct command *c = ref->command;
-    char name[COMMAND_FULL_NAME_BYTES_MAX];
-    command_full_name(ref->parent, c, name);
+    const struct command_name name = command_full_name(c);
     reply_array(r, 10);
-    reply_bulk_text(r, name);
+    reply_bulk_text(r, name.text);
     reply_integer(r, c->arity);
     put_flags(r, c);
     reply_integer(r, c->key_first);
     reply_integer(r, c->key_last);
     reply_integer(r, c->key_step);
     put_categories(r, c);
-    tips_write(r, s->service, name);
+    tips_write(r, s->service, name.text);
     put_key_specs(r, c);
     reply_set(r, c->children_count);
-    for (uint32_t i = 0; i < c->children_count; i++) put_info(s, &(struct command_ref){ c, &c->children[i] });
+    for (uint32_t i = 0; i < c->children_count; i++) put_info(s, &c->children[i]);
 }
 
-static void put_docs(struct reply *r, const struct command_ref *ref)
+static void put_docs(struct reply *r, const struct command *c)
 {
-    const struct command *c = ref->command;
-    put_name(r, ref);
+    reply_bulk_text(r, command_full_name(c).text);
     reply_map(r, c->children_count > 0 ? 4 : 3);
     reply_pair_text(r, "summary", c->summary);
     reply_pair_text(r, "since", c->since);
@@ -123,7 +108,7 @@ static void put_docs(struct reply *r, const struct command_ref *ref)
     if (c->children_count == 0) return;
     reply_bulk_text(r, "subcommands");
     reply_map(r, c->children_count);
-    for (uint32_t i = 0; i < c->children_count; i++) put_docs(r, &(struct command_ref){ c, &c->children[i] });
+    for (uint32_t i = 0; i < c->children_count; i++) put_docs(r, &c->children[i]);
 }
 
 void command_all(struct resp_session *s, const struct request *q)
@@ -131,7 +116,7 @@ void command_all(struct resp_session *s, const struct request *q)
     (void)q;
     reply_array(&s->reply, command_table_count());
     for (uint32_t i = 0; i < command_table_count(); i++) {
-        put_info(s, &(struct command_ref){ NULL, command_table_at(i) });
+        put_info(s, command_table_at(i));
     }
 }
 
@@ -159,10 +144,9 @@ void command_info(struct resp_session *s, const struct request *q)
     }
     reply_array(&s->reply, q->argc - 2);
     for (uint32_t i = 2; i < q->argc; i++) {
-        struct command_ref ref;
-        ref.command = command_find_full(request_arg(q, i), &ref.parent);
-        if (ref.command) {
-            put_info(s, &ref);
+        const struct command *c = command_find_full(request_arg(q, i));
+        if (c) {
+            put_info(s, c);
         } else {
             reply_null(&s->reply);
         }
@@ -173,7 +157,7 @@ static void docs_all(struct resp_session *s)
 {
     reply_map(&s->reply, command_table_count());
     for (uint32_t i = 0; i < command_table_count(); i++) {
-        put_docs(&s->reply, &(struct command_ref){ NULL, command_table_at(i) });
+        put_docs(&s->reply, command_table_at(i));
     }
 }
 
@@ -184,13 +168,12 @@ void command_docs(struct resp_session *s, const struct request *q)
         docs_all(s);
         return;
     }
-    struct command_ref ref;
     uint64_t known = 0;
-    for (uint32_t i = 2; i < q->argc; i++) known += command_find_full(request_arg(q, i), &ref.parent) != NULL;
+    for (uint32_t i = 2; i < q->argc; i++) known += command_find_full(request_arg(q, i)) != NULL;
     reply_map(&s->reply, known);
     for (uint32_t i = 2; i < q->argc; i++) {
-        ref.command = command_find_full(request_arg(q, i), &ref.parent);
-        if (ref.command) put_docs(&s->reply, &ref);
+        const struct command *c = command_find_full(request_arg(q, i));
+        if (c) put_docs(&s->reply, c);
     }
 }
 
@@ -231,17 +214,15 @@ static uint32_t category_named(struct bytes name)
     return 0;
 }
 
-static bool filter_matches(const struct list_filter *f, const struct command_ref *ref)
+static bool filter_matches(const struct list_filter *f, const struct command *c)
 {
-    char name[COMMAND_FULL_NAME_BYTES_MAX];
     switch (f->kind) {
     case FILTER_NONE:
         return true;
     case FILTER_CATEGORY:
-        return (command_categories(ref->command) & category_named(f->value)) != 0;
+        return (command_categories(c) & category_named(f->value)) != 0;
     case FILTER_PATTERN:
-        command_full_name(ref->parent, ref->command, name);
-        return glob_match(f->value, bytes_of_text(name));
+        return glob_match(f->value, bytes_of_text(command_full_name(c).text));
     default:
         return false; /* there are no modules */
     }
@@ -251,15 +232,10 @@ static bool filter_matches(const struct list_filter *f, const struct command_ref
 static uint64_t list_walk(const struct list_filter *f, struct reply *r)
 {
     uint64_t count = 0;
-    for (uint32_t i = 0; i < command_table_count(); i++) {
-        const struct command *c = command_table_at(i);
-        for (uint32_t j = 0; j <= c->children_count; j++) {
-            struct command_ref ref =
-                j == 0 ? (struct command_ref){ NULL, c } : (struct command_ref){ c, &c->children[j - 1] };
-            if (!filter_matches(f, &ref)) continue;
-            if (r) put_name(r, &ref);
-            count++;
-        }
+    for (const struct command *c = command_next(NULL); c; c = command_next(c)) {
+        if (!filter_matches(f, c)) continue;
+        if (r) reply_bulk_text(r, command_full_name(c).text);
+        count++;
     }
     return count;
 }
@@ -319,25 +295,13 @@ void command_getkeys(struct resp_session *s, const struct request *q)
     }
 }
 
-static void put_upper(struct buffer *out, const struct command *c)
-{
-    for (uint32_t i = 0; i < c->name_len; i++) {
-        char letter = c->name[i];
-        buffer_u8(out, (uint8_t)(letter >= 'a' && letter <= 'z' ? letter - 'a' + 'A' : letter));
-    }
-}
-
 void command_help(struct resp_session *s, const struct request *q)
 {
     struct buffer *out = s->reply.out;
     const struct command *container = q->command;
     reply_array(&s->reply, 1 + 2 * (uint64_t)container->children_count);
-    reply_literal(&s->reply, "+");
-    put_upper(out, container);
-    reply_literal(&s->reply, " <subcommand> [<arg> [value] [opt] ...]. Subcommands are:\r\n");
-    for (uint32_t i = 0; i < container->children_count; i++) {
-        reply_literal(&s->reply, "+");
-        put_upper(out, &container->children[i]);
-        buffer_printf(out, "\r\n+    %s\r\n", container->children[i].summary);
-    }
+    buffer_printf(out, "+%s <subcommand> [<arg> [value] [opt] ...]. Subcommands are:\r\n",
+                  command_upper_name(container).text);
+    for (const struct command *c = container->children; c < container->children + container->children_count; c++)
+        buffer_printf(out, "+%s\r\n+    %s\r\n", command_upper_name(c).text, c->summary);
 }

@@ -182,27 +182,20 @@ static void put_keyspace(struct buffer *out, const struct sources *from)
     }
 }
 
-static void put_command_stats(struct buffer *out, const struct sources *from, const struct command *parent,
-                              const struct command *c)
+static void put_command_stats(struct buffer *out, const struct sources *from, const struct command *c)
 {
     const struct call_totals sum = resp_stats_sum(&from->session->service->resp->stats, command_number(c));
-    char name[COMMAND_FULL_NAME_BYTES_MAX];
     if (sum.calls + sum.rejected == 0) return;
-    command_full_name(parent, c, name);
     buffer_printf(out,
                   "cmdstat_%s:calls=%" PRIu64 ",usec=%" PRIu64 ",usec_per_call=%.2f,rejected_calls=%" PRIu64
                   ",failed_calls=%" PRIu64 "\r\n",
-                  name, sum.calls, sum.us, sum.calls > 0 ? (double)sum.us / (double)sum.calls : 0, sum.rejected,
-                  sum.failed);
+                  command_full_name(c).text, sum.calls, sum.us, sum.calls > 0 ? (double)sum.us / (double)sum.calls : 0,
+                  sum.rejected, sum.failed);
 }
 
 static void put_commands(struct buffer *out, const struct sources *from)
 {
-    for (uint32_t i = 0; i < command_table_count(); i++) {
-        const struct command *c = command_table_at(i);
-        put_command_stats(out, from, NULL, c);
-        for (uint32_t k = 0; k < c->children_count; k++) put_command_stats(out, from, c, &c->children[k]);
-    }
+    for (const struct command *c = command_next(NULL); c; c = command_next(c)) put_command_stats(out, from, c);
 }
 
 static void put_errors(struct buffer *out, const struct sources *from)

@@ -65,10 +65,8 @@ bool login_permits_keys(const struct resp_session *s, const struct request *q, c
     return true;
 }
 
-bool login_permits(struct resp_session *s, const struct request *q, const struct command *parent,
-                   const struct command *c)
+bool login_permits(struct resp_session *s, const struct request *q, const struct command *c)
 {
-    char name[COMMAND_FULL_NAME_BYTES_MAX];
     if (!s->context.user && c->right != RIGHT_OPEN) {
         reply_errorf(&s->reply, "%sNOAUTH Authentication required.",
                      c->traits & TRAIT_RUNS_QUEUE ? "EXECABORT Transaction discarded because of: " : "");
@@ -76,8 +74,8 @@ bool login_permits(struct resp_session *s, const struct request *q, const struct
         /* The queued commands would need authorizing again, and a queued password would not be wiped. */
         reply_error(&s->reply, "ERR Command not allowed inside a transaction");
     } else if (!login_permits_command(s, q, c)) {
-        command_full_name(parent, c, name);
-        reply_errorf(&s->reply, "NOPERM this user has no permissions to run the '%s' command", name);
+        reply_errorf(&s->reply, "NOPERM this user has no permissions to run the '%s' command",
+                     command_full_name(c).text);
     } else if (!login_permits_keys(s, q, c)) {
         reply_refused(s, ERR_DENIED);
     } else {

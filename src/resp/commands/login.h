@@ -7,10 +7,8 @@
 
 /* Resets the login: unauthenticated if users are configured, otherwise the unrestricted default user. */
 void login_begin(struct resp_session *s);
-/* Whether the user may execute c, whose container is parent or NULL. False after an error reply. Call it only if users
- * are configured. */
-bool login_permits(struct resp_session *s, const struct request *q, const struct command *parent,
-                   const struct command *c);
+/* Whether the user may execute c. False after an error reply. Call it only if users are configured. */
+bool login_permits(struct resp_session *s, const struct request *q, const struct command *c);
 
 /* Whether the user's prefixes cover the request's keys. Writes no reply. */
 bool login_permits_keys(const struct resp_session *s, const struct request *q, const struct command *c);

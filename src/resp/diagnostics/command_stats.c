@@ -127,27 +127,21 @@ static void write_result(struct buffer *out, const char *command, const char *re
 }
 
 /* A command in use has all three series, because rate() misses the increase that creates a series. */
-static void write_command(struct resp_stats *all, struct buffer *out, const struct command *parent,
-                          const struct command *c)
+static void write_command(struct resp_stats *all, struct buffer *out, const struct command *c)
 {
     const struct call_totals sum = lifetime_totals(all, command_number(c));
     if (sum.calls + sum.rejected == 0) return;
-    char name[COMMAND_FULL_NAME_BYTES_MAX];
-    command_full_name(parent, c, name);
-    write_result(out, name, "ok", sum.calls - sum.failed);
-    write_result(out, name, "error", sum.failed);
-    write_result(out, name, "rejected", sum.rejected);
+    const struct command_name name = command_full_name(c);
+    write_result(out, name.text, "ok", sum.calls - sum.failed);
+    write_result(out, name.text, "error", sum.failed);
+    write_result(out, name.text, "rejected", sum.rejected);
 }
 
 void resp_stats_write_metrics(struct resp_stats *all, struct buffer *out)
 {
     metric_header(out, "quipu_commands_total", "counter",
                   "Known Redis protocol commands, including those of scripts: ok, error, or rejected before they ran.");
-    for (uint32_t i = 0; i < command_table_count(); i++) {
-        const struct command *c = command_table_at(i);
-        write_command(all, out, NULL, c);
-        for (uint32_t k = 0; k < c->children_count; k++) write_command(all, out, c, &c->children[k]);
-    }
+    for (const struct command *c = command_next(NULL); c; c = command_next(c)) write_command(all, out, c);
     metric_header(out, "quipu_command_errors_total", "counter",
                   "Redis protocol error replies by their first word; a script's own codes count as ERR.");
     for (enum reply_error error = 0; error < REPLY_ERROR_COUNT; error++)

@@ -144,7 +144,7 @@ static void command_write_fields(const struct command *c)
     const bool sets = draw(c->h, 2), if_absent = sets && draw(c->h, 2);
     const uint32_t first = draw(c->h, FIELDS), count = 1 + draw(c->h, FIELDS - first);
     const struct member_write write = { sets ? CHANGE_SET : CHANGE_DELETE, if_absent ? IF_ABSENT : 0,
-                                        sets ? c->ttl_ms : 0, false };
+                                        .ttl_ms = sets ? c->ttl_ms : 0 };
     struct member_value fields[FIELDS];
     struct read_result reading;
     for (uint32_t i = 0; i < FIELDS; i++)

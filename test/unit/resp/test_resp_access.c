@@ -220,10 +220,10 @@ static bool is_among(const char *name, const char *const *list, size_t count)
     return false;
 }
 
-static void check_right(const struct command *parent, const struct command *c)
+static void check_right(const struct command *c)
 {
-    char name[COMMAND_FULL_NAME_BYTES_MAX];
-    command_full_name(parent, c, name);
+    const struct command_name full = command_full_name(c);
+    const char *name = full.text;
     const uint32_t categories = command_categories(c);
     const bool has_names = command_has_keys(c) || c->traits & TRAIT_RUNS_SCRIPT;
     const bool reads = c->flags & COMMAND_READONLY, writes = c->flags & COMMAND_WRITE;
@@ -241,8 +241,8 @@ static void test_every_command_has_its_right(void **state)
     (void)state;
     for (uint32_t i = 0; i < command_table_count(); i++) {
         const struct command *c = command_table_at(i);
-        if (c->handler) check_right(NULL, c);
-        for (uint32_t k = 0; k < c->children_count; k++) check_right(c, &c->children[k]);
+        if (c->handler) check_right(c);
+        for (uint32_t k = 0; k < c->children_count; k++) check_right(&c->children[k]);
     }
 }
 
@@ -260,7 +260,7 @@ static bool is_permitted(struct test_client *t, const struct command *parent, co
     }
     q.base = text.ptr;
     t->s->reply.out = &t->o.out;
-    const bool is = login_permits(t->s, &q, parent, c);
+    const bool is = login_permits(t->s, &q, c);
     buffer_release(&text);
     return is;
 }
