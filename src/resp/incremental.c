@@ -27,6 +27,28 @@ bool incremental_set_pattern(struct resp_session *s, struct bytes pattern)
     return true;
 }
 
+bool incremental_set_key(struct resp_session *s, struct key key)
+{
+    struct listing *l = &s->incremental.listing;
+    l->hash = key.hash;
+    buffer_bytes(&l->name, key.name);
+    if (succeeded(s, buffer_end(&l->name))) return true;
+    listing_release(l);
+    return false;
+}
+
+struct key incremental_key(const struct resp_session *s)
+{
+    return (struct key){ buffer_view(&s->incremental.listing.name), s->incremental.listing.hash };
+}
+
+bool incremental_end_slice(struct resp_session *s, enum err err)
+{
+    if (err == ERR_PARTIAL) return false;
+    if (succeeded(s, err)) buffer_move(s->reply.out, &s->incremental.reply);
+    return true;
+}
+
 void incremental_begin(struct resp_session *s, incremental_slice *slice)
 {
     s->incremental.slice = slice;
@@ -56,10 +78,7 @@ void incremental_run(struct resp_session *s, incremental_slice *slice, void *sta
 
 static bool jobs_slice(struct resp_session *s)
 {
-    const enum err err = command_step_jobs(&s->context);
-    if (err == ERR_PARTIAL) return false;
-    if (succeeded(s, err)) buffer_move(s->reply.out, &s->incremental.reply);
-    return true;
+    return incremental_end_slice(s, command_step_jobs(&s->context));
 }
 
 /* The first slice runs in the same call of the session as the handler, so nothing of the reply has been sent. */

@@ -46,6 +46,11 @@ struct incremental {
 
 /* Copies a pattern for the glob filter. False after an error reply. */
 bool incremental_set_pattern(struct resp_session *s, struct bytes pattern);
+/* Copies a key to the listing, for the slices to use. False after an error reply. */
+bool incremental_set_key(struct resp_session *s, struct key key);
+struct key incremental_key(const struct resp_session *s);
+/* The result of a slice that ends with `err`. Unless that is ERR_PARTIAL, it sends `reply` or the error. */
+bool incremental_end_slice(struct resp_session *s, enum err err);
 /* Pauses the session. Copy all that the slices need to s->incremental first, because the arguments do not last. */
 void incremental_begin(struct resp_session *s, incremental_slice *slice);
 /* As incremental_begin, but inside an atomic section, which cannot pause, it runs all slices. */

@@ -2,7 +2,6 @@
 #include "resp/commands/algebra.h"
 
 #include "base/alloc.h"
-#include "base/buffer_move.h"
 #include "command/algebra.h"
 #include "command/score_text.h"
 #include "resp/commands/sorted_sets.h"
@@ -133,9 +132,7 @@ static bool result_slice(struct resp_session *s)
     enum err err = command_combine_step(&s->context, writer->combiner);
     if (err == ERR_OK)
         err = write_members(&(struct reply){ .out = &s->incremental.reply, .version = s->reply.version }, writer);
-    if (err == ERR_PARTIAL) return false;
-    if (succeeded(s, err)) buffer_move(s->reply.out, &s->incremental.reply);
-    return true;
+    return incremental_end_slice(s, err);
 }
 
 static void reply_result(struct resp_session *s, const struct call *call)

@@ -2,7 +2,6 @@
 #include "resp/commands/meters.h"
 
 #include "base/alloc.h"
-#include "base/buffer_move.h"
 #include "command/bucket_text.h"
 #include "command/meter/meters.h"
 #include "resp/commands/counter.h"
@@ -125,24 +124,16 @@ static void put_usage(struct resp_session *s, struct bytes name, const struct us
 
 /* Reading. A large meter takes several slices, so its name is kept in s->incremental.listing. */
 
-static struct key read_key(const struct resp_session *s)
-{
-    return (struct key){ buffer_view(&s->incremental.listing.name), s->incremental.listing.hash };
-}
-
 /* `state` is NULL if it could not be allocated. */
 static void begin_reading(struct resp_session *s, const struct request *q, incremental_slice *slice, void *state,
                           void (*free_state)(void *state))
 {
-    struct listing *l = &s->incremental.listing;
-    l->hash = request_key(q).hash;
-    buffer_bytes(&l->name, request_arg(q, 1));
-    if (succeeded(s, state ? buffer_end(&l->name) : ERR_NOMEM)) {
+    if (!state)
+        reply_refused(s, ERR_NOMEM);
+    else if (incremental_set_key(s, request_key(q)))
         incremental_run(s, slice, state, free_state);
-        return;
-    }
-    listing_release(l);
-    if (state) free_state(state);
+    else
+        free_state(state);
 }
 
 static void query_free(void *state)
@@ -155,10 +146,10 @@ static void query_free(void *state)
 static bool usage_slice(struct resp_session *s)
 {
     struct meter_query *query = s->incremental.state;
-    const enum err err = command_usage(&s->context, read_key(s), query);
+    const enum err err = command_usage(&s->context, incremental_key(s), query);
     if (err == ERR_PARTIAL) return false;
     if (meter_succeeded(s, err, query->detail))
-        put_usage(s, read_key(s).name, &query->range, query->usage.total, query->completeness);
+        put_usage(s, incremental_key(s).name, &query->range, query->usage.total, query->completeness);
     return true;
 }
 
@@ -248,15 +239,13 @@ static bool buckets_slice(struct resp_session *s)
 {
     struct bucket_list *list = s->incremental.state;
     enum err err = list->is_read ? ERR_OK
-                                 : command_list_buckets(&s->context, read_key(s), &list->scan, &list->leaves,
+                                 : command_list_buckets(&s->context, incremental_key(s), &list->scan, &list->leaves,
                                                         list->with_ids ? &list->page : NULL);
     list->is_read = err == ERR_OK;
     if (list->is_read)
         err = put_buckets(&s->context, &(struct reply){ .out = &s->incremental.reply, .version = s->reply.version },
                           list);
-    if (err == ERR_PARTIAL) return false;
-    if (succeeded(s, err)) buffer_move(s->reply.out, &s->incremental.reply);
-    return true;
+    return incremental_end_slice(s, err);
 }
 
 /* QUIPU.BUCKETS name cursor [COUNT count] [WITHIDS]. It has the form of HSCAN, but the first page holds all buckets. */

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* HRANDFIELD and SRANDMEMBER. They sample distinct members, and reply with the sample or with draws from it. */
 #include "base/alloc.h"
-#include "base/buffer_move.h"
 #include "base/random.h"
 #include "command/listing.h"
 #include "resp/commands/sets.h"
@@ -68,8 +67,7 @@ static enum err take_sample(struct resp_session *s, struct drawing *drawing)
 {
     struct listing *l = &s->incremental.listing;
     const struct draw *d = &drawing->draw;
-    const enum err err =
-        command_sample_members(&s->context, (struct key){ buffer_view(&l->name), l->hash }, &drawing->sample, &l->page);
+    const enum err err = command_sample_members(&s->context, incremental_key(s), &drawing->sample, &l->page);
     if (err != ERR_OK) return err;
     struct reply r = held_reply(s);
     const bool repeats = d->count < 0 && l->page.count > 0;
@@ -120,20 +118,15 @@ static bool drawing_slice(struct resp_session *s)
         if (drawing->stage == REPLYING) err = write_members(s, drawing, page);
         if (err == ERR_OK) drawing->stage++;
     }
-    if (err == ERR_PARTIAL) return false;
-    if (succeeded(s, err)) buffer_move(s->reply.out, &s->incremental.reply);
-    return true;
+    return incremental_end_slice(s, err);
 }
 
 static void reply_drawn(struct resp_session *s, const struct request *q, enum key_type type)
 {
     struct draw d;
-    if (!draw_read(s, q, &d)) return;
-    struct listing *l = &s->incremental.listing;
-    l->hash = q->hash;
-    l->page.omits_values = !d.has_values;
-    buffer_bytes(&l->name, request_arg(q, 1));
-    struct drawing *drawing = l->name.failed ? NULL : mem_alloc(sizeof *drawing);
+    if (!draw_read(s, q, &d) || !incremental_set_key(s, request_key(q))) return;
+    s->incremental.listing.page.omits_values = !d.has_values;
+    struct drawing *drawing = mem_alloc(sizeof *drawing);
     if (!drawing) {
         reply_refused(s, ERR_NOMEM);
         incremental_release(s);

@@ -61,8 +61,7 @@ static struct sorted_range range_of(const struct resp_session *s, enum range_kin
 
 static bool sort_slice(struct resp_session *s)
 {
-    const struct listing *l = &s->incremental.listing;
-    if (!command_sort_step(&s->context, (struct key){ buffer_view(&l->name), l->hash })) return false;
+    if (!command_sort_step(&s->context, incremental_key(s))) return false;
     s->pause.repeats = false;
     return true;
 }
@@ -71,15 +70,9 @@ static bool sort_slice(struct resp_session *s)
 static bool is_deferred(struct resp_session *s, const struct request *q, enum err err)
 {
     if (err != ERR_PARTIAL) return false;
-    struct listing *l = &s->incremental.listing;
-    const struct key key = command_key(&s->context, request_arg(q, source_index(q)));
-    l->hash = key.hash;
-    buffer_bytes(&l->name, key.name);
-    if (succeeded(s, buffer_end(&l->name))) {
+    if (incremental_set_key(s, command_key(&s->context, request_arg(q, source_index(q))))) {
         consistency_repeat_later(s);
         incremental_begin(s, sort_slice);
-    } else {
-        listing_release(l);
     }
     return true;
 }
