@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 # A unit test is <folder>/test_<name>.c and one line in that folder's meson.build. Names are unique across folders.
 #   link      what it needs: node is the whole core, sim the core with the simulator, then any library of src/
-#   needs     optional: external libraries whose headers it includes
+#   needs     optional: external libraries whose headers it includes, or counts_allocations
 #   threaded  it starts threads, so `./dev test --all` runs it under ThreadSanitizer as well
 
 threads = dependency('threads')
+counts_allocations = declare_dependency(sources: files('allocations.c'),
+  link_args: '-Wl,--wrap=mem_alloc,--wrap=mem_alloc_zero,--wrap=mem_resize,--wrap=mem_free')
 threaded_programs = [quipu] # test_races.py runs it under ThreadSanitizer
 
 # Each takes over ten seconds even without sanitizers, so the quick suite leaves them out.

@@ -12,7 +12,7 @@ unit_tests = {
   'order_tree': { 'link': keyspace, 'threaded': false },
   'sorted_set': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'partitions': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
-  'values': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
+  'values': { 'link': [keyspace_cluster, keyspace], 'threaded': false, 'needs': counts_allocations },
   'gate': { 'link': keyspace, 'threaded': true },
   'meter': { 'link': keyspace, 'threaded': false },
   'meter_deletion': { 'link': [keyspace_cluster, keyspace], 'threaded': false },

@@ -4,6 +4,7 @@
 
 #include "keyspace/gc/retire.h"
 #include "keyspace/keys/open_key.h"
+#include "test/unit/allocations.h"
 
 #include <stdlib.h>
 
@@ -20,6 +21,7 @@ static int finish(void **state)
     assert_true(cluster_flush_frees_everything(*state));
     cluster_release(*state);
     free(*state);
+    assert_int_equal(allocations_live(), 0);
     return 0;
 }
 
@@ -192,7 +194,7 @@ static void test_an_assignment_survives_a_later_concurrent_removal(void **state)
     assert_converges_on(c, "absent");
 }
 
-/* The leak checker provides the assertion. */
+/* `finish` asserts that nothing has leaked. */
 static void test_retirement_frees_the_text_that_it_drops(void **state)
 {
     static const uint64_t stable[] = { 0, UINT64_MAX, UINT64_MAX, UINT64_MAX }, ownerless_since_ms[] = { 0, 0, 1, 0 };

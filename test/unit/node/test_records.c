@@ -265,6 +265,7 @@ static void recover_block(struct node *n, uint8_t kind, const struct block_heade
 
 static void expect_reassigned(void *replica, const struct visit *visit)
 {
+    function_called();
     assert_int_equal(visit->count, 2);
     for (uint32_t i = 0; i < 2; i++) {
         const struct replica_entry *found = &visit->entries[i];
@@ -293,6 +294,7 @@ static void test_before_image_in_a_snapshot_survives_until_the_reassignment(void
     assert_ok(recover(n, record.kind, record.bytes->ptr + record.skip, record.bytes->len - record.skip));
     shared_drop(record.bytes);
     struct walk walk = { 0 };
+    expect_function_call(expect_reassigned);
     while (keyspace_walk(n->keyspace, &walk, 10, expect_reassigned, &(uint32_t){ replica })) continue;
     node_free(n);
 }

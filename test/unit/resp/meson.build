@@ -13,5 +13,5 @@ unit_tests = {
   'fast_paths': { 'link': resp, 'threaded': false },
   'topology': { 'link': resp, 'threaded': false },
   'write_groups': { 'link': resp, 'threaded': true },
-  'transaction': { 'link': resp, 'threaded': false },
+  'transaction': { 'link': resp, 'threaded': false, 'needs': counts_allocations },
 }

@@ -2,6 +2,7 @@
 /* MULTI, EXEC and WATCH. test/process/test_same_as_redis.py compares the replies with Redis's; this file covers
  * isolation, blocking and limits. */
 #include "command/key_locks.h"
+#include "test/unit/allocations.h"
 #include "test/unit/resp/resp_client.h"
 
 #include <stdio.h>
@@ -275,9 +276,15 @@ static void test_a_transaction_has_as_many_commands_as_memory_allows(void **stat
 static void test_disconnect_frees_an_open_transaction(void **state)
 {
     (void)state;
+    const uint64_t before = allocations_live();
     struct test_client *t = test_client_new();
-    (void)ask(t, bytes_of_text("WATCH a b\r\nMULTI\r\nINCR a\r\nINCR b\r\n"));
+    assert_answer(t, "WATCH a b\r\nMULTI\r\nINCR a\r\nINCR b\r\n", "+OK\r\n+OK\r\n" QUEUED QUEUED);
+    assert_true(allocations_live() > before);
+    resp_session_free(t->s);
+    t->s = resp_session_new(&t->f.service, &t->f.peer);
+    assert_answer(t, "EXISTS a b\r\n", ":0\r\n");
     test_client_free(t);
+    assert_int_equal(allocations_live(), before);
 }
 
 int main(void)
