@@ -64,7 +64,7 @@ static inline enum consistency limit_level(const struct command_context *c, enum
 }
 
 /* Sets the batch's results. Runs in the caller's atomic section, or else in its own. Fails like limit_hash_read,
- * command_fields_write and command_atomic_begin, and with ERR_WINDOWS if a key has no room for another window. */
+ * command_members_write and command_atomic_begin, and with ERR_WINDOWS if a key has no room for another window. */
 MUST_USE enum err command_limit(struct command_context *c, struct limit_batch *batch);
 
 /* The parts of command_limit, for a caller whose section has further conditions and writes. */
