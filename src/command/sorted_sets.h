@@ -6,8 +6,6 @@
 
 #include "command/counter.h"
 
-#define scored_member member_value /* as the HTTP routes call it */
-
 MUST_USE enum err command_range_locate(struct command_context *c, struct key key, const struct sorted_range *range,
                                        struct rank_span *ret_span, struct read_result *ret_set);
 /* Further pages come from scored_page_advance. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Hashes: /v1/hashes/{name} and its fields. A field is represented like a counter, with the TTL of its hash. */
-#include "command/fields.h"
+#include "command/members.h"
 #include "http/precondition.h"
 #include "http/routes/change.h"
 
@@ -20,12 +20,13 @@ struct target {
 };
 
 /* False: the exchange was answered. */
-static bool target_write(struct exchange *x, struct target *t, struct field_write write)
+static bool target_write(struct exchange *x, struct target *t, struct member_write write)
 {
     if (!precondition_holds(x->request, true)) write.conditions |= IF_ABSENT;
     if (!precondition_holds(x->request, false)) write.conditions |= IF_PRESENT;
     const struct key key = command_lock_key(x->context, x->path_key);
-    if (!exchange_succeeded(x, command_fields_write(x->context, key, &write, &t->field, 1, &t->hash))) return false;
+    if (!exchange_succeeded(x, command_members_write(x->context, key, KEY_HASH, &write, &t->field, 1, &t->hash)))
+        return false;
     if (write.kind == CHANGE_DELETE && !t->field.exists) return exchange_fail(x, FAULT_NOT_FOUND, DETAIL_NO_FIELD);
     return precondition_holds(x->request, t->field.exists) || exchange_fail(x, FAULT_PRECONDITION, NULL);
 }
@@ -40,7 +41,7 @@ void route_field_get(struct exchange *x)
 {
     struct target t = { .field.name = x->path_member };
     const struct key key = command_lock_key(x->context, x->path_key);
-    if (!exchange_succeeded(x, command_fields_read(x->context, key, &t.field, 1, NULL, &t.hash))) return;
+    if (!exchange_succeeded(x, command_members_read(x->context, key, KEY_HASH, &t.field, 1, NULL, &t.hash))) return;
     if (t.field.form != VALUE_INTEGER)
         answer_fail(x->answer, FAULT_NOT_INTEGER, NULL);
     else if (t.field.exists)
@@ -57,7 +58,7 @@ static void change_field(struct exchange *x, uint32_t members)
     if (!exchange_admit(x, args.only_new)) return;
     const struct change change = request_body_to_change(&args);
     t.field.value = change.amount;
-    const struct field_write write = { .kind = change.kind, .ttl_ms = change.at_ms, .keeps_ttl = args.only_new };
+    const struct member_write write = { .kind = change.kind, .ttl_ms = change.at_ms, .keeps_ttl = args.only_new };
     if (!target_write(x, &t, write)) return;
     if (change.kind == CHANGE_ADD) exchange_ignore_key(x);
     answer_field(x, &t);
@@ -76,5 +77,5 @@ void route_field_increment(struct exchange *x)
 void route_field_delete(struct exchange *x)
 {
     struct target t = { .field.name = x->path_member };
-    if (target_write(x, &t, (struct field_write){ .kind = CHANGE_DELETE })) x->answer->status = 204;
+    if (target_write(x, &t, (struct member_write){ .kind = CHANGE_DELETE })) x->answer->status = 204;
 }

@@ -79,7 +79,7 @@ static void write_unordered(const struct key_page *page, enum key_type type)
 static enum err add_scored_members(struct buffer *body, struct scored_page *members)
 {
     for (;;) {
-        for (struct scored_member member; scored_page_next(members, &member);) {
+        for (struct member_value member; scored_page_next(members, &member);) {
             struct score_room room;
             const struct bytes score = score_bytes(member.score, &room);
             add_member(body, member.name, &score);

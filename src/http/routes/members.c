@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Members of hashes, sorted sets, sets and HyperLogLogs: /v1/keys/{name}/members. Each write is atomic on this node. */
+#include "command/members.h"
 #include "base/alloc.h"
 #include "command/atomic.h"
-#include "command/fields.h"
 #include "command/hyperloglog.h"
+#include "command/members.h"
 #include "command/score_text.h"
-#include "command/sets.h"
-#include "command/sorted_sets.h"
 #include "http/key_json.h"
 #include "http/precondition.h"
 #include "http/routes/key_body.h"
@@ -16,107 +15,47 @@
 #define TYPES_WITH_VALUES (1U << DATA_HASH | 1U << DATA_ZSET)
 #define TYPES_WITH_MEMBERS (TYPES_WITH_VALUES | 1U << DATA_SET)
 
-/* A member of any type, with its new value or the amount to add. */
-struct item {
-    struct bytes name, value;
-    double score;   /* of a sorted set, in place of the value */
-    decimal number; /* of an increment in a hash, likewise */
-    bool exists;    /* a result: after a read, or before a write */
-};
-
 struct member_request {
     struct exchange *exchange;
     struct key key;
     enum data_type type;
-    struct field_write write;
-    struct item one, *items; /* the member in the path, or those in the body */
+    struct member_write write;
+    struct member_value one, *items; /* the member in the path, or those in the body */
     uint32_t count;
+    decimal number;             /* of an increment in a hash: the amount, and then the sum */
     struct read_result reading; /* a result: the key */
 };
 
-/* One writer per type. `room` is a zeroed array for the items in that type's own struct. */
-
-static enum err write_hash(struct member_request *r, void *room)
+static enum key_type key_type_of(const struct member_request *r)
 {
-    struct command_context *c = r->exchange->context;
-    if (r->write.kind == CHANGE_ADD) {
-        struct decimal_field field = { .name = r->one.name, .number = r->one.number };
-        const enum err err = command_field_add_decimal(c, r->key, &r->write, &field, &r->reading);
-        r->one.number = field.number;
-        return err;
-    }
-    struct member_value *fields = room;
-    for (uint32_t i = 0; i < r->count; i++) {
-        fields[i].name = r->items[i].name;
-        if (r->write.kind == CHANGE_SET) member_value_set(&fields[i], r->items[i].value);
-    }
-    const enum err err = command_fields_write(c, r->key, &r->write, fields, r->count, &r->reading);
-    r->one.exists = fields[0].exists;
-    return err;
+    return r->type == DATA_ZSET ? KEY_SORTED_SET : r->type == DATA_SET ? KEY_SET : KEY_HASH;
 }
 
-static enum err write_sorted_set(struct member_request *r, void *room)
+static enum err write_hyperloglog(struct member_request *r)
 {
-    struct scored_member *members = room;
-    const struct score_write write = { .kind = r->write.kind,
-                                       .ttl_ms = r->write.ttl_ms,
-                                       .keeps_ttl = r->write.keeps_ttl };
-    for (uint32_t i = 0; i < r->count; i++)
-        members[i] = (struct scored_member){ .name = r->items[i].name, .score = r->items[i].score };
-    const enum err err = command_scores_write(r->exchange->context, r->key, &write, members, r->count, &r->reading);
-    r->one.score = members[0].score;
-    r->one.exists = members[0].exists;
-    return err;
-}
-
-static enum err write_set(struct member_request *r, void *room)
-{
-    struct member_value *members = room;
-    const struct set_write write = { r->write.kind == CHANGE_DELETE ? SET_REMOVE : SET_ADD, r->write.ttl_ms,
-                                     r->write.keeps_ttl };
-    for (uint32_t i = 0; i < r->count; i++) members[i].name = r->items[i].name;
-    const enum err err = command_set_write(r->exchange->context, r->key, &write, members, r->count, &r->reading);
-    r->one.exists = members[0].exists;
-    return err;
-}
-
-static enum err write_hyperloglog(struct member_request *r, void *room)
-{
-    struct bytes *elements = room;
+    struct bytes *elements = mem_alloc_zero(r->count, sizeof *elements);
+    if (!elements) return ERR_NOMEM;
     bool has_changed;
     const struct hll_write write = {
         .elements = elements, .count = r->count, .ttl_ms = r->write.ttl_ms, .keeps_ttl = r->write.keeps_ttl
     };
     for (uint32_t i = 0; i < r->count; i++) elements[i] = r->items[i].name;
-    return command_hll_write(r->exchange->context, r->key, &write, &has_changed, &r->reading);
+    const enum err err = command_hll_write(r->exchange->context, r->key, &write, &has_changed, &r->reading);
+    mem_free(elements);
+    return err;
 }
 
-static const struct {
-    enum err (*write)(struct member_request *r, void *room);
-    size_t item_bytes;
-} writers[DATA_TYPES_COUNT] = {
-    [DATA_HASH] = { write_hash, sizeof(struct member_value) },
-    [DATA_ZSET] = { write_sorted_set, sizeof(struct scored_member) },
-    [DATA_SET] = { write_set, sizeof(struct member_value) },
-    [DATA_HYPERLOGLOG] = { write_hyperloglog, sizeof(struct bytes) },
-};
+static enum err write_items(struct member_request *r)
+{
+    if (r->type == DATA_HYPERLOGLOG) return write_hyperloglog(r);
+    return command_members_write(r->exchange->context, r->key, key_type_of(r), &r->write, r->items, r->count,
+                                 &r->reading);
+}
 
 /* The member in the path, in a key of r->type. Its value may be a view of *text. */
-static enum err read_one(struct member_request *r, struct item *item, struct buffer *text)
+static enum err read_one(struct member_request *r, struct member_value *item, struct buffer *text)
 {
-    struct command_context *c = r->exchange->context;
-    if (r->type == DATA_ZSET) {
-        struct scored_member member = { .name = item->name };
-        const enum err err = command_scores_get(c, r->key, &member, 1, &r->reading);
-        *item = (struct item){ .name = item->name, .score = member.score, .exists = member.exists };
-        return err;
-    }
-    struct member_value member = { .name = item->name };
-    const enum err err = r->type == DATA_SET ? command_set_contains(c, r->key, &member, 1, &r->reading)
-                                             : command_fields_read(c, r->key, &member, 1, text, &r->reading);
-    *item = (struct item){ .name = item->name, .number = decimal_make(member.value, 0), .exists = member.exists };
-    if (member.form != VALUE_INTEGER) item->value = member.text.ptr ? member.text : bytes_of_text("");
-    return err;
+    return command_members_read(r->exchange->context, r->key, key_type_of(r), item, 1, text, &r->reading);
 }
 
 /* Requests. Functions that return false have answered the exchange. */
@@ -149,7 +88,7 @@ static enum err preflight(void *context, struct write_limits limits)
 static bool meets_preconditions(struct member_request *r)
 {
     struct exchange *x = r->exchange;
-    struct item present = { .name = r->one.name };
+    struct member_value present = { .name = r->one.name };
     const bool has_member = r->items == &r->one;
     if (!exchange_succeeded(x,
                             has_member ? read_one(r, &present, NULL) : command_stat(x->context, r->key, &r->reading)))
@@ -164,15 +103,13 @@ static bool apply(struct member_request *r)
     struct exchange *x = r->exchange;
     const bool is_conditional = request_is_conditional(x->request);
     if (!exchange_admit(x, r->write.keeps_ttl)) return false;
-    void *room = mem_alloc_zero(r->count, writers[r->type].item_bytes);
-    bool ok = exchange_succeeded(x, room ? ERR_OK : ERR_NOMEM);
-    if (ok && is_conditional)
+    bool ok = true;
+    if (is_conditional)
         ok = exchange_succeeded(
                  x, command_atomic_begin(x->context, command_lock_of(x->context, r->key.hash), preflight, r)) &&
              meets_preconditions(r);
-    ok = ok && exchange_succeeded(x, writers[r->type].write(r, room));
+    ok = ok && exchange_succeeded(x, write_items(r));
     if (is_conditional) command_atomic_end(x->context);
-    mem_free(room);
     return ok;
 }
 
@@ -180,9 +117,11 @@ static void answer_one(const struct member_request *r, size_t value_bytes_max)
 {
     struct buffer *body = &r->exchange->answer->body;
     struct score_room room;
-    const struct bytes value = r->type == DATA_ZSET ? score_bytes(r->one.score, &room)
-                               : r->one.value.ptr   ? r->one.value
-                                                    : decimal_format(r->one.number, &room.digits);
+    struct bytes value = r->one.text.ptr ? r->one.text : bytes_of_text("");
+    if (r->type == DATA_ZSET)
+        value = score_bytes(r->one.score, &room);
+    else if (r->one.form == VALUE_INTEGER)
+        value = decimal_format(r->write.number ? r->number : decimal_make(r->one.value, 0), &room.digits);
     buffer_u8(body, '{');
     member_write(body, r->one.name, r->type == DATA_SET ? NULL : &value, value_bytes_max);
     expiry_write(body, &r->reading);
@@ -193,38 +132,41 @@ static void answer_one(const struct member_request *r, size_t value_bytes_max)
 
 static bool read_options(struct member_request *r, struct key_body *b, enum change_kind kind, data_types allowed)
 {
-    r->write = (struct field_write){ .kind = kind,
-                                     .ttl_ms = request_body_to_change(&b->options).at_ms,
-                                     .keeps_ttl = b->options.only_new };
+    r->write = (struct member_write){ .kind = kind,
+                                      .ttl_ms = request_body_to_change(&b->options).at_ms,
+                                      .keeps_ttl = b->options.only_new };
     return key_body_type(b, allowed, &r->type);
 }
 
-static bool read_score(struct key_body *b, struct bytes text, const char *field, struct item *item)
+static bool read_score(struct key_body *b, struct bytes text, const char *field, struct member_value *item)
 {
     return score_parse(text, &item->score) ||
            key_body_fail(b, "%s must be a number, \"inf\" or \"-inf\" in a sorted set", field);
 }
 
-static bool read_value(const struct member_request *r, struct key_body *b, const json_t *object, struct item *item)
+static bool read_value(const struct member_request *r, struct key_body *b, const json_t *object,
+                       struct member_value *item)
 {
-    if (!key_body_bytes(b, object, "value", &item->value)) return false;
+    struct bytes value = { 0 };
+    if (!key_body_bytes(b, object, "value", &value)) return false;
     if (!data_types_have(TYPES_WITH_VALUES, r->type))
-        return !item->value.ptr || key_body_fail(b, "a member of a %s has no value", data_type_name(r->type));
-    if (!item->value.ptr)
-        return key_body_fail(b, "value is missing; each member of a %s has one", data_type_name(r->type));
-    return r->type != DATA_ZSET || read_score(b, item->value, "value", item);
+        return !value.ptr || key_body_fail(b, "a member of a %s has no value", data_type_name(r->type));
+    if (!value.ptr) return key_body_fail(b, "value is missing; each member of a %s has one", data_type_name(r->type));
+    if (r->type == DATA_HASH) member_value_set(item, value);
+    return r->type != DATA_ZSET || read_score(b, value, "value", item);
 }
 
 static bool read_delta(struct member_request *r, struct key_body *b)
 {
     const json_t *delta = json_object_get(b->root, "delta");
     struct bytes text = bytes_of_text("1");
-    r->one.number = DECIMAL_ONE;
-    if (r->type == DATA_HASH) return key_body_decimal(b, "delta", &r->one.number);
+    r->number = DECIMAL_ONE;
+    r->write.number = &r->number;
+    if (r->type == DATA_HASH) return key_body_decimal(b, "delta", &r->number);
     return (!delta || key_body_scalar(b, delta, "delta", &text)) && read_score(b, text, "delta", &r->one);
 }
 
-static bool read_item(const struct member_request *r, struct key_body *b, json_t *json, struct item *item)
+static bool read_item(const struct member_request *r, struct key_body *b, json_t *json, struct member_value *item)
 {
     const bool has_name = json_is_object(json)
                               ? key_body_check_fields(b, json, "name, name_base64, value, value_base64") &&
