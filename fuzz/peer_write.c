@@ -29,7 +29,7 @@ void peer_expire(const struct peer_write *p, uint64_t at_ms)
     struct entry *own = &own_entry(p)->entry;
     const struct ttl ttl = { survey_has_live(&p->survey) ? p->survey.oldest : joined_generation(p), p->timestamp,
                              at_ms };
-    REQUIRE(entry_renew(own, p->pending_seq) == ERR_OK);
+    REQUIRE(entry_renew(own, own_entry(p)->replica, p->pending_seq) == ERR_OK);
     own->extras->ttls = lifetime_record(&p->lifetime, &own->extras->ttls, ttl);
 }
 
@@ -37,7 +37,7 @@ void peer_set_if_absent(const struct peer_write *p, int64_t value)
 {
     struct entry *own = &own_entry(p)->entry;
     const generation_id g = joined_generation(p);
-    REQUIRE(entry_renew(own, p->pending_seq) == ERR_OK);
+    REQUIRE(entry_renew(own, own_entry(p)->replica, p->pending_seq) == ERR_OK);
     own->extras->assigned =
         (struct assignment){ own->extras->assigned.timestamp, true, .value = value, g, p->timestamp };
     if (!entry_has_open_part(own)) own->generation = g;
@@ -51,5 +51,6 @@ void peer_reset(const struct peer_write *p, struct random *r, const struct repli
         assigned.value = (int64_t)random_u64(r) >> random_below(r, 64);
         assigned.generation = random_below(r, 2) ? joined_generation(p) : lifetime_start(&p->lifetime, p->timestamp);
     }
-    REQUIRE(entry_observe_reset(&own_entry(p)->entry, p->pending_seq, others, count, &assigned) == ERR_OK);
+    REQUIRE(entry_observe_reset(&own_entry(p)->entry, own_entry(p)->replica, p->pending_seq, others, count,
+                                &assigned) == ERR_OK);
 }

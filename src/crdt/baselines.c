@@ -2,6 +2,7 @@
 #include "crdt/baselines.h"
 
 #include "base/alloc.h"
+#include "crdt/block_format.h"
 #include "crdt/entry.h"
 #include "crdt/incarnations.h"
 #include "crdt/replicas.h"
@@ -192,6 +193,36 @@ static void list_shorten(struct baseline_list *list, uint32_t count)
     if (shorter) list->items = shorter; /* otherwise it keeps the spare room */
 }
 
+/* Whether the provenance item can follow these items: they end with a baseline that it is valid for, and that has no
+ * item for the same incarnation. */
+static bool provenance_may_follow(const struct replica_baseline *items, uint32_t count,
+                                  const struct replica_baseline *origin)
+{
+    for (uint32_t i = count; i-- > 0 && items[i].replica == origin->replica;) {
+        if (items[i].incarnation_id == origin->incarnation_id) return false;
+        if (!is_provenance(&items[i])) return provenance_is_valid(origin->baseline, items[i].baseline);
+    }
+    return false;
+}
+
+void baseline_list_normalize(struct baseline_list *list, uint32_t owner)
+{
+    uint32_t kept = 0;
+    baseline_list_sort(list);
+    list->has_provenance = list->has_divergent = false;
+    for (uint32_t i = 0; i < list->count; i++) {
+        const struct replica_baseline item = list->items[i];
+        if (item.replica == REPLICA_NONE || item.replica == owner || item.baseline.seq == 0) continue;
+        if (is_provenance(&item) && !provenance_may_follow(list->items, kept, &item)) continue;
+        /* Of two baselines for one replica, the higher one sorts last, and is kept. */
+        if (kept > 0 && list->items[kept - 1].replica == item.replica && !is_provenance(&item)) kept--;
+        list->items[kept++] = item;
+        list->has_provenance |= is_provenance(&item);
+        list->has_divergent |= item.resolved != REPLICA_NONE;
+    }
+    list_shorten(list, kept);
+}
+
 /* Provenance */
 
 struct id128 provenance_item_id(const struct id128 *replica, uint64_t incarnation_id)
@@ -219,7 +250,7 @@ static bool is_reassigned(uint32_t resolved)
     return resolved != REPLICA_NONE && resolved != RESOLVED_UNKNOWN && resolved != RESOLVED_DIVERGENT;
 }
 
-/* Items that become redundant get REPLICA_NONE, and the caller removes them. */
+/* Items that become redundant get REPLICA_NONE or seq 0, and the caller removes them. */
 static void group_apply_reassignments(struct baseline_list *list, uint32_t at, uint32_t end)
 {
     struct baseline observed = list->items[at].baseline;
@@ -234,29 +265,16 @@ static void group_apply_reassignments(struct baseline_list *list, uint32_t at, u
         observed = before;
     }
     list->items[at].baseline = observed;
-    if (observed.seq == 0) list->items[at].replica = REPLICA_NONE;
 }
 
-void baseline_list_apply_reassignments(struct baseline_list *list)
+void baseline_list_apply_reassignments(struct baseline_list *list, uint32_t owner)
 {
     if (!list->has_divergent) return;
     for (uint32_t at = 0, end; at < list->count; at = end) {
         end = group_end(list, at);
         group_apply_reassignments(list, at, end);
     }
-    baseline_list_sort(list);
-    uint32_t kept = 0;
-    list->has_provenance = list->has_divergent = false;
-    for (uint32_t i = 0; i < list->count; i++) {
-        const struct replica_baseline item = list->items[i];
-        if (item.replica == REPLICA_NONE) continue;
-        /* The list may also have a direct baseline for the new replica. The higher one sorts last, and is kept. */
-        if (kept > 0 && list->items[kept - 1].replica == item.replica && !is_provenance(&item)) kept--;
-        list->items[kept++] = item;
-        list->has_provenance |= is_provenance(&item);
-        list->has_divergent |= item.resolved != REPLICA_NONE;
-    }
-    list_shorten(list, kept);
+    baseline_list_normalize(list, owner);
 }
 
 /* The item's incarnation wrote seq `to`, which the local history gives to another. If that history has the incarnation
@@ -318,8 +336,20 @@ void baseline_list_resolve(struct baseline_list *list, struct replicas *replicas
     list_shorten(list, kept);
 }
 
-bool baseline_list_ignore_divergent(struct baseline_list *list, uint32_t own, const struct incarnation_history *history,
-                                    uint64_t durable)
+/* The provenance of an incarnation that was reassigned to the own replica acts as a baseline for it. */
+static bool ignore_provenance_ahead(struct baseline_list *list, uint32_t own, uint64_t durable)
+{
+    bool is_found = false;
+    for (uint32_t i = 0; i < list->count && list->has_divergent; i++) {
+        if (list->items[i].resolved != own || baseline_after(list, i).seq <= durable) continue;
+        list->items[i].resolved = RESOLVED_DIVERGENT;
+        is_found = true;
+    }
+    return is_found;
+}
+
+static bool ignore_own_baseline(struct baseline_list *list, uint32_t own, const struct incarnation_history *history,
+                                uint64_t durable)
 {
     struct replica_baseline *item = baseline_list_find(list, own);
     const uint64_t observed = item ? baseline_list_effective(list, own, durable).seq : 0;
@@ -335,6 +365,13 @@ bool baseline_list_ignore_divergent(struct baseline_list *list, uint32_t own, co
     item->resolved = RESOLVED_UNKNOWN;
     list->has_divergent = true;
     return true;
+}
+
+bool baseline_list_ignore_divergent(struct baseline_list *list, uint32_t own, const struct incarnation_history *history,
+                                    uint64_t durable)
+{
+    const bool has_ignored_provenance = ignore_provenance_ahead(list, own, durable);
+    return ignore_own_baseline(list, own, history, durable) || has_ignored_provenance;
 }
 
 uint32_t baseline_provenance(const struct replica_baseline *item, const struct incarnation_history *history,
@@ -363,10 +400,8 @@ enum err baseline_list_add(struct baseline_list *list, const struct replica_base
     struct replica_baseline *grown = mem_resize(list->items, ((size_t)list->count + count) * sizeof *grown);
     if (!grown) return ERR_NOMEM;
     list->items = grown;
-    for (uint32_t i = 0; i < count; i++) {
-        grown[list->count++] = items[i];
-        list->has_provenance |= is_provenance(&items[i]);
-    }
-    baseline_list_sort(list);
+    memcpy(grown + list->count, items, count * sizeof *items);
+    list->count += count;
+    baseline_list_normalize(list, REPLICA_NONE);
     return ERR_OK;
 }

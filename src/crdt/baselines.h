@@ -8,7 +8,9 @@
  *  (1) A list has the same content on every node, whatever history that node holds. Reassignment does not rewrite it.
  *  (2) Its local meaning (`resolved`) depends on the histories. The node thread resolves it, under the stripe's lock,
  *      when a counter gets an entry and when a replica is reassigned. That changes no value.
- *  (3) The provenance of a finalized incarnation is dropped, since it can no longer be reassigned. */
+ *  (3) The provenance of a finalized incarnation is dropped, since it can no longer be reassigned.
+ *  (4) A list has no baseline for the replica whose entry contains it. It would clear nothing there, and a block cannot
+ *      hold it. A reassignment changes both the owners and the targets of baselines, so it has to remove such items. */
 #ifndef QUIPU_CRDT_BASELINES_H
 #define QUIPU_CRDT_BASELINES_H
 
@@ -53,6 +55,9 @@ MUST_USE enum err baseline_list_copy(const struct baseline_list *list, struct ba
 /* Compares the replicated content, and ignores `resolved`. */
 bool baseline_list_equal(const struct baseline_list *a, const struct baseline_list *b);
 void baseline_list_sort(struct baseline_list *list);
+/* Sorts the list, and removes what a block of `owner` cannot hold: the items for `owner`, empty baselines, all but the
+ * highest one for each replica, and provenance that is repeated or does not fit its baseline. */
+void baseline_list_normalize(struct baseline_list *list, uint32_t owner);
 /* The replica's baseline as it was recorded, or NULL. */
 struct replica_baseline *baseline_list_find(const struct baseline_list *list, uint32_t replica);
 /* The baseline that applies on this node to the replica's entry, whose local version is `seq`. Its seq is 0 if none
@@ -65,7 +70,7 @@ MUST_USE enum err baseline_list_raise(struct baseline_list *list, const struct b
 MUST_USE enum err baseline_list_copy_from(struct baseline_list *list, const struct baseline_list *other, uint32_t own);
 /* Turns the provenance of reassigned incarnations into baselines for their new replicas. Only for a list that its owner
  * is about to change. */
-void baseline_list_apply_reassignments(struct baseline_list *list);
+void baseline_list_apply_reassignments(struct baseline_list *list, uint32_t owner);
 
 /* The ID under which a provenance item is encoded: the first half of its replica's ID, as a big-endian number, plus
  * one; then the incarnation ID. It thus sorts after its baseline, and 0.1.0, which has no provenance, reads it as a

@@ -102,5 +102,8 @@ MUST_USE enum err block_check(struct bytes block);
  * and returns their number: each one that was current when a provisional incarnation began. */
 uint32_t before_images_select(struct entry *versions, uint32_t count, uint64_t seq,
                               const struct incarnation_history *history);
+/* Whether all nets of these versions are within half of NET_MAX, so that a reassignment can subtract them. Otherwise
+ * the entry must go without before-images, and a reassignment moves it whole. */
+bool before_images_are_in_range(const struct entry *entry, const struct entry *images, uint32_t count);
 
 #endif

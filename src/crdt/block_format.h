@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* block_format: definitions that are private to the block reader and writer.
+/* block_format: definitions that are private to src/crdt, mainly for the block reader and writer.
  *
  * The encoding is canonical: equal entries have equal bytes on every node, whatever its replica indexes or memory
  * layout.

@@ -258,9 +258,8 @@ static void require_valid_put(const struct block_writer *w, struct bytes name, c
     for (uint32_t i = 0; i < count; i++) {
         REQUIRE(images[i].seq > 0 && images[i].seq < (i > 0 ? images[i - 1].seq : entry->seq));
         require_valid_version(&images[i]);
-        REQUIRE(is_within_half_range(&images[i], images[i].extras));
     }
-    REQUIRE(count == 0 || is_within_half_range(entry, entry->extras));
+    REQUIRE(count == 0 || before_images_are_in_range(entry, images, count));
 }
 
 /* The fields that follow the seq, in an entry or a before-image. */
@@ -378,6 +377,14 @@ void block_end(struct block_writer *w, uint64_t to)
     REQUIRE(to >= w->seq_max);
     patch_u64(w, AT_TO, to);
     buffer_patch_u32(w->out, w->at + AT_COUNT, w->count);
+}
+
+bool before_images_are_in_range(const struct entry *entry, const struct entry *images, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (!is_within_half_range(&images[i], images[i].extras)) return false;
+    }
+    return is_within_half_range(entry, entry->extras);
 }
 
 uint32_t before_images_select(struct entry *versions, uint32_t count, uint64_t seq,

@@ -24,7 +24,8 @@
 #include <stdint.h>
 
 /* The bound on every net, including a baseline's, so that the sum of 65,535 entries fits in 128 bits. A client that
- * adds 2^63 and resets, a million times a second, needs four years to reach it. */
+ * adds 2^63 and resets, a million times a second, needs four years to reach it. With decimals, whose unit is smaller,
+ * 141 such rounds do. */
 #define NET_MAX (((int128)1 << 110) - 1)
 
 /* A hybrid logical clock (HLC) timestamp; time 0 means none. The later time wins, and the replica ID breaks ties. */

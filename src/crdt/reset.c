@@ -18,11 +18,11 @@ enum err entry_add(struct entry *own, uint64_t pending_seq, int128 delta)
     return ERR_OK;
 }
 
-enum err entry_renew(struct entry *own, uint64_t pending_seq)
+enum err entry_renew(struct entry *own, uint32_t own_replica, uint64_t pending_seq)
 {
     REQUIRE(pending_seq >= own->seq);
     if (own->extras) {
-        baseline_list_apply_reassignments(&own->extras->baselines);
+        baseline_list_apply_reassignments(&own->extras->baselines, own_replica);
     } else {
         struct extras *extras = mem_alloc(sizeof *extras);
         if (!extras) return ERR_NOMEM;
@@ -34,12 +34,13 @@ enum err entry_renew(struct entry *own, uint64_t pending_seq)
 }
 
 /* A change in several steps works on a renewed copy, so that a failure at any step changes nothing. */
-static enum err draft_begin(const struct entry *own, uint64_t pending_seq, struct entry *ret_draft)
+static enum err draft_begin(const struct entry *own, uint32_t own_replica, uint64_t pending_seq,
+                            struct entry *ret_draft)
 {
     *ret_draft = *own;
     ret_draft->extras = NULL;
     const enum err err = extras_copy(own->extras, &ret_draft->extras);
-    return err == ERR_OK ? entry_renew(ret_draft, pending_seq) : err;
+    return err == ERR_OK ? entry_renew(ret_draft, own_replica, pending_seq) : err;
 }
 
 /* Keeps the draft if err is ERR_OK. Returns err. */
@@ -99,7 +100,7 @@ enum err entry_enter(struct counter_view view, uint64_t pending_seq, generation_
     if (own->generation == g || (stays_unrecorded && entry_open_generation(view, view.count - 1) == g)) return ERR_OK;
     if (has_open_part) {
         struct entry draft;
-        enum err err = draft_begin(own, pending_seq, &draft);
+        enum err err = draft_begin(own, view.entries[view.count - 1].replica, pending_seq, &draft);
         if (err == ERR_OK) err = close_open_part(&draft);
         if (draft_end(own, &draft, err) != ERR_OK) return err;
         if (own->extras->parts.count > CLOSED_PARTS_GOAL) merge_ended_pair(&own->extras->parts, l);
@@ -112,7 +113,7 @@ enum err entry_enter_decimal(struct counter_view view, uint64_t pending_seq, gen
 {
     struct entry draft, *own = &view.entries[view.count - 1].entry;
     if (own->extras && own->extras->is_decimal) return entry_enter(view, pending_seq, g, l);
-    enum err err = draft_begin(own, pending_seq, &draft);
+    enum err err = draft_begin(own, view.entries[view.count - 1].replica, pending_seq, &draft);
     if (err == ERR_OK && entry_has_open_part(own)) err = close_open_part(&draft);
     if (draft_end(own, &draft, err) != ERR_OK) return err;
     own->extras->is_decimal = true;
@@ -188,11 +189,12 @@ void entry_zero(struct entry *own)
     clear_increments(own);
 }
 
-enum err entry_observe_reset(struct entry *own, uint64_t pending_seq, const struct replica_entry *others,
-                             uint32_t count, const struct assignment *assigned)
+enum err entry_observe_reset(struct entry *own, uint32_t own_replica, uint64_t pending_seq,
+                             const struct replica_entry *others, uint32_t count, const struct assignment *assigned)
 {
     struct entry draft;
-    enum err err = count == 0 ? entry_renew(own, pending_seq) : draft_begin(own, pending_seq, &draft);
+    enum err err =
+        count == 0 ? entry_renew(own, own_replica, pending_seq) : draft_begin(own, own_replica, pending_seq, &draft);
     if (count > 0)
         err = draft_end(own, &draft, err == ERR_OK ? baselines_observe(&draft.extras->baselines, others, count) : err);
     if (err != ERR_OK) return err;
@@ -237,7 +239,7 @@ enum err entries_drain(const struct replicas *replicas, struct counter_view view
                        const struct lifetime *l)
 {
     struct entry draft, *own = &view.entries[view.count - 1].entry;
-    enum err err = draft_begin(own, pending_seq, &draft);
+    enum err err = draft_begin(own, view.entries[view.count - 1].replica, pending_seq, &draft);
     for (uint32_t i = 0; i + 1 < view.count && err == ERR_OK; i++) {
         if (entry_is_former(replicas, &view.entries[i]) && !has_only_ended_parts(view, i, l))
             err = baselines_observe(&draft.extras->baselines, &view.entries[i], 1);
@@ -280,7 +282,7 @@ enum err entry_adopt_foreign_baseline(struct entry *own, uint64_t pending_seq, u
         entries_foreign_baseline(others, count, &(struct replica_entry){ own_replica, *own });
     /* No peer can have observed a version at or above pending_seq. */
     if (baseline.seq == 0 || baseline.seq >= pending_seq || entry_covers(own, baseline)) return ERR_OK;
-    const enum err err = entry_renew(own, pending_seq);
+    const enum err err = entry_renew(own, own_replica, pending_seq);
     if (err == ERR_OK) entry_adopt_baseline(own, baseline);
     return err;
 }

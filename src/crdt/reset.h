@@ -25,8 +25,9 @@ MUST_USE enum err entry_enter_decimal(struct counter_view view, uint64_t pending
 
 /* Clears all increments in `own` and `others`, and stores the assignment. `others` are this node's copies of the other
  * replicas' entries. After ERR_OK the entry owns the assignment's text. */
-MUST_USE enum err entry_observe_reset(struct entry *own, uint64_t pending_seq, const struct replica_entry *others,
-                                      uint32_t count, const struct assignment *assigned);
+MUST_USE enum err entry_observe_reset(struct entry *own, uint32_t own_replica, uint64_t pending_seq,
+                                      const struct replica_entry *others, uint32_t count,
+                                      const struct assignment *assigned);
 
 /* Whether this node wrote the entry under a former replica ID. */
 bool entry_is_former(const struct replicas *replicas, const struct replica_entry *writer);
@@ -57,7 +58,7 @@ MUST_USE enum err entry_adopt_foreign_baseline(struct entry *own, uint64_t pendi
                                                const struct replica_entry *others, uint32_t count);
 
 /* Begins a new version with the same value. Afterwards the entry has extras, which the owner may edit. */
-MUST_USE enum err entry_renew(struct entry *own, uint64_t pending_seq);
+MUST_USE enum err entry_renew(struct entry *own, uint32_t own_replica, uint64_t pending_seq);
 /* After entry_renew, for an entry without increments: restarts net and the self baseline at 0. That is safe because a
  * self baseline at this seq supersedes every earlier foreign one. */
 void entry_zero(struct entry *own);

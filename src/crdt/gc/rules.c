@@ -246,7 +246,7 @@ enum err gc_rewrite(const struct gc_subject *g, const struct gc_plan *plan, uint
     struct replica_entry *writer = &g->view.entries[g->view.count - 1];
     struct entry *own = &writer->entry;
     const struct baseline foreign = entries_foreign_baseline(g->view.entries, g->view.count, writer);
-    enum err err = entry_renew(own, pending_seq);
+    enum err err = entry_renew(own, writer->replica, pending_seq);
     if (err == ERR_OK && plan->removals & GC_FINAL_PARTS) err = entry_discard(g->view, own, selects_final, g);
     if (err != ERR_OK) return err;
     struct extras *x = own->extras;

@@ -11,7 +11,7 @@ static enum err empty_own_entry(struct keyspace *k, struct stripe *s, uint32_t n
     if (keyspace_writes_refused(k) != ERR_OK) return ERR_OK;
     enum err err = stripe_begin_own(k, s, number, by, &own);
     if (err != ERR_OK) return err;
-    err = entry_renew(own.entry, own.pending_seq);
+    err = entry_renew(own.entry, own.replica, own.pending_seq);
     if (err == ERR_OK) {
         struct assignment *assigned = &own.entry->extras->assigned;
         if (assigned->has_value) assignment_replace(assigned, (struct assignment){ .timestamp = assigned->timestamp });

@@ -128,10 +128,10 @@ static enum err cell_encode(struct keyspace *k, struct stripe *s, uint32_t numbe
     struct entry_room durable_room;
     struct name_buffer name;
     uint32_t image_count = 0;
+    const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
     enum err err = stripe_write_provenance(k, s, number);
     if (err == ERR_OK && encoder->provisional) {
         const struct entry durable = cell_durable(s, c, &durable_room);
-        const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
         err = cell_keep_before_images(keyspace_before_images(k, s), encoder, number, own, &durable, seq, images,
                                       &image_count);
     }
@@ -141,6 +141,10 @@ static enum err cell_encode(struct keyspace *k, struct stripe *s, uint32_t numbe
     if (image_count > 0) { /* sealing may have moved the durable version's text */
         const struct entry durable = cell_durable(s, c, &durable_room);
         if (images[0].seq == durable.seq) images[0] = durable;
+    }
+    if (!before_images_are_in_range(ret_entry, images, image_count)) {
+        before_images_retain(keyspace_before_images(k, s), number, own, NULL, 0);
+        image_count = 0;
     }
     block_put_with_images(encoder->block, k->replicas, cell_name(s, c, &name), ret_entry, images, image_count);
     return ERR_OK;

@@ -75,6 +75,8 @@ static enum err version_rebase(const struct reassignment *reassignment, const st
     const bool has_open_part = entry_has_open_part(version) && x->add_seq > before.seq;
     if (is_value_of(p->before.extras, x)) assignment_replace(&x->assigned, (struct assignment){ 0 });
     parts_rebase(&x->parts, before);
+    baseline_list_normalize(&x->baselines, reassignment->to); /* baselines.h (4) */
+    baseline_list_normalize(&x->legacy.observed, reassignment->to);
     if (x->add_seq <= before.seq) x->add_seq = 0;
     const struct baseline self = x->self_baseline;
     const bool is_since = self.seq > before.seq;
@@ -140,7 +142,8 @@ static enum err rows_of(const struct reassignment *reassignment, struct before_i
 {
     rows->count = 0;
     enum err err = rows_make(rows, cell, reassignment->from, p->kept, p->kept_count);
-    if (err == ERR_OK) err = rows_make(rows, cell, reassignment->to, p->after + 1, p->after_count - 1);
+    if (err == ERR_OK && before_images_are_in_range(&p->after[0], p->after + 1, p->after_count - 1))
+        err = rows_make(rows, cell, reassignment->to, p->after + 1, p->after_count - 1);
     if (err == ERR_OK && rows->count > 0) err = before_images_reserve(store, cell, rows->count);
     return err;
 }

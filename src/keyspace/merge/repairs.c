@@ -55,7 +55,7 @@ static enum err copy_resets(struct keyspace *k, struct stripe *s, uint32_t numbe
     struct own_change own;
     enum err err = stripe_begin_own(k, s, number, by, &own);
     if (err != ERR_OK) return err;
-    err = entry_renew(own.entry, own.pending_seq);
+    err = entry_renew(own.entry, own.replica, own.pending_seq);
     own.has_changed = err == ERR_OK;
     /* The change feed has to report a pending write of a client, and that a value which had returned is gone. */
     own.is_quiet = !is_pending && !replaced;

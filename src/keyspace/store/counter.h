@@ -82,6 +82,7 @@ struct own_change {
     struct reader_view by;
     struct counter_view view; /* the own entry is the last */
     struct entry *entry;      /* the own entry */
+    uint32_t replica;         /* the own one */
     uint64_t pending_seq;
     bool has_changed; /* set by the caller: the entry needs a commit */
     bool is_quiet;    /* set by the caller: keep it out of the change feed */

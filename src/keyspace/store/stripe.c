@@ -371,6 +371,7 @@ enum err stripe_begin_own(const struct keyspace *k, struct stripe *s, uint32_t n
     *ret_change = (struct own_change){ .by = by,
                                        .view = expanded_view(copy),
                                        .entry = entry,
+                                       .replica = stripe_own(s),
                                        .pending_seq = stripe_pending_seq(k, c, entry),
                                        .before = expanded_summary(copy) };
     return ERR_OK;

@@ -124,7 +124,7 @@ enum err stripe_set_ttl(struct keyspace *k, struct stripe *s, uint32_t number, s
     if (err != ERR_OK) return err;
     key_state_init(&state, s, stripe_cell(s, number), own.view, by);
     const struct ttl_record record = record_with(s, &state, own.entry, join_generation(&state, true), ttl);
-    err = entry_renew(own.entry, own.pending_seq);
+    err = entry_renew(own.entry, own.replica, own.pending_seq);
     if (err == ERR_OK) own.entry->extras->ttls = record;
     own.has_changed = err == ERR_OK;
     stripe_end_own(k, s, number, &own);
@@ -133,9 +133,9 @@ enum err stripe_set_ttl(struct keyspace *k, struct stripe *s, uint32_t number, s
 
 /* Assignments */
 
-static enum err entry_create(struct entry *own, uint64_t pending_seq, struct assignment assigned)
+static enum err entry_create(struct entry *own, uint32_t own_replica, uint64_t pending_seq, struct assignment assigned)
 {
-    const enum err err = entry_renew(own, pending_seq);
+    const enum err err = entry_renew(own, own_replica, pending_seq);
     if (err != ERR_OK) return err;
     assigned.created = assigned.timestamp.time;
     assigned.timestamp = own->extras->assigned.timestamp;
@@ -175,9 +175,10 @@ enum err own_assign(const struct stripe *s, uint32_t number, const struct own_ch
     }
     struct ttl_record record;
     if (sets_ttl) record = record_with(s, &state, entry, assigned.generation, request->ttl);
-    const enum err err = request->kind == ASSIGN_IF_ABSENT
-                             ? entry_create(entry, change->pending_seq, assigned)
-                             : entry_observe_reset(entry, change->pending_seq, view.entries, view.count - 1, &assigned);
+    const enum err err =
+        request->kind == ASSIGN_IF_ABSENT
+            ? entry_create(entry, change->replica, change->pending_seq, assigned)
+            : entry_observe_reset(entry, change->replica, change->pending_seq, view.entries, view.count - 1, &assigned);
     if (err != ERR_OK) assignment_replace(&assigned, (struct assignment){ 0 });
     if (err == ERR_OK && sets_ttl) entry->extras->ttls = record;
     if (err == ERR_OK) entry->position = position;
@@ -207,7 +208,8 @@ static enum err own_replace_text(struct keyspace *k, struct stripe *s, uint32_t 
     struct collection *coll = collection_of(s, c);
     struct assignment assigned = { .timestamp.time = request->time, .generation = request->generation };
     enum err err = assignment_set_value(&assigned, &request->value);
-    if (err == ERR_OK) err = entry_create(own->entry, own->pending_seq, assigned); /* it has extras, so cannot fail */
+    if (err == ERR_OK)
+        err = entry_create(own->entry, own->replica, own->pending_seq, assigned); /* it has extras, so cannot fail */
     own->has_changed = err == ERR_OK;
     collection_drop_estimate(coll);
     derived_index_update(s, c, number, own->by);
@@ -278,7 +280,7 @@ static enum err own_add(const struct stripe *s, struct key_state *state, struct 
     if (!request->generation && survey_has_live(&state->survey)) g = prefer_own(own, state, g);
     struct ttl_record record;
     if (sets_ttl) record = record_with(s, state, own->entry, g, request->ttl);
-    enum err err = sets_ttl ? entry_renew(own->entry, own->pending_seq) : ERR_OK;
+    enum err err = sets_ttl ? entry_renew(own->entry, own->replica, own->pending_seq) : ERR_OK;
     own->has_changed |= sets_ttl && err == ERR_OK;
     if (err == ERR_OK)
         err = request->fraction != 0 ? entry_enter_decimal(own->view, own->pending_seq, g, &state->lifetime)
@@ -294,7 +296,7 @@ static enum err place_field(const struct stripe *s, const struct cell *c, struct
 {
     const uint32_t position = position_after_write(s, c, own->view, l, FIELD_IS_INCREMENTED);
     if (position == own->entry->position) return ERR_OK;
-    const enum err err = entry_renew(own->entry, own->pending_seq);
+    const enum err err = entry_renew(own->entry, own->replica, own->pending_seq);
     if (err == ERR_OK) own->entry->position = position;
     own->has_changed = err == ERR_OK;
     return err;

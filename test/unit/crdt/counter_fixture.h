@@ -66,7 +66,7 @@ static inline struct entry *entry_of(struct counter *c, uint32_t replica)
 static inline struct extras *edit(struct counter *c, uint32_t replica)
 {
     struct entry *own = entry_of(c, replica);
-    assert_ok(entry_renew(own, own->seq + 1));
+    assert_ok(entry_renew(own, replica, own->seq + 1));
     return own->extras;
 }
 
@@ -123,7 +123,8 @@ enum sight { SEES_ALL, SEES_OWN };
 static inline void reset(struct counter *c, uint32_t replica, enum sight sight, struct assignment assigned)
 {
     struct entry *own = entry_of(c, replica);
-    assert_ok(entry_observe_reset(own, own->seq + 1, c->entries, sight == SEES_ALL ? ENTRY_COUNT - 1 : 0, &assigned));
+    assert_ok(entry_observe_reset(own, replica, own->seq + 1, c->entries, sight == SEES_ALL ? ENTRY_COUNT - 1 : 0,
+                                  &assigned));
 }
 
 static inline void del(struct counter *c, uint32_t replica, enum sight sight, uint64_t now_ms)

@@ -5,6 +5,7 @@ unit_tests = {
   'block_corruption': { 'link': keyspace, 'threaded': false },
   'contents': { 'link': keyspace, 'threaded': false },
   'decimal': { 'link': keyspace, 'threaded': false },
+  'encodable': { 'link': keyspace, 'threaded': false },
   'entry': { 'link': keyspace, 'threaded': false },
   'gc': { 'link': keyspace, 'threaded': false },
   'legacy_ttl': { 'link': keyspace, 'threaded': false },

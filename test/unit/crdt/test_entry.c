@@ -97,7 +97,7 @@ static void test_reset_clears_only_observed_increments(void **state)
     struct pair p = pair_new();
     struct replica_entry high = { p.high, { .seq = 4, .net = 7 } }, low = { p.low, { .seq = 1, .net = 5 } };
     struct assignment none = assign(1, p.low, false, 0);
-    assert_ok(entry_observe_reset(&low.entry, 2, &high, 1, &none));
+    assert_ok(entry_observe_reset(&low.entry, low.replica, 2, &high, 1, &none));
     assert_true(value_of(p.replicas, (struct replica_entry[]){ high, low }, 2) == 0);
     assert_false(counter_exists(p.replicas, (struct replica_entry[]){ high, low }, 2));
 
@@ -126,7 +126,7 @@ static void test_entry_older_than_its_baseline_contributes_nothing(void **state)
     struct pair p = pair_new();
     struct replica_entry newer = { p.high, { .seq = 4, .net = 9 } }, low = { p.low, { 0 } };
     struct assignment none = assign(1, p.low, false, 0);
-    assert_ok(entry_observe_reset(&low.entry, 1, &newer, 1, &none));
+    assert_ok(entry_observe_reset(&low.entry, low.replica, 1, &newer, 1, &none));
     struct replica_entry entries[] = { { p.high, { .seq = 3, .net = 4 } }, low };
     assert_true(value_of(p.replicas, entries, 2) == 0);
     assert_false(counter_exists(p.replicas, entries, 2));
@@ -141,12 +141,12 @@ static void test_foreign_baseline_wins_at_equal_seq(void **state)
     struct pair p = pair_new();
     struct replica_entry high = { p.high, { .seq = 1, .net = 5 } }, low = { p.low, { 0 } };
     struct assignment none = assign(1, p.high, false, 0);
-    assert_ok(entry_observe_reset(&high.entry, 2, NULL, 0, &none));
+    assert_ok(entry_observe_reset(&high.entry, high.replica, 2, NULL, 0, &none));
     assert_ok(entry_add(&high.entry, 2, 3));
     entry_seal(&high.entry, 2, 2);
     assert_true(value_of(p.replicas, &high, 1) == 3);
     none = assign(2, p.low, false, 0);
-    assert_ok(entry_observe_reset(&low.entry, 1, &high, 1, &none));
+    assert_ok(entry_observe_reset(&low.entry, low.replica, 1, &high, 1, &none));
     struct replica_entry both[] = { high, low };
     assert_true(value_of(p.replicas, both, 2) == 0);
     assert_false(counter_exists(p.replicas, both, 2));
@@ -161,7 +161,7 @@ static void test_owner_adopts_a_baseline_once(void **state)
     struct pair p = pair_new();
     struct replica_entry high = { p.high, { .seq = 4, .net = 7 } }, low = { p.low, { 0 } };
     struct assignment none = assign(1, p.low, false, 0);
-    assert_ok(entry_observe_reset(&low.entry, 1, &high, 1, &none));
+    assert_ok(entry_observe_reset(&low.entry, low.replica, 1, &high, 1, &none));
     assert_true(adopts_baseline(&high.entry, 5, p.high, &low, 1));
     entry_seal(&high.entry, 5, 6);
     assert_int_equal(high.entry.extras->add_seq, 4);
@@ -186,14 +186,14 @@ static void test_adopted_baseline_keeps_later_increments(void **state)
     struct replica_entry observed = { p.high, { .seq = 4, .net = 7 } }, high = { p.high, { .seq = 6, .net = 9 } };
     struct replica_entry low = { p.low, { 0 } };
     struct assignment none = assign(1, p.low, false, 0);
-    assert_ok(entry_observe_reset(&low.entry, 1, &observed, 1, &none));
+    assert_ok(entry_observe_reset(&low.entry, low.replica, 1, &observed, 1, &none));
     assert_true(adopts_baseline(&high.entry, 7, p.high, &low, 1));
     entry_seal(&high.entry, 7, 7);
     assert_true(value_of(p.replicas, &high, 1) == 2);
     assert_true(counter_exists(p.replicas, &high, 1));
 
     none.timestamp.time++;
-    assert_ok(entry_observe_reset(&low.entry, 2, &high, 1, &none)); /* a second reset clears them */
+    assert_ok(entry_observe_reset(&low.entry, low.replica, 2, &high, 1, &none)); /* a second reset clears them */
     assert_true(adopts_baseline(&high.entry, 8, p.high, &low, 1));
     assert_true(value_of(p.replicas, &high, 1) == 0);
     assert_false(counter_exists(p.replicas, &high, 1));
@@ -401,7 +401,7 @@ static enum err reset_over(void *context)
     enum err err = extras_copy(context, &own.extras);
     if (err != ERR_OK) return err;
     struct extras *before = own.extras;
-    err = entry_observe_reset(&own, 10, others, 4, &none);
+    err = entry_observe_reset(&own, 7, 10, others, 4, &none);
     if (err == ERR_OK) {
         assert_int_equal(own.seq, 10);
         assert_int_equal(own.extras->baselines.count, 3);
@@ -535,7 +535,7 @@ static void node_reset(struct history *h, struct node *n, bool has_value)
     uint32_t count = node_others(h, n, others);
     n->clock += draw(h, 4) == 0 ? 51 : 1;
     struct assignment assigned = assign(n->clock, n->replica, has_value, has_value ? (int64_t)draw(h, 41) - 20 : 0);
-    assert_ok(entry_observe_reset(&n->own, n->pending_seq, others, count, &assigned));
+    assert_ok(entry_observe_reset(&n->own, n->replica, n->pending_seq, others, count, &assigned));
     n->dirty = true;
     h->observed |= n->ids;
     for (uint32_t i = 0; i < h->count; i++) h->observed |= n->received[i] ? n->received[i]->ids : 0;

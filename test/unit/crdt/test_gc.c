@@ -254,7 +254,7 @@ static bool lose_entry_of_a(struct counter *c)
     struct entry *own = entry_of(c, C);
     const bool loses = gc_loses_needed_reset(c->replicas, view_of(c), C, removal);
     if (loses) {
-        assert_ok(entry_renew(own, own->seq + 1));
+        assert_ok(entry_renew(own, C, own->seq + 1));
         assert_ok(gc_copy_needed_resets(c->replicas, view_of(c), removal));
     }
     struct entry *lost = entry_of(c, A);
