@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks each journal append as the node submits it. Its entries join the ledger once they are written (peers' entries)
+/* Checks each journal append as the node submits it. Its entries join the ledger once they are merged (peers' entries)
  * or published (its own). */
 #include "sim/world/world.h"
 
 #include "crdt/block.h"
 #include "crdt/replicas.h"
+#include "keyspace/section.h"
 #include "node/context.h"
 #include "node/gc/discards.h"
+#include "node/replication/merge_queue.h"
 #include "node/rotation.h"
 #include "sim/cell.h"
 
@@ -16,6 +18,8 @@
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
+
+#define SLICE_BYTES_PER_CELL 128u /* the least that a step merges, for each of slice_cells */
 
 void oracle_fail(struct sim *s, uint32_t node, const char *check, const char *format, ...)
 {
@@ -171,6 +175,8 @@ static void append_own(struct sim *s, uint32_t node, struct bytes block, struct 
         own_entry(s, node, a->number, seq, &entry);
         fact_add(&m->ledger, a, &(struct fact){ origin, entry.counter, seq, 0 });
     }
+    a->own_count = a->facts_count;
+    s->tally->checks[CHECK_COMMIT_IN_MERGE] += s->options.commands && merge_queue_is_merging(m->node);
     const struct origin_log *l = &s->registry.origins[origin];
     if (reader.header.incarnation_id != l->incarnations[l->incarnations_count - 1].incarnation_id)
         oracle_fail(s, node, "INCARNATION_VALID", "its own block lacks this incarnation's id");
@@ -182,11 +188,8 @@ static void append_peer(struct sim *s, uint32_t node, struct bytes block, struct
     struct origin_entry entry;
     uint32_t origin;
     uint64_t seq;
-    if (oracle_block_begin(s, node, &reader, block, &origin)) {
-        a->spans = sim_grow(a->spans, &a->spans_cap, a->spans_count, sizeof *a->spans);
-        a->spans[a->spans_count++] = (struct span){ origin, reader.header.from, reader.header.to };
-        sim_trace(s, node, "appends block from, to", reader.header.from, reader.header.to);
-    }
+    const bool is_delta = oracle_block_begin(s, node, &reader, block, &origin);
+    if (is_delta) sim_trace(s, node, "appends block from, to", reader.header.from, reader.header.to);
     while (oracle_block_next(s, node, &reader, &seq, &entry)) {
         oracle_check_entry(s, node, origin, seq, &entry);
         const uint64_t tombstone =
@@ -195,6 +198,10 @@ static void append_peer(struct sim *s, uint32_t node, struct bytes block, struct
         fact_add(&sim_machine(s, node)->ledger, a,
                  &(struct fact){ origin, entry.counter, tombstone == seq ? seq : 0, tombstone == seq ? 0 : tombstone });
     }
+    ledger_fit_origin(&sim_machine(s, node)->ledger, origin);
+    a->spans = sim_grow(a->spans, &a->spans_cap, a->spans_count, sizeof *a->spans);
+    a->spans[a->spans_count++] =
+        (struct span){ origin, is_delta, reader.header.from, reader.header.to, block.len, a->facts_count };
 }
 
 /* The oracle goes on expecting the entry's increments unless they were cleared, so reads reveal a wrong retirement. */
@@ -214,6 +221,7 @@ static void append_discards(struct sim *s, uint32_t node, struct bytes list, str
 {
     struct counter_versions removed;
     struct reader r = reader_of(list);
+    a->discards_bytes = list.len;
     while (discards_next(sim_node(s, node), &r, &removed)) {
         const uint32_t counter = registry_counter(&s->registry, removed.name);
         for (uint32_t i = 0; i < removed.count; i++) {
@@ -297,8 +305,9 @@ void oracle_append(struct sim *s, uint32_t node, const struct action *action)
     l->appends = sim_grow(l->appends, &l->appends_cap, l->appends_count, sizeof *l->appends);
     struct append_facts *a = &l->appends[l->appends_count++];
     a->number = action->as.append.number;
-    a->written = a->published = false;
-    a->facts_count = a->spans_count = 0;
+    a->published = a->synced = false;
+    a->discards_bytes = 0;
+    a->own_count = a->facts_count = a->spans_count = a->facts_merged = a->spans_merged = 0;
     for (uint32_t i = 0; i < action->as.append.count; i++) {
         const struct record *r = &action->as.append.records[i];
         struct bytes bytes = bytes_of(r->bytes->ptr + r->skip, r->bytes->len - r->skip);
@@ -394,11 +403,28 @@ static bool is_deletion_lost(struct sim *s, uint32_t origin, uint64_t tombstone)
     return s->disks_lost > 0;
 }
 
-/* Apply all appends before checking any, because a later one may have rewritten a counter. */
+/* How many peer blocks of a written append the node claims to have merged. Its state must be exactly that. */
+static uint32_t spans_merged_by(const struct node *n, const struct append_facts *a)
+{
+    if (a->number <= n->commits.merged) return a->spans_count;
+    return a->number == n->commits.merged + 1 ? merge_queue_position(n) : 0;
+}
+
+static uint32_t facts_merged_by(const struct node *n, const struct append_facts *a)
+{
+    if (a->number <= n->commits.merged) return a->facts_count;
+    const uint32_t spans = spans_merged_by(n, a);
+    REQUIRE(spans <= a->spans_count);
+    return spans > 0 ? a->spans[spans - 1].facts_end : a->own_count;
+}
+
+/* Applies the own facts, or the others that this step has merged. Apply all appends before checking any, because a
+ * later one may have rewritten a counter. */
 static void facts_apply(struct sim *s, uint32_t node, const struct append_facts *a, bool own)
 {
     struct ledger *l = &sim_machine(s, node)->ledger;
-    for (uint32_t i = 0; i < a->facts_count; i++) {
+    const uint32_t end = own ? a->facts_count : facts_merged_by(sim_node(s, node), a);
+    for (uint32_t i = own ? 0 : a->facts_merged; i < end; i++) {
         const struct fact *f = &a->facts[i];
         if ((f->origin == l->own) != own) continue;
         struct held_version *held = ledger_held(l, f->origin, f->counter);
@@ -410,14 +436,48 @@ static void facts_apply(struct sim *s, uint32_t node, const struct append_facts 
     }
 }
 
-static void facts_check(struct sim *s, uint32_t node, const struct append_facts *a, bool own)
+static void check_published(struct sim *s, uint32_t node, struct append_facts *a)
 {
     const struct ledger *l = &sim_machine(s, node)->ledger;
+    a->published = true;
     for (uint32_t i = 0; i < a->facts_count; i++) {
-        if ((a->facts[i].origin == l->own) != own) continue;
-        oracle_check_counter(s, node, a->facts[i].counter);
+        if (a->facts[i].origin == l->own) oracle_check_counter(s, node, a->facts[i].counter);
     }
-    for (uint32_t i = 0; !own && i < a->spans_count; i++) oracle_check_version(s, node, a->spans[i].origin);
+    oracle_check_version(s, node, l->own);
+}
+
+/* Returns the bytes of the append's blocks that this step has merged. */
+static uint64_t check_merged(struct sim *s, uint32_t node, struct append_facts *a)
+{
+    const struct machine *m = sim_machine(s, node);
+    uint64_t bytes = 0;
+    for (const uint32_t end = facts_merged_by(m->node, a); a->facts_merged < end; a->facts_merged++) {
+        const struct fact *f = &a->facts[a->facts_merged];
+        if (f->origin != m->ledger.own) oracle_check_counter(s, node, f->counter);
+    }
+    for (const uint32_t end = spans_merged_by(m->node, a); a->spans_merged < end; a->spans_merged++) {
+        const struct span *span = &a->spans[a->spans_merged];
+        if (span->is_delta) oracle_check_version(s, node, span->origin);
+        bytes += span->bytes;
+    }
+    if (a->number <= m->node->commits.merged) {
+        bytes += a->discards_bytes;
+        a->discards_bytes = 0;
+    }
+    return bytes;
+}
+
+/* A step may leave written blocks unmerged only after a full slice of work. The next step is then due at once, and no
+ * script may begin before it. */
+static void check_unfinished_merge(struct sim *s, uint32_t node, uint64_t merged_bytes)
+{
+    struct node *n = sim_node(s, node);
+    s->tally->checks[CHECK_MERGE_SLICED]++;
+    if (merged_bytes < SLICE_BYTES_PER_CELL * (uint64_t)n->config.slice_cells)
+        oracle_fail(s, node, "MERGE_SLICED", "it stops merging after %llu bytes", (unsigned long long)merged_bytes);
+    if (node_wake_at_ms(n) > n->now_ms) oracle_fail(s, node, "MERGE_SLICED", "it sleeps during a merge");
+    if (!gate_is_closed(keyspace_merge_gate(n->keyspace)))
+        oracle_fail(s, node, "MERGE_SLICED", "a script can begin during a merge");
 }
 
 static void facts_durable(struct ledger *l, const struct append_facts *a)
@@ -425,7 +485,7 @@ static void facts_durable(struct ledger *l, const struct append_facts *a)
     for (uint32_t i = 0; i < a->spans_count; i++) {
         const struct span *span = &a->spans[i];
         uint64_t *durable = &l->durable[span->origin];
-        if (span->from <= *durable && span->to > *durable) *durable = span->to;
+        if (span->is_delta && span->from <= *durable && span->to > *durable) *durable = span->to;
     }
     if (a->own_to > l->durable[l->own]) l->durable[l->own] = a->own_to;
 }
@@ -439,34 +499,31 @@ static void facts_drop(struct ledger *l)
     l->appends[l->appends_count] = oldest;
 }
 
-/* Peers' entries become visible when their append is written, and the own ones when it is published. */
+/* Peers' entries become visible block by block once their append is written, and the own ones when it is published. */
 static void step_visible(struct sim *s, uint32_t node, uint64_t written, uint64_t published)
 {
     struct ledger *l = &sim_machine(s, node)->ledger;
     struct append_facts *const end = l->appends + l->appends_count;
     ledger_fit_origin(l, l->own);
     for (const struct append_facts *a = l->appends; a < end && a->number <= written; a++) {
-        for (uint32_t i = 0; !a->written && i < a->spans_count; i++) ledger_fit_origin(l, a->spans[i].origin);
-        if (!a->written) facts_apply(s, node, a, false);
+        facts_apply(s, node, a, false);
         if (a->published || a->number > published) continue;
         s->registry.origins[l->own].published = a->own_to;
         facts_apply(s, node, a, true);
     }
+    uint64_t merged_bytes = 0;
     for (struct append_facts *a = l->appends; a < end && a->number <= written; a++) {
-        if (!a->written) facts_check(s, node, a, false);
-        a->written = true;
-        if (a->published || a->number > published) continue;
-        a->published = true;
-        facts_check(s, node, a, true);
-        oracle_check_version(s, node, l->own);
+        merged_bytes += check_merged(s, node, a);
+        if (!a->published && a->number <= published) check_published(s, node, a);
     }
+    if (sim_node(s, node)->commits.merged < written) check_unfinished_merge(s, node, merged_bytes);
 }
 
 static void step_synced(struct ledger *l, uint64_t append)
 {
-    while (l->appends_count > 0 && l->appends[0].number <= append) {
-        facts_durable(l, &l->appends[0]);
-        facts_drop(l);
+    for (uint32_t i = 0; i < l->appends_count && l->appends[i].number <= append; i++) {
+        if (!l->appends[i].synced) facts_durable(l, &l->appends[i]);
+        l->appends[i].synced = true;
     }
 }
 
@@ -479,8 +536,11 @@ void oracle_stepped(struct sim *s, uint32_t node, const struct event *event)
                     (unsigned long long)published);
     op_log_publish(s, node, published);
     if (s->options.unchecked) return;
-    if (m->ledger.appends_count > 0) step_visible(s, node, m->written, published);
-    if (event->kind == EVENT_SYNCED) step_synced(&m->ledger, event->as.done.append);
+    struct ledger *l = &m->ledger;
+    if (l->appends_count > 0) step_visible(s, node, m->written, published);
+    if (event->kind == EVENT_SYNCED) step_synced(l, event->as.done.append);
+    while (l->appends_count > 0 && l->appends[0].synced && l->appends[0].number <= m->node->commits.merged)
+        facts_drop(l);
 }
 
 /* --- starts and exits --- */

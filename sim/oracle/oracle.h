@@ -29,21 +29,29 @@ struct operation {
     uint64_t watermark;
 };
 
-/* An entry in an append, and the interval that a block in it covers. */
+/* An entry in an append. */
 struct fact {
     uint32_t origin, counter;
     uint64_t seq, collected; /* as in held_version */
 };
+/* A peer's block in an append. */
 struct span {
     uint32_t origin;
+    bool is_delta; /* only then does it cover the interval */
     uint64_t from, to;
+    uint64_t bytes;
+    uint32_t facts_end; /* the index after its last fact */
 };
+/* The facts are in journal order: own entries, the entries of each peer block, then discards. */
 struct append_facts {
     uint64_t number, own_to;
-    bool written, published;
+    uint64_t discards_bytes; /* 0 once they are merged */
+    bool published, synced;
+    uint32_t own_count; /* of the facts */
     struct fact *facts;
     struct span *spans;
     uint32_t facts_count, facts_cap, spans_count, spans_cap;
+    uint32_t facts_merged, spans_merged; /* how many are visible on the node, apart from unpublished own facts */
 };
 
 enum end { END_NONE, END_KILL, END_POWER, END_LOST, END_OLD, END_COPIED };
@@ -63,7 +71,7 @@ struct ledger {
     uint32_t own_to_cap;
     uint64_t append_last;
     uint64_t incarnation_append;  /* the append with this incarnation's record */
-    struct append_facts *appends; /* not synced yet, oldest first */
+    struct append_facts *appends; /* not yet both synced and merged, oldest first */
     uint32_t appends_count, appends_cap;
     struct held_version *held; /* by counter, then by origin, for cache locality */
     uint32_t held_cap;         /* counters */

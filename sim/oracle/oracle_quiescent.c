@@ -4,6 +4,7 @@
 #include "sim/world/world.h"
 
 #include "crdt/gc/rules.h"
+#include "node/context.h"
 #include "node/rotation.h"
 
 #include <stdio.h>
@@ -21,7 +22,7 @@ static bool is_idle(struct sim *s, uint32_t node)
 {
     const struct machine *m = sim_machine(s, node);
     return m->waiting_count == 0 && !keyspace_is_dirty(node_keyspace(m->node)) && !m->write_scheduled &&
-           m->synced == m->flush.state.submitted;
+           m->synced == m->flush.state.submitted && m->node->commits.merged == m->written;
 }
 
 /* Compares each version of `one` with `other`, and describes the first difference in `problem`. */

@@ -46,7 +46,7 @@ static uint64_t append_at_risk(const struct sim *s, const struct ledger *l, uint
     if (s->options.unchecked || s->disks_lost > 0 || s->has_stale_frames || !s->has_boot_markers) return 0;
     for (uint32_t i = l->appends_count; i-- > 0;) {
         const struct append_facts *a = &l->appends[i];
-        for (uint32_t k = 0; a->written && k < a->facts_count; k++) {
+        for (uint32_t k = 0; !a->synced && k < a->facts_merged; k++) {
             if (a->facts[k].counter == counter && !is_on_a_disk(s, &a->facts[k])) return a->number;
         }
     }

@@ -67,7 +67,6 @@ static struct node *make_node(struct sim *s, uint32_t node)
                                     .stripes = SIM_STRIPES,
                                     .held_bytes_max = s->options.held_bytes_max,
                                     .slice_cells = s->options.slice_cells,
-                                    .merges_at_once = !s->options.unchecked,
                                     .held_ms_max = s->options.held_ms_max,
                                     .snapshot_bytes = s->options.snapshot_bytes,
                                     .hash_seed = random_u64(&s->random),

@@ -50,7 +50,6 @@ struct node_config {
     uint32_t barrier_period_ms;           /* between the steps of a node that waits for a peer, or makes one wait */
     uint32_t held_bytes_max, held_ms_max; /* reassembly.h */
     uint32_t slice_cells;                 /* the unit of bulk work (bulk.h): about a millisecond */
-    bool merges_at_once;
     bool durability_sync, is_diskless, gc_enabled, relays;
 };
 

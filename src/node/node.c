@@ -72,7 +72,6 @@ static void take_options(struct node *n, const struct node_options *o)
                                       .grace_ms = o->grace_ms,
                                       .held_bytes_max = o->held_bytes_max ? o->held_bytes_max : HELD_BYTES_MAX_DEFAULT,
                                       .slice_cells = o->slice_cells ? o->slice_cells : BULK_SLICE_CELLS_DEFAULT,
-                                      .merges_at_once = o->merges_at_once,
                                       .relays = !o->no_relay };
     n->incarnation_id = o->incarnation_id;
     n->stats = o->stats;

@@ -50,7 +50,6 @@ struct node_options {
     /* Limits on a peer's blocks that wait for the rest of their commit; 0: the default. */
     uint32_t held_bytes_max, held_ms_max;
     uint32_t slice_cells; /* the unit of bulk work, which the simulator scales down; 0: the default */
-    bool merges_at_once;  /* for the simulator's ledger, which expects a written append to be merged in one step */
     /* Entropy from outside. */
     uint64_t hash_seed, random_seed, incarnation_id; /* the incarnation ID must not be 0 */
     struct id128 replica;                            /* the id to take if the journal holds none */

@@ -113,7 +113,7 @@ static void merge_slice(struct node *n)
     const uint64_t before = q->unmerged_bytes;
     while (q->unmerged && gate_close(gate)) {
         if (q->merging_to == 0) q->merging_to = n->commits.written;
-        if (before - q->unmerged_bytes >= bytes_goal(n) && !n->config.merges_at_once) return;
+        if (before - q->unmerged_bytes >= bytes_goal(n)) return;
         merge_next(n);
         if (q->unmerged && q->unmerged->append <= q->merging_to) continue;
         q->merging_to = 0;
@@ -148,6 +148,11 @@ void merge_queue_step(struct node *n)
 bool merge_queue_is_merging(const struct node *n)
 {
     return n->merge_queue->merging_to > 0;
+}
+
+uint32_t merge_queue_position(const struct node *n)
+{
+    return n->merge_queue->unmerged ? n->merge_queue->unmerged->merged : 0;
 }
 
 bool node_takes_bytes(const struct node *n)

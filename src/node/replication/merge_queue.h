@@ -23,5 +23,7 @@ void merge_queue_step(struct node *n);
 bool merge_queue_refuses(struct node *n);
 /* Rule (4): the next step is due at once. */
 bool merge_queue_is_merging(const struct node *n);
+/* How many blocks of the append after commits.merged are merged already. */
+uint32_t merge_queue_position(const struct node *n);
 
 #endif
