@@ -186,25 +186,20 @@ struct timestamp entries_observed_timestamp(const struct replicas *replicas, con
     return timestamp;
 }
 
-static uint64_t later_of(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 uint64_t entries_latest_timestamp(const struct replica_entry *entries, uint32_t count)
 {
     uint64_t latest = 0;
     generation_id youngest = 0;
     for (uint32_t i = 0; i < count; i++) {
         const struct extras *x = entries[i].entry.extras;
-        youngest = later_of(youngest, entries[i].entry.generation);
+        youngest = greater(youngest, entries[i].entry.generation);
         if (!x) continue;
-        youngest = later_of(youngest, x->assigned.generation);
-        for (uint32_t p = 0; p < x->parts.count; p++) youngest = later_of(youngest, x->parts.items[p].generation);
-        latest = later_of(latest, later_of(x->assigned.timestamp.time, x->assigned.created));
-        latest = later_of(latest, later_of(x->ttls.current.timestamp, x->legacy.set.time));
+        youngest = greater(youngest, x->assigned.generation);
+        for (uint32_t p = 0; p < x->parts.count; p++) youngest = greater(youngest, x->parts.items[p].generation);
+        latest = greater(latest, greater(x->assigned.timestamp.time, x->assigned.created));
+        latest = greater(latest, greater(x->ttls.current.timestamp, x->legacy.set.time));
     }
-    return later_of(latest, generation_born(youngest));
+    return greater(latest, generation_born(youngest));
 }
 
 int64_t value_clamped(int128 value)

@@ -125,13 +125,11 @@ bool incarnations_have_provisional(const struct incarnation_history *history, ui
 bool incarnations_diverge(const struct incarnation_history *a, uint64_t a_known, const struct incarnation_history *b,
                           uint64_t b_known, uint64_t *ret_divergence)
 {
-    uint64_t common = a_known < b_known ? a_known : b_known;
+    uint64_t common = lesser(a_known, b_known);
     uint64_t at = 0;
     while (at < common) {
         if (incarnations_differ(incarnations_writer_at(a, at + 1), incarnations_writer_at(b, at + 1))) break;
-        uint64_t a_end = incarnations_end_after(a, at), b_end = incarnations_end_after(b, at);
-        uint64_t end = a_end < b_end ? a_end : b_end;
-        at = end < common ? end : common;
+        at = lesser(common, lesser(incarnations_end_after(a, at), incarnations_end_after(b, at)));
     }
     *ret_divergence = at;
     return at < common;

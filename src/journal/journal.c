@@ -126,7 +126,7 @@ enum err journal_reserve(struct journal *j)
 {
     const enum err err = marker_update(j);
     if (err != ERR_OK || !journal_is_full(j)) return err;
-    return spare_make(j, j->room_wanted > j->segment_bytes ? j->room_wanted : j->segment_bytes);
+    return spare_make(j, greater(j->room_wanted, j->segment_bytes));
 }
 
 /* Gives the spare the header and name of the next segment. The rename is the commit point. */

@@ -222,8 +222,8 @@ static enum err remove_stale(struct recovery *r)
     for (uint32_t i = 0; i < r->count; i++) {
         const struct found *f = &r->found[i];
         if (!f->is_stale || f->is_aside || (r->is_corrupt && f->kind != FOUND_TEMPORARY)) continue;
-        enum err err = storage->ops->remove(storage->disk, f->name);
-        if (err != ERR_OK && err != ERR_NOT_FOUND) return recovery_fail_at(r, f->name, 0, err);
+        enum err err = storage_remove_if_present(storage, f->name);
+        if (err != ERR_OK) return recovery_fail_at(r, f->name, 0, err);
     }
     return ERR_OK;
 }

@@ -90,7 +90,7 @@ static enum err begin_valid(struct recovery *r, uint64_t *ret_number)
         r->image_valid = SEGMENT_HEADER_BYTES;
     }
     if (r->last) r->last->is_stale = true; /* the new segment replaces it */
-    j->active_room = r->image_valid > j->segment_bytes ? r->image_valid : j->segment_bytes;
+    j->active_room = greater(r->image_valid, j->segment_bytes);
     enum err err = storage_recreate(&j->storage, NAME_SEGMENT_NEW, j->active_room, &j->active);
     if (err == ERR_FULL) {
         *ret_number = r->last ? r->last->number : 0;

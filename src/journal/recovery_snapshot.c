@@ -23,7 +23,7 @@ static enum err window_move(struct window *w, uint64_t at, uint64_t len, struct 
 {
     if (at > w->file_bytes || len > w->file_bytes - at) return ERR_CORRUPT;
     if (at < w->start || at + len > w->start + w->buffer.len) {
-        uint64_t read_len = len > WINDOW_BYTES ? len : WINDOW_BYTES;
+        uint64_t read_len = greater(len, WINDOW_BYTES);
         if (read_len > w->file_bytes - at) read_len = w->file_bytes - at;
         buffer_clear(&w->buffer);
         uint8_t *into = buffer_reserve(&w->buffer, (size_t)read_len);

@@ -54,8 +54,7 @@ static enum err remove_numbered(const struct journal *j, const char *prefix, uin
 {
     char name[STORAGE_NAME_MAX];
     name_of(prefix, number, name);
-    enum err err = j->storage.ops->remove(j->storage.disk, name);
-    return err == ERR_NOT_FOUND ? ERR_OK : err;
+    return storage_remove_if_present(&j->storage, name);
 }
 
 /* Removes the files that the newest snapshot replaced. A failed removal is retried before the next snapshot, which does
@@ -254,9 +253,7 @@ bool snapshot_remove_next(struct snapshot *s)
         s->replaced.segments--;
         s->replaced.segment++;
     }
-    const struct storage *storage = &s->options.journal->storage;
-    const enum err err = storage->ops->remove(storage->disk, name);
-    return err == ERR_OK || err == ERR_NOT_FOUND;
+    return storage_remove_if_present(&s->options.journal->storage, name) == ERR_OK;
 }
 
 void snapshot_free(struct snapshot *s)

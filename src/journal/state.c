@@ -26,12 +26,17 @@ bool name_number(const char *name, const char *prefix, uint64_t *ret_number)
     return true;
 }
 
+enum err storage_remove_if_present(const struct storage *storage, const char *name)
+{
+    const enum err err = storage->ops->remove(storage->disk, name);
+    return err == ERR_NOT_FOUND ? ERR_OK : err;
+}
+
 enum err storage_recreate(const struct storage *storage, const char *name, uint64_t reserve,
                           struct storage_file **ret_file)
 {
-    enum err err = storage->ops->remove(storage->disk, name);
-    if (err != ERR_OK && err != ERR_NOT_FOUND) return err;
-    return storage->ops->create(storage->disk, name, reserve, ret_file);
+    const enum err err = storage_remove_if_present(storage, name);
+    return err == ERR_OK ? storage->ops->create(storage->disk, name, reserve, ret_file) : err;
 }
 
 void storage_discard(const struct storage *storage, const char *name)

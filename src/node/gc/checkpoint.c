@@ -64,7 +64,7 @@ enum repair { REPAIR_RECONCILE = 1, REPAIR_REFETCH = 2, REPAIR_ASK_PEER = 4 };
 
 static uint64_t checkpoint_collected(const struct checkpoint *c)
 {
-    return c->gc_horizon < c->complete ? c->gc_horizon : c->complete;
+    return lesser(c->gc_horizon, c->complete);
 }
 
 /* What to do, as a set of enum repair, about a checkpoint that does not match the local entries. */

@@ -159,7 +159,7 @@ static void excuse_overdue(struct node *n)
 static uint64_t base_probation_ms(const struct node *n)
 {
     const uint64_t ms = (uint64_t)(CATCH_UP_TIMEOUTS - 2) * n->config.barrier_timeout_ms;
-    return ms < PROBATION_BASE_MS_MAX ? ms : PROBATION_BASE_MS_MAX;
+    return lesser(ms, PROBATION_BASE_MS_MAX);
 }
 
 /* Sums up the version vectors: all that this node has, and how much of it the peer lacks. */
@@ -277,7 +277,7 @@ static void track_progress(struct node *n, struct peer_link *l)
     evaluate_run(n, l, &m->absence);
     const uint64_t new_since_ms = link->caught_up_ms > 0 ? link->caught_up_ms : l->established_ms;
     n->outage->is_hurried |= n->now_ms < new_since_ms + base_probation_ms(n);
-    const uint64_t round_ms = n->config.heartbeat_ms > STABLE_MARK_MS ? n->config.heartbeat_ms : STABLE_MARK_MS;
+    const uint64_t round_ms = greater(n->config.heartbeat_ms, STABLE_MARK_MS);
     if (link->caught_up_ms > 0 && l->heard_ms >= link->caught_up_ms + PROGRESS_ROUNDS * round_ms)
         m->absence.overdue_at_ms = 0;
 }

@@ -8,7 +8,7 @@
 /* Limits a vote to the incarnations up to the block's end, since the local history may already have a later one. */
 static uint64_t capped_vote(const struct block_header *header, uint64_t below)
 {
-    return below < header->to ? below : header->to;
+    return lesser(below, header->to);
 }
 
 /* Adopts the header's votes with the entries, since those of a finalized incarnation come without before-images. */

@@ -118,7 +118,7 @@ static void report_mismatch(struct node *n, struct peer_link *l, uint32_t replic
  * (baseline_list_ignore_divergent). A clone may have obtained one, and so may peers that had removed this node. */
 static void adopt_finalization(struct node *n, const struct digest_item *item)
 {
-    uint64_t finalized = item->finalized < item->known ? item->finalized : item->known;
+    uint64_t finalized = lesser(item->finalized, item->known);
     if (finalized > n->incarnation_start) finalized = n->incarnation_start + 1;
     history_vote(n, n->own, 0, finalized);
 }
@@ -180,7 +180,7 @@ static bool is_reassigned_elsewhere(struct node *n, struct peer_link *l, uint32_
 bool divergence_block_matches(struct node *n, struct peer_link *l, const struct incoming *item)
 {
     const struct block_header *header = &item->header;
-    const uint64_t here = highest_seq(n, item->replica), common = header->to < here ? header->to : here;
+    const uint64_t here = highest_seq(n, item->replica), common = lesser(header->to, here);
     bool reassigned = is_reassigned(n, item->replica, header->incarnation_id);
     bool matches = !reassigned && block_matches_history(header, replicas_history(n->replicas, item->replica), common);
     if (!matches) report_mismatch(n, l, item->replica, reassigned ? header->incarnation_id : 0);

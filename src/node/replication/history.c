@@ -29,7 +29,7 @@ enum err history_note_block(struct node *n, const struct incoming *item, uint64_
     const uint64_t reach = version_highest_seq(replicas_version(n->replicas, item->replica));
     if (noted < reach) noted = reach;
     if (header->to <= noted) return ERR_OK;
-    const uint64_t from = header->from > noted ? header->from : noted;
+    const uint64_t from = greater(header->from, noted);
     if (incarnations_conflict(history, from, header->to, header->incarnation_id)) {
         incarnations_truncate(history, from);
         n->history->has_changed = true;

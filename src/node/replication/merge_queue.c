@@ -127,7 +127,7 @@ static void mark_durable(struct node *n, const struct queued_blocks *queued)
     for (uint32_t i = 0; i < queued->blocks.count; i++) {
         const struct incoming *item = &queued->blocks.items[i];
         const uint64_t known = replicas_version(n->replicas, item->replica)->known;
-        replicas_raise_durable(n->replicas, item->replica, item->header.to < known ? item->header.to : known);
+        replicas_raise_durable(n->replicas, item->replica, lesser(item->header.to, known));
         if (!item->raised_known) replicas_note_filling(n->replicas, item->replica, true);
     }
     for (uint32_t i = 0; i < queued->blocks.count; i++) apply_synced(n, &queued->blocks.items[i]);

@@ -88,7 +88,7 @@ enum err salvage_prepare_replica(struct node *n, uint32_t replica)
 /* Whether the history covers everything up to the block's start, and matches the block. */
 static bool is_traced(const struct incarnation_history *history, uint64_t reach, const struct block_header *header)
 {
-    if (header->from <= reach) return block_matches_history(header, history, header->to < reach ? header->to : reach);
+    if (header->from <= reach) return block_matches_history(header, history, lesser(header->to, reach));
     const struct incarnation *last = history->count > 0 ? &history->incarnations[history->count - 1] : NULL;
     return last && last->start < header->from && last->id == header->prev_incarnation_id;
 }
@@ -211,7 +211,7 @@ void salvage_claim(struct node *n, uint32_t replica)
     while (sync->accepted < unclaimed && !n->failed) {
         const uint64_t end = incarnations_end_after(history, sync->accepted);
         struct incoming item = { .replica = replica, .header = delta_header(n->replicas, replica, sync->accepted) };
-        item.header.to = end < unclaimed ? end : unclaimed;
+        item.header.to = lesser(end, unclaimed);
         item.header.finalized = item.header.voted = 0;
         struct buffer out = { 0 };
         struct block_writer block;
