@@ -56,9 +56,10 @@ def test_package_and_image_bring_a_trust_store_and_every_time_zone(package):
     assert re.search(rf"apt-get install [^&]* {package} ", final_stage)
 
 
-def test_user_of_the_image_can_write_to_its_working_directory():
+def test_image_keeps_its_working_directory():
+    """Relative paths in the settings start there."""
     final_stage = (PACKAGING / "containers" / "Containerfile").read_text().rsplit("FROM ", 1)[1]
-    assert "\nWORKDIR /tmp\n" in final_stage
+    assert "WORKDIR" not in final_stage
 
 
 def test_deployment_restarts_a_node_that_already_runs():
