@@ -36,13 +36,15 @@ MUTANTS = (
         "an answer belongs to the query that it names",
         "src/node/peers/query.c",
         "while (q && q->id != id) q = q->next;",
-        "while (q && q->id < id) q = q->next;"),
+        "while (q && q->id < id) q = q->next;",
+        scenario="SIM-83"),
     Mutant(
         "query_waits_for_silent_peer",
         "a query ends at its timeout",
         "src/node/peers/query.c",
         "if (n->stopping || n->now_ms >= q->deadline_ms) return true;",
-        "if (n->stopping) return true;"),
+        "if (n->stopping) return true;",
+        scenario="SIM-83"),
 
     # --- Entries
 
@@ -64,7 +66,8 @@ MUTANTS = (
         "the short way of a plain entry is for newer ones alone",
         "src/keyspace/store/in_place.c",
         "    if (writer->entry.seq <= old.seq || ",
-        "    if (writer->entry.seq == old.seq || "),
+        "    if (writer->entry.seq == old.seq || ",
+        scenario="SIM-7e"),
     Mutant(
         "short_way_forgets_older_versions",
         "the short way of a commit is not for an entry that stood when a loose boot began",
@@ -245,7 +248,7 @@ MUTANTS = (
         "src/node/gc/watermarks.c",
         "    return here == members;\n",
         "    return here <= members;\n",
-        quick=True),
+        quick=True, scenario="SIM-50b"),
     Mutant(
         "none_goes_early",
         "\"none\" stays while somebody may write what it has to beat",
@@ -325,7 +328,7 @@ MUTANTS = (
         "src/cluster/digest.c",
         "        .durable = version->filling > 0 ? 0 : version->durable,\n",
         "        .durable = version->known,\n",
-        quick=True),
+        quick=True, scenario="SIM-18"),
     Mutant(
         "durability_not_told",
         "a peer hears when its entries have become durable here",
@@ -404,7 +407,8 @@ MUTANTS = (
         "src/cluster/full_scan.c",
         "    if (!is_full || g->runs_count == 0 || g->runs[0].next_seq > incarnation_end) to = incarnation_end;\n",
         "    if (!is_full || g->runs_count == 0 || g->runs[0].next_seq > incarnation_end) to = incarnation_end;\n"
-        "    if (g->runs_count == 0) to = g->range.to = replicas_version(s->replicas, g->range.replica)->known;\n"),
+        "    if (g->runs_count == 0) to = g->range.to = replicas_version(s->replicas, g->range.replica)->known;\n",
+        scenario="SIM-3b"),
     Mutant(
         "sweep_in_order_of_the_walk",
         "a sweep sends in order of seq",
@@ -416,7 +420,8 @@ MUTANTS = (
         "a node passes on, and claims, what is known to it, not what waits for its journal",
         "src/node/replication/send_scheduler.c",
         "        range->to = version->known;\n",
-        "        range->to = range->replica == n->own ? version->known : sync_of(n, range->replica)->accepted;\n"),
+        "        range->to = range->replica == n->own ? version->known : sync_of(n, range->replica)->accepted;\n",
+        scenario="SIM-3b"),
     Mutant(
         "cursor_only_rises",
         "a peer that asks again from an earlier seq is served from there",
@@ -429,9 +434,7 @@ MUTANTS = (
         "src/node/replication/pull.c",
         "        if (peer.fingerprint == fingerprint) continue;\n",
         "        if (peer.fingerprint <= fingerprint) continue;\n",
-        always=("REMOVE_IN_DELTA",),
-        nodes=3,
-        large=True),
+        scenario="SIM-7e"),
 
     # --- Journal
 
@@ -441,7 +444,7 @@ MUTANTS = (
         "src/journal/journal.c",
         "active->bytes, j->block_written + 1, j->block_synced);\n",
         "active->bytes, j->block_written + 1, j->block_synced + 1);\n",
-        quick=True),
+        quick=True, often=("POWER_IN_DISK", "POWER"), nodes=2),
     Mutant(
         "rotation_without_sync",
         "a segment is synced before the next one gets its name",
@@ -457,7 +460,7 @@ MUTANTS = (
         "    enum err err = j->storage.ops->sync(j->active);\n"
         "    if (err == ERR_IO) err = j->storage.ops->sync(j->active);\n"
         "    if (err == ERR_OK) j->block_synced",
-        always=("SYNC_FAILS", "POWER")),
+        scenario="SIM-15b"),
     Mutant(
         "recovered_tail_is_not_synced",
         "what recovery read from the cache is on disk before it counts",
@@ -474,7 +477,8 @@ MUTANTS = (
         "    for (uint32_t i = 0; err == ERR_OK && i < j->segments_count && j->segments[i].number < s->file_id.nu"
         "mber; i++)\n"
         "        err = remove_numbered(j, NAME_SEGMENT, j->segments[i].number);\n"
-        "    if (err == ERR_OK) err = set_aside(j, s->file_id.number);\n"),
+        "    if (err == ERR_OK) err = set_aside(j, s->file_id.number);\n",
+        often=("POWER_IN_DISK",), nodes=2),
     Mutant(
         "snapshot_is_not_synced",
         "a snapshot is synced before it gets its name",
@@ -502,7 +506,7 @@ MUTANTS = (
         "src/journal/recovery_segment.c",
         "    return s->last_synced >= r->expected;\n",
         "    return false;\n",
-        always=("BIT_FLIP", "KILL", "START")),
+        scenario="SIM-16d"),
 
     # --- Damage
 
@@ -513,14 +517,14 @@ MUTANTS = (
         "        if (!salvage_is_corrupt(n)) replicas_raise_known(n->replicas, replica, item.known, item.incarnat"
         "ion_id);\n",
         "        replicas_raise_known(n->replicas, replica, item.known, item.incarnation_id);\n",
-        always=DAMAGE),
+        scenario="SIM-16"),
     Mutant(
         "hole_is_claimed_at_once",
         "what stands behind a hole is not claimed before the peers have given what they have of the hole",
         "src/node/replication/apply.c",
         "    if (err == ERR_OK) adopt_votes(n, item);\n",
         "    replicas_raise_known(n->replicas, item->replica, item->header.to, item->header.incarnation_id);\n",
-        always=DAMAGE),
+        scenario="SIM-16b"),
     Mutant(
         "unclaimed_stays_so",
         "what stands behind a hole is claimed in the end, or nobody can ask for it",
@@ -541,14 +545,14 @@ MUTANTS = (
         "src/node/replication/divergence.c",
         "return version_highest_seq(replicas_version(n->replicas, replica));",
         "return replicas_version(n->replicas, replica)->known;",
-        always=DAMAGE + FORKS),
+        scenario="SIM-16b"),
     Mutant(
         "split_leaves_the_unclaimed",
         "what is unclaimed of a boot goes with its part",
         "src/crdt/replicas.c",
         "move_above(start, &from->unclaimed, &rest->unclaimed);",
         "move_above(start, &from->unclaimed, &(uint64_t){ 0 });",
-        always=DAMAGE + FORKS),
+        scenario="SIM-16d"),
     Mutant(
         "lost_split_is_not_seen",
         "a part behind a hole shows that its boot was split off in the hole",
@@ -573,7 +577,7 @@ MUTANTS = (
         "src/crdt/block_read.c",
         "seq == header->from ? header->prev_incarnation_id : header->incarnation_id);\n",
         "seq == header->from ? 0 : header->incarnation_id); \n",
-        always=("FRAME_DROP", *FORKS), often=("START", "FRAME_DROP", *FORKS), nodes=4),
+        scenario="SIM-2i"),
     Mutant(
         "split_without_older_versions",
         "the entries of a loose boot carry the versions that they superseded",
@@ -637,7 +641,8 @@ MUTANTS = (
         "    if (c) c->gone = true;\n"
         "    peer->state = MEMBER_DOWN;\n"
         "    peer->asking = false;\n"
-        "    peer->asked_ms"),
+        "    peer->asked_ms",
+        scenario="SIM-13b"),
     Mutant(
         "replaced_without_witnesses",
         "nodes that join a minority replace nobody",
@@ -691,7 +696,7 @@ MUTANTS = (
         "src/node/replication/acks.c",
         "return m->checked && l->acks.covered >= mark.seq;\n",
         "return m->checked && m->confirmed >= mark.seq;\n",
-        always=("SLOW",), large=True),
+        scenario="SIM-7e"),
     Mutant(
         "leave_before_it_is_safe",
         "a node leaves when peers have its entries on disk, not when they have heard of them",
@@ -705,13 +710,15 @@ MUTANTS = (
         "a node that stood still judges nobody before it has listened for a whole timeout",
         "src/node/stall_detector.c",
         "roster_restart_timeouts(n, n->now_ms);",
-        "FOR_EACH_LINK (n, l) l->heard_ms = n->now_ms;"),
+        "FOR_EACH_LINK (n, l) l->heard_ms = n->now_ms;",
+        scenario="SIM-11b"),
     Mutant(
         "accused_is_asked",
         "before a silent member counts as down, others are asked whether they hear it",
         "src/node/peers/roster.c",
         "        if (l->stage != LINK_ESTABLISHED || l->member == about) continue;\n",
-        "        if (l->stage != LINK_ESTABLISHED || l->member != about) continue;\n"),
+        "        if (l->stage != LINK_ESTABLISHED || l->member != about) continue;\n",
+        scenario="SIM-11b"),
     Mutant(
         "verdict_before_the_answers",
         "who was asked has time to answer before there is a verdict",
@@ -724,7 +731,8 @@ MUTANTS = (
         "src/node/peers/roster.c",
         "        heard = m->link != 0 && n->now_ms - m->heard_ms <= "
         "(n->members.peer_timeout_ms + n->config.heartbeat_ms) / 2;\n",
-        "        heard = m->state == MEMBER_ALIVE || m->state == MEMBER_INDIRECT;\n"),
+        "        heard = m->state == MEMBER_ALIVE || m->state == MEMBER_INDIRECT;\n",
+        scenario="SIM-11b"),
 
     # --- Read barrier
 
@@ -758,7 +766,8 @@ MUTANTS = (
         "a round is complete only if every member has answered",
         "src/node/replication/barrier.c",
         "answers == members :",
-        "2 * answers >= members :"),
+        "2 * answers >= members :",
+        scenario="SIM-40"),
     Mutant(
         "barrier_without_a_timer",
         "a round ends at its timeout, also on an idle node",

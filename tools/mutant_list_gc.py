@@ -444,7 +444,7 @@ GC_MUTANTS = (
         "src/node/replication/catch_up.c",
         "(is_blocking ? resync_is_pending(n) : resync_is_due(n, true))",
         "n->failed",
-        scenario="SIM-51"),
+        scenario="SIM-60i"),
     Mutant(
         "receipts_in_one_append",
         "a backlog of receipts is journaled in slices",

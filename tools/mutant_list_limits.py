@@ -118,8 +118,9 @@ SYNCS = mutants_of(
      ": before, s->overdue);", ": before, 0);"),
     ("limit_skips_without_peer", "replies wait for the disk while the node goes on without a peer",
      "c->waits.fell_back ? c->wait_commit : before", "before"),
-    ("limit_skips_after_pause", "a pause between requests does not extend that second",
-     "period == s->period + 1 ? s->previous : s->latest;", "s->previous;"),
+) + (
+    Mutant("limit_skips_after_pause", "a pause between requests does not extend that second", "src/command/admission.c",
+           "period == s->period + 1 ? s->previous : s->latest;", "s->previous;", scenario="SIM-91b"),
 )
 
 LEVELS = mutants_of(

@@ -47,8 +47,6 @@ METER_MUTANTS = tuple(Mutant(*fields, scenario="SIM-25f") for fields in (
      "src/keyspace/receipts/receipts.c", "if (receipt_chunk_of(r, later)->log) note_suspect(r, later);", ""),
     ("meter_witness_loses_date", "a witness restores an event under its dated id", "src/keyspace/receipts/witnesses.c",
      "witness->is_dated ? DATED_WITNESS_MARK : WITNESS_MARK", "WITNESS_MARK"),
-    ("meter_corrects_resent_event", "a deleted event makes no duplicate", DUPLICATES,
-     "e->has_trailer ? receipt_counts_in_meter(e->key, ref) : is_in_force(e, ref)", "is_in_force(e, ref)"),
     ("meter_stores_deleted_ids", "only the ids of events that count are stored", RECENT_IDS,
      "&& receipt_counts(e->key->k, ref, e->view, &e->lifetime);", ";"),
     ("meter_rename_drops_recent_ids", "RENAME moves the ids that only receipts have", "src/keyspace/meter/copy.c",
@@ -57,6 +55,9 @@ METER_MUTANTS = tuple(Mutant(*fields, scenario="SIM-25f") for fields in (
      "lease->end.clock_ms : 0;", "lease->end.clock_ms : UINT64_MAX;"),
     ("meter_ignores_witnesses", "an event that has yet to be restored makes an answer incomplete", DUPLICATES,
      "return is_waiting(&e) && !e.is_closed;", "return e.excess != 0 && !e.is_closed;"),
+)) + tuple(Mutant(*fields, scenario="SIM-25k") for fields in (
+    ("meter_corrects_resent_event", "a deleted event makes no duplicate", DUPLICATES,
+     "e->has_trailer ? receipt_counts_in_meter(e->key, ref) : is_in_force(e, ref)", "is_in_force(e, ref)"),
 )) + tuple(Mutant(*fields, scenario="SIM-25g") for fields in (
     ("meter_rename_leaves_winner", "an event that RENAME has moved does not count in the old meter", DUPLICATES,
      "is_surplus = is_duplicate || find_taken_copy(e, suspect);",
@@ -70,5 +71,5 @@ METER_MUTANTS = tuple(Mutant(*fields, scenario="SIM-25f") for fields in (
            "src/node/ids/receipt_sync.c", "== needed || send_scheduler_is_serving(l, log->replica);", "== needed;",
            scenario="SIM-25j"),
     Mutant("meter_exists_by_metadata", "only buckets make a meter exist", "src/keyspace/store/collection.c",
-           ".len != BUCKET_NAME_BYTES ? GROUP_METADATA", ".len == 0 ? GROUP_METADATA", scenario="SIM-43c"),
+           ".len != BUCKET_NAME_BYTES ? GROUP_METADATA", ".len == 0 ? GROUP_METADATA", scenario="SIM-25i"),
 )

@@ -28,8 +28,6 @@ SAFETY = tuple(Mutant(*fields, scenario="SIM-43b") for fields in (
      "    acceptor_clear_value(n);\n    if (", "    if ("),
     ("strict_installs_in_turn", "... and so not during the node's own turn", ELECTORATE,
      "if (acceptor_is_reserved(n) || !configuration_merge(", "if (!configuration_merge("),
-    ("strict_any_electorate", "nodes exchange votes only within one electorate", VOTER,
-     "    if (link->request.id.electorate != electorate_id(n)) return true;\n", ""),
     ("strict_stop_replaces_writes", "a stop is proposed only if no writes are open", PROPOSER,
      "if (!is_open && request->next.number == 0) (void)", "if (request->next.number == 0) (void)"),
     ("strict_gate_stays_open", "other levels wait while a turn is undecided", TURNS,
@@ -39,8 +37,6 @@ SAFETY = tuple(Mutant(*fields, scenario="SIM-43b") for fields in (
 ))
 
 PROPOSALS = tuple(Mutant(*fields, scenario="SIM-43m") for fields in (
-    ("strict_votes_before_sync", "a vote counts once it is on disk", VOTER,
-     "link->verdict != VOTE_REFUSE ? acceptor_persist(n) : 0;", "0;"),
     ("strict_writes_not_journaled", "an acceptor journals the writes", ACCEPTOR,
      "writes->bytes || is_later_ballot(", "is_later_ballot("),
     ("strict_ballot_not_journaled", "... and the first value of a ballot, even without writes", ACCEPTOR,
@@ -146,6 +142,8 @@ NEW_VOTERS = tuple(Mutant(*fields, scenario="SIM-43h") for fields in (
 ))
 
 VOTERS = tuple(Mutant(*fields, scenario="SIM-43u") for fields in (
+    ("strict_any_electorate", "nodes exchange votes only within one electorate", VOTER,
+     "    if (link->request.id.electorate != electorate_id(n)) return true;\n", ""),
     ("strict_founds_without_peers", "the first configuration needs all configured peers", FOUNDING,
      "return n->founding->has_reached_peers;", "return !n->failed;"),
     ("strict_founds_on_demand", "... and is chosen without clients", CHANGE,
@@ -216,8 +214,6 @@ IDENTITY = tuple(Mutant(*fields, scenario="SIM-43v") for fields in (
      "if (next->region != region) electorate_learn", "if (n->failed) electorate_learn"),
     ("strict_moved_voter_stays", "a voter that has begun anew in another region is gone", ELECTORATE,
      "!= node.token ? 1u << seat : 0;", "== 0 ? 1u << seat : 0;"),
-    ("strict_copy_drops_value", "a copied directory keeps its accepted value", "src/node/identity.c",
-     "if (salvage_is_corrupt(n)) acceptor_clear_value", "if (may_be_outdated) acceptor_clear_value"),
     ("strict_former_name_stays", "a renamed node forces its former self out", ELECTORATE,
      "    if (was_renamed) electorate_force_out(n, e->recovered_name);\n", ""),
     ("strict_override_ignores_members", "a quorum that is no majority waits for all members", FOUNDING,
@@ -268,6 +264,10 @@ COMPLETE_QUERIES = tuple(Mutant(*fields, scenario="SIM-43w") for fields in (
 ))
 
 DEFERRED_SYNC = tuple(Mutant(*fields, scenario="SIM-43x") for fields in (
+    ("strict_votes_before_sync", "a vote counts once it is on disk", VOTER,
+     "link->verdict != VOTE_REFUSE ? acceptor_persist(n) : 0;", "0;"),
+    ("strict_copy_drops_value", "a copied directory keeps its accepted value", "src/node/identity.c",
+     "if (salvage_is_corrupt(n)) acceptor_clear_value", "if (may_be_outdated) acceptor_clear_value"),
     ("read_precedes_recovery", "after a restart, reads wait for the probe that recovers acknowledged writes",
      "src/node/replication/catch_up.c", " || atomic_load(&c->status.awaits_probe);", ";"),
     ("exact_precedes_recovery", "... also those of the level exact", "src/command/admission.c",

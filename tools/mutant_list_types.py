@@ -68,7 +68,7 @@ TYPE_MUTANTS = (
         "src/keyspace/set/set.c",
         "    if (err == ERR_OK) err = set_add_member(to, &target, commit);\n",
         "    if (err == ERR_OK && !reading.exists) err = set_add_member(to, &target, commit);\n",
-        scenario="SIM-82d"),
+        scenario="SIM-82f"),
     Mutant(
         "readers_pass_a_writing_job",
         "readers wait once a STORE command changes its target",

@@ -88,6 +88,24 @@ static void ask(struct boards_run *r, struct board_command command)
     await_replies(r);
 }
 
+/* A client begins a listing while another computes the key's replacement, and then stalls. */
+static void overtake_listing(struct boards_run *r)
+{
+    struct board_client *reader = &r->clients[0], *writer = &r->clients[1];
+    const struct board_command store = {
+        BOARD_STORE, BOARD_MONDAY, { BOARD_MONDAY, BOARD_TUESDAY }, .kind = COMBINE_DIFFERENCE
+    };
+    board_client_send(writer, store);
+    board_client_step(writer);
+    board_client_send(reader, (struct board_command){ BOARD_LIST, .key = BOARD_MONDAY });
+    board_client_step(reader);
+    for (uint32_t turn = 0; turn < 100; turn++) {
+        board_client_step(writer);
+        sim_run_ms(r->run.sim, TURN_MS);
+    }
+    await_replies(r);
+}
+
 static void connect_clients(struct boards_run *r, uint32_t node)
 {
     r->boards.node = node;
@@ -121,5 +139,6 @@ void scenario_boards(uint64_t seed, struct tally *tally)
             ask(&r, (struct board_command){ BOARD_LIST, .key = key });
         }
     }
+    overtake_listing(&r);
     sim_free(s);
 }

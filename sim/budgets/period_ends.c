@@ -198,20 +198,99 @@ static void play(struct round *r, enum copies copies, enum timing timing)
     check_reads(r);
 }
 
+static struct round *round_new(uint64_t seed, uint64_t round_seed, struct tally *tally)
+{
+    struct round *r = calloc(1, sizeof *r);
+    REQUIRE(r);
+    r->sim = sim_new(&(struct sim_options){
+        .seed = seed, .nodes = NODES, .unchecked = true, .has_gc = true, .seeds = 2, .backoff_ms_max = 1000 });
+    r->sim->tally = r->model.tally = tally;
+    random_init(&r->sim->random, round_seed);
+    sim_start_all(r->sim);
+    sim_run_ms(r->sim, RECONNECT_MS);
+    return r;
+}
+
+static void round_free(struct round *r)
+{
+    budget_model_release(&r->model);
+    sim_free(r->sim);
+    free(r);
+}
+
 void scenario_period_ends(uint64_t seed, struct tally *tally)
 {
     for (uint32_t i = 0; i < COPIES_KINDS * TIMINGS; i++) {
-        struct round *r = calloc(1, sizeof *r);
-        REQUIRE(r);
-        r->sim = sim_new(&(struct sim_options){
-            .seed = seed, .nodes = NODES, .unchecked = true, .has_gc = true, .seeds = 2, .backoff_ms_max = 1000 });
-        r->sim->tally = r->model.tally = tally;
-        random_init(&r->sim->random, seed * COPIES_KINDS * TIMINGS + i);
-        sim_start_all(r->sim);
-        sim_run_ms(r->sim, RECONNECT_MS);
+        struct round *r = round_new(seed, seed * COPIES_KINDS * TIMINGS + i, tally);
         play(r, (enum copies)(i / TIMINGS), (enum timing)(i % TIMINGS));
-        budget_model_release(&r->model);
-        sim_free(r->sim);
-        free(r);
+        round_free(r);
+    }
+}
+
+/* --- Steps that take back earlier ones --- */
+
+/* Returns the number of the new request. */
+static uint32_t check_request(struct round *r, enum budget_action action, uint32_t amount)
+{
+    check(r, step_of(action, ++r->requests, amount));
+    return r->requests;
+}
+
+static void revoke_spent_topup(struct round *r)
+{
+    const uint32_t first = check_request(r, BUDGET_TOPUP, 50);
+    check_request(r, BUDGET_TOPUP, 1 + sim_random(r->sim, 50));
+    check_request(r, BUDGET_CHARGE, 1 + sim_random(r->sim, 70));
+    check(r, step_of(BUDGET_REVOKE, first, 0));
+}
+
+static void refund_more_than_cost(struct round *r)
+{
+    grant(r, sim_random(r->sim, 1) == 0);
+    check_request(r, BUDGET_CHARGE, 50);
+    const uint32_t charge = check_request(r, BUDGET_CHARGE, 1 + sim_random(r->sim, 19));
+    check(r, step_of(BUDGET_REFUND, charge, 30));
+}
+
+static void refund_after_end(struct round *r)
+{
+    grant(r, sim_random(r->sim, 1) == 0);
+    const uint32_t charge = check_request(r, BUDGET_CHARGE, 50);
+    pass_end(r);
+    check(r, step_of(BUDGET_REFUND, charge, 1 + sim_random(r->sim, 49)));
+}
+
+/* The plan was to start within the current period. */
+static void postpone_plan(struct round *r)
+{
+    struct budget_step_sent step = step_of(BUDGET_SET, 0, 10);
+    grant(r, true);
+    step.plan = (struct model_plan){ step.amount, r->end_ms - CREDIT_MS / 2, DAY_MS };
+    check(r, step);
+    step.plan.start_ms += 1 + sim_random(r->sim, CREDIT_MS);
+    check(r, step);
+}
+
+static void reuse_id_after_deletion(struct round *r)
+{
+    struct budget_step_sent hold = step_of(BUDGET_RESERVE, ++r->requests, 10);
+    hold.ttl_ms = HOUR_MS;
+    for (uint32_t i = 0; i < 2; i++) {
+        if (i > 0) check(r, step_of(BUDGET_DELETE, 0, 0));
+        check_request(r, BUDGET_TOPUP, 50);
+        check(r, hold);
+        check(r, step_of(BUDGET_SETTLE, hold.request, 5));
+    }
+}
+
+void scenario_budget_reversals(uint64_t seed, struct tally *tally)
+{
+    static void (*const cases[])(struct round *) = { revoke_spent_topup, refund_more_than_cost, refund_after_end,
+                                                     postpone_plan, reuse_id_after_deletion };
+    for (uint32_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct round *r = round_new(seed, seed, tally);
+        cases[i](r);
+        check_reads(r);
+        round_free(r);
     }
 }

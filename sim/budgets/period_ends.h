@@ -8,5 +8,7 @@
 #include "sim/report.h"
 
 void scenario_period_ends(uint64_t seed, struct tally *tally);
+/* The same client takes back a top-up, a cost, a scheduled plan or the whole budget, without faults. */
+void scenario_budget_reversals(uint64_t seed, struct tally *tally);
 
 #endif

@@ -509,6 +509,59 @@ void scenario_exact_with_stale_withdrawal(uint64_t seed, struct tally *tally)
     sim_free(e.sim);
 }
 
+static void set_node_resting(struct exact *e, uint32_t node, bool is_resting)
+{
+    for (uint32_t k = 0; k < WORKERS_PER_NODE; k++)
+        e->workers[node + k * e->sim->options.nodes].is_resting = is_resting;
+}
+
+/* Node 0 dies when its last writes have reached only node 1, whose clients read them. */
+void scenario_exact_with_relayed_writes(uint64_t seed, struct tally *tally)
+{
+    struct exact e;
+    begin(&e, &(struct sim_options){ .seed = seed, .nodes = 3, .unchecked = true }, tally);
+    for (uint32_t node = 0; node < 3; node++)
+        e.loads[node] = (struct workload){ .think_ms_max = 10, .write_percent = 100, .wait_ms_max = WAIT_MS_MAX };
+    set_node_resting(&e, 2, true);
+    exact_serve(&e, 100 + sim_random(e.sim, 100));
+    linearizability_fault_begins(&e.history, 0);
+    sim_partition_one_way(e.sim, 0, 2);
+    exact_serve(&e, 30);
+    sim_break_links(e.sim, 0, 2);
+    sim_kill(e.sim, 0);
+    sim_heal_all(e.sim);
+    exact_serve(&e, 30);
+    set_node_resting(&e, 2, false);
+    exact_serve(&e, WAIT_MS_MAX);
+    sim_free(e.sim);
+}
+
+/* A `local` script on node 1 holds back its peer's entries. Its clients then ask for the lock while it merges those,
+ * which keeps it from reading its link for several timeouts. */
+void scenario_exact_during_long_merge(uint64_t seed, struct tally *tally)
+{
+    struct exact e;
+    struct sim_session script = { 0 };
+    begin(&e, &(struct sim_options){ .seed = seed, .nodes = 2, .unchecked = true, .has_costs = true }, tally);
+    struct sim *s = e.sim;
+    for (uint32_t node = 0; node < 2; node++)
+        e.loads[node] = (struct workload){ .think_ms_max = 10, .write_percent = 100, .wait_ms_max = BACKLOG_MS_MAX };
+    sim_session_open(&script, s, 1);
+    REQUIRE(sim_session_begin_section(&script, LOCKS_ALL));
+    for (uint32_t i = 0; i < 50; i++) {
+        scenario_add_long_names(s, 0, 100, 40);
+        sim_run_ms(s, 20);
+    }
+    linearizability_fault_begins(&e.history, 1);
+    sim_machine(s, 1)->slowness = 4 + sim_random(s, 4);
+    sim_session_end_section(&script);
+    sim_session_end_feed(&script);
+    sim_session_close(&script);
+    exact_serve(&e, 2000);
+    scenario_expect(s, sim_notices(s, 1, NOTICE_LOCK_SKIPS_PEER) == 0, "no command runs without the healthy peer");
+    sim_free(s);
+}
+
 static bool has_waited_a_timeout(struct node *n)
 {
     FOR_EACH_MEMBER (n, m) {

@@ -14,6 +14,8 @@ void scenario_exact_with_bursts(uint64_t seed, struct tally *tally);
 /* A node restarts with a backlog that takes several timeouts to transfer. */
 void scenario_exact_with_backlog(uint64_t seed, struct tally *tally);
 void scenario_exact_with_stale_withdrawal(uint64_t seed, struct tally *tally);
+void scenario_exact_with_relayed_writes(uint64_t seed, struct tally *tally);
+void scenario_exact_during_long_merge(uint64_t seed, struct tally *tally);
 void scenario_exact_with_bad_link(uint64_t seed, struct tally *tally);
 void scenario_exact_with_busy_slow_link(uint64_t seed, struct tally *tally);
 /* A link is reset once a node has waited a whole timeout for a permission that is queued on it. */

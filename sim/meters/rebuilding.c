@@ -27,13 +27,17 @@ static bool is_running(struct sim *s, uint32_t node)
     return sim_is_up(s, node) && !sim_machine(s, node)->paused;
 }
 
-static void delete_key(struct sim *s, uint32_t node, uint32_t meter)
+static void change_key(struct sim *s, uint32_t node, uint32_t meter, struct change change)
 {
     const char name[] = { (char)billing_key(ids_keyspace(s, node), meter).name.ptr[0], 0 };
     struct changed changed;
-    const enum err err =
-        ids_apply(s, node, name, (struct change){ .kind = CHANGE_DELETE, .any_type = true }, 0, &changed);
-    scenario_expect(s, err == ERR_OK || err == ERR_FENCED, "a meter is deleted");
+    const enum err err = ids_apply(s, node, name, change, 0, &changed);
+    scenario_expect(s, err == ERR_OK || err == ERR_FENCED, "a meter is changed");
+}
+
+static void delete_key(struct sim *s, uint32_t node, uint32_t meter)
+{
+    change_key(s, node, meter, (struct change){ .kind = CHANGE_DELETE, .any_type = true });
 }
 
 static void send_some(struct billing *b, uint32_t node, uint32_t meter)
@@ -237,18 +241,54 @@ static bool delete_before_second_handover(struct billing *b, uint32_t lead_ms)
     return has_begun;
 }
 
+static struct billing begin_pair(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = { .seed = seed, .nodes = 2, .latency_ms_min = 1, .latency_ms_max = 2 };
+    struct billing b = { .sim = ids_begin(options, tally), .remembered = REMEMBERS_ALL };
+    b.from_ms = floor_round_down(RESOLUTION_DAY, sim_wall_ms(b.sim, 0)) - BILLED_DAYS * DAY_MS;
+    for (uint32_t node = 0; node < options.nodes; node++) billing_start(b.sim, node);
+    return b;
+}
+
+static void expect_no_meter(struct sim *s)
+{
+    for (uint32_t i = 0; i < s->options.nodes * METERS; i++) {
+        struct keyspace *k = ids_keyspace(s, i / METERS);
+        const struct key_ref key = billing_key(k, i % METERS);
+        struct read_result meter;
+        keyspace_get(k, key.hash, key.name, &meter);
+        scenario_expect(s, !meter.exists, "a meter without events does not exist");
+    }
+}
+
 /* Another poll of node 0 may come between, and then delays the handover. So the timing varies until none does. */
 void scenario_deletion_in_transit(uint64_t seed, struct tally *tally)
 {
-    const struct sim_options options = { .seed = seed, .nodes = 2, .latency_ms_min = 1, .latency_ms_max = 2 };
     bool has_begun = false;
     for (uint32_t lead_ms = 100; !has_begun; lead_ms += 25) {
-        struct billing b = { .sim = ids_begin(options, tally), .remembered = REMEMBERS_ALL };
+        struct billing b = begin_pair(seed, tally);
         scenario_expect(b.sim, lead_ms < 400, "a handover begins before the deletion is merged");
-        b.from_ms = floor_round_down(RESOLUTION_DAY, sim_wall_ms(b.sim, 0)) - BILLED_DAYS * DAY_MS;
-        for (uint32_t node = 0; node < options.nodes; node++) billing_start(b.sim, node);
         has_begun = delete_before_second_handover(&b, lead_ms);
-        resend_and_check(&b);
+        settle(&b);
+        expect_no_meter(b.sim);
+        recording_replay_all(&b);
+        check_all(&b);
         scenario_end(b.sim);
     }
+}
+
+/* The nodes still have the receipts of the first attempts. */
+void scenario_resend_after_expiry(uint64_t seed, struct tally *tally)
+{
+    struct billing b = begin_pair(seed, tally);
+    struct sim *s = b.sim;
+    const struct change expire = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 1000, .any_type = true };
+    for (uint32_t number = 0; number < EVENTS; number++) recording_attempt(&b, 0, number);
+    for (uint32_t meter = 0; meter < METERS; meter++) change_key(s, 0, meter, expire);
+    ids_commit(s, 0);
+    sim_run_ms(s, expire.at_ms + 10 + draw(s, 500));
+    expect_no_meter(s);
+    recording_replay_all(&b);
+    check_all(&b);
+    scenario_end(s);
 }

@@ -11,6 +11,8 @@
 void scenario_rebuilding(uint64_t seed, struct tally *tally);
 /* A scripted case of the same: a handover begins before its node has merged a deletion that missed the anchor. */
 void scenario_deletion_in_transit(uint64_t seed, struct tally *tally);
+/* Another: the meters expire instead, and the events are sent again at once. */
+void scenario_resend_after_expiry(uint64_t seed, struct tally *tally);
 
 /* Whether scenario_rebuilding precedes the seed's ordinary run. */
 static inline bool rebuilding_has_seed(uint64_t seed)

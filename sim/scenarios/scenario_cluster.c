@@ -476,3 +476,43 @@ void scenario_limits_meet(uint64_t seed, struct tally *tally)
         scenario_expect(s, sim_value(s, i, "k") == INT64_MAX - 6, "nothing was lost beyond the bound");
     scenario_end(s);
 }
+
+/* SIM-11b: a node reports a member that only others reach as alive, and one that none reaches as down. The time in
+ * which it is paused does not count against them. */
+void scenario_unreachable_member(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = scenario_begin(&(struct sim_options){ .nodes = 4, .seed = seed, .latency_ms_max = 20 }, tally);
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 5000), "the nodes connect");
+    sim_partition(s, 0, 3);
+    sim_partition(s, 1, 3);
+    s->is_bridged = true;
+    sim_run_ms(s, 5 * SIM_PEER_TIMEOUT_MS);
+    oracle_check_members(s);
+    sim_power_cut(s, 3);
+    sim_run_ms(s, 5 * SIM_PEER_TIMEOUT_MS);
+    oracle_check_members(s);
+    for (uint32_t i = 1; i < 3; i++) sim_kill(s, i);
+    sim_run_ms(s, 100);
+    sim_pause(s, 0);
+    sim_run_ms(s, 2 * SIM_PEER_TIMEOUT_MS);
+    sim_resume(s, 0);
+    sim_run_ms(s, 5 * SIM_PEER_TIMEOUT_MS);
+    oracle_check_members(s);
+    scenario_end(s);
+}
+
+/* SIM-13b: a node shuts down, and returns with an empty disk and no seeds. Only its peer can connect the two. */
+void scenario_return_without_seeds(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = scenario_begin(&(struct sim_options){ .nodes = 2, .seed = seed }, tally);
+    scenario_add(s, 1, "k", 1);
+    scenario_converge(s, RUN_CONVERGE_MS);
+    sim_stop(s, 1);
+    sim_run_ms(s, 2000 + sim_random(s, 60000));
+    sim_lose_disk(s, 1);
+    s->options.no_seeds = true;
+    sim_start(s, 1);
+    scenario_converge(s, RUN_CONVERGE_MS);
+    scenario_expect(s, sim_value(s, 1, "k") == 1, "the node gets its data back");
+    scenario_end(s);
+}

@@ -29,10 +29,12 @@ void scenario_tiny_frames(uint64_t seed, struct tally *tally);
 void scenario_old_frames(uint64_t seed, struct tally *tally);
 void scenario_everything_twice(uint64_t seed, struct tally *tally);
 void scenario_failed_sync(uint64_t seed, struct tally *tally);
+void scenario_failed_sync_of_full_segment(uint64_t seed, struct tally *tally);
 void scenario_crash_after_ack(uint64_t seed, struct tally *tally);
 void scenario_disk_rollback(uint64_t seed, struct tally *tally);
 void scenario_others_meet_first(uint64_t seed, struct tally *tally);
 void scenario_disk_is_copied(uint64_t seed, struct tally *tally);
+void scenario_rollback_beside_stalled_disk(uint64_t seed, struct tally *tally);
 void scenario_finalized_copies_meet(uint64_t seed, struct tally *tally);
 void scenario_finalized_copies_meet_indirectly(uint64_t seed, struct tally *tally);
 void scenario_own_history_lost(uint64_t seed, struct tally *tally);
@@ -52,6 +54,7 @@ void scenario_types_in_outages(uint64_t seed, struct tally *tally);
 void scenario_types_in_divergence(uint64_t seed, struct tally *tally);
 void scenario_types_with_stores(uint64_t seed, struct tally *tally);
 void scenario_types_in_any_faults(uint64_t seed, struct tally *tally);
+void scenario_move_beats_removal(uint64_t seed, struct tally *tally);
 
 /* scenario_barrier.c */
 void scenario_read_barrier(uint64_t seed, struct tally *tally);
@@ -63,6 +66,7 @@ void scenario_deferred_sync(uint64_t seed, struct tally *tally);
 void scenario_corrupt_journal(uint64_t seed, struct tally *tally);
 void scenario_corrupt_copies(uint64_t seed, struct tally *tally);
 void scenario_lost_reassignment_record(uint64_t seed, struct tally *tally);
+void scenario_corruption_after_rollback(uint64_t seed, struct tally *tally);
 
 /* scenario_reset.c */
 void scenario_resets_in_partitions(uint64_t seed, struct tally *tally);
@@ -100,6 +104,7 @@ void scenario_collected_on_the_other_side(uint64_t seed, struct tally *tally);
 void scenario_expired_before_an_outage(uint64_t seed, struct tally *tally);
 void scenario_overwritten_before_an_outage(uint64_t seed, struct tally *tally);
 void scenario_expired_and_collected_on_the_other_side(uint64_t seed, struct tally *tally);
+void scenario_reads_after_a_collection(uint64_t seed, struct tally *tally);
 void scenario_random_outages(uint64_t seed, struct tally *tally);
 
 /* scenario_stalled_member.c */
@@ -131,6 +136,8 @@ void scenario_leave_with_a_dead_nodes_entries(uint64_t seed, struct tally *tally
 void scenario_leave_with_diskless_peer(uint64_t seed, struct tally *tally);
 void scenario_owner_away(uint64_t seed, struct tally *tally);
 void scenario_two_return(uint64_t seed, struct tally *tally);
+void scenario_relay_by_scan(uint64_t seed, struct tally *tally);
+void scenario_superseded_entry(uint64_t seed, struct tally *tally);
 
 /* scenario_retire.c */
 void scenario_retirement(uint64_t seed, struct tally *tally);
@@ -157,8 +164,10 @@ void scenario_dead_returns(uint64_t seed, struct tally *tally);
 void scenario_bulk_and_heartbeats(uint64_t seed, struct tally *tally);
 void scenario_restarts_on_a_slow_link(uint64_t seed, struct tally *tally);
 void scenario_pause_causes_no_false_failures(uint64_t seed, struct tally *tally);
+void scenario_unreachable_member(uint64_t seed, struct tally *tally);
 void scenario_mass_restart(uint64_t seed, struct tally *tally);
 void scenario_long_partition(uint64_t seed, struct tally *tally);
+void scenario_return_without_seeds(uint64_t seed, struct tally *tally);
 void scenario_wild_clocks(uint64_t seed, struct tally *tally);
 void scenario_true_time(uint64_t seed, struct tally *tally);
 /* Puts the node's time ahead, as release 0.7.0 allows: its current links no longer tell it the peers' clocks. */

@@ -232,3 +232,53 @@ void scenario_lost_reassignment_record(uint64_t seed, struct tally *tally)
     scenario_expect(s, !is_excused(s) && sim_value(s, 1, "k") == 1111, "the total is exact, without an alarm");
     scenario_end(s);
 }
+
+/* Flips a bit in the key's name, where the disk has it. */
+static void corrupt_key(struct sim *s, uint32_t node, const char *key)
+{
+    struct disk *disk = sim_disk(s, node);
+    char name[STORAGE_NAME_MAX];
+    uint64_t bytes;
+    oracle_flipped(s, node);
+    for (uint32_t attempt = 0; attempt < 100 && disk_pick(disk, random_u64(&s->random), name, &bytes); attempt++) {
+        const struct bytes file = disk_content(disk, name);
+        for (size_t at = 0; at < file.len; at++) {
+            if (!bytes_starts_with(bytes_after(file, at), key)) continue;
+            disk_flip_bit(disk, name, at, 0);
+            return;
+        }
+    }
+    scenario_expect(s, false, "the journal has the key");
+}
+
+/* SIM-16d: node 1 is rolled back, and one of its next writes is corrupted before it meets its peer. The writes after
+ * that one move to a new replica ID while no version vector covers them. */
+void scenario_corruption_after_rollback(uint64_t seed, struct tally *tally)
+{
+    static const char *const keys[] = { "before", "corrupted", "after", "last" };
+    const struct sim_options options = { .nodes = 2, .seed = seed, .seeds = 2, .backoff_ms_max = 1000 };
+    struct sim *s = scenario_begin(&options, tally);
+    scenario_add(s, 1, "k", 1);
+    sim_run_ms(s, 60000);
+    sim_keep_image(s, 1);
+    scenario_add_many(s, 1, "k", 1 + sim_random(s, 5));
+    scenario_converge(s, RUN_CONVERGE_MS);
+    sim_kill(s, 1);
+    sim_restore_image(s, 1);
+    sim_isolate(s, 1);
+    sim_start(s, 1);
+    for (uint32_t i = seed % 2; i < 4; i++) {
+        scenario_add(s, 1, keys[i], 1);
+        sim_run_ms(s, 100);
+    }
+    sim_kill(s, 1);
+    corrupt_key(s, 1, "corrupted");
+    sim_heal_all(s);
+    sim_start(s, 1);
+    scenario_converge(s, RUN_CONVERGE_MS);
+    scenario_expect(s, !is_excused(s), "there is no alarm");
+    for (uint32_t i = 0; i < 2; i++)
+        scenario_expect(s, sim_value(s, i, "k0") == 1 && sim_value(s, i, "after") == 1 && sim_value(s, i, "last") == 1,
+                        "the intact writes of both histories count once");
+    scenario_end(s);
+}

@@ -20,6 +20,7 @@ static void expect_bounded(uint32_t up_ms, uint32_t down_ms, uint64_t seed, stru
 
 void scenario_memory_in_a_crash_loop(uint64_t seed, struct tally *tally)
 {
+    expect_bounded(30, 2000, seed, tally); /* too brief for a round of GC, so only the probation helps */
     expect_bounded(500, 5000, seed, tally);
     expect_bounded(300, 100, seed, tally); /* garbage has to be collected while the member is connected */
     expect_bounded(2000, 5000, seed, tally);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Deleted counts stay deleted when an excused member returns (docs/internals/GC.md). */
+#include "node/context.h"
 #include "sim/application/typed.h"
 #include "sim/dump.h"
 #include "sim/scenarios/scenario_outage.h"
@@ -248,5 +249,25 @@ void scenario_leave_after_a_collected_delete(uint64_t seed, struct tally *tally)
         const struct key_name name = key_name(i);
         scenario_expect(s, sim_value(s, 1, name.text) == 0 && sim_value(s, 2, name.text) == 0, "its deletes hold");
     }
+    scenario_end(s);
+}
+
+/* SIM-60i: a member restarts with keys that were deleted and collected without it. */
+void scenario_reads_after_a_collection(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = outage_scenario_begin(2, seed, tally);
+    scenario_add(s, 0, "deleted", 100);
+    scenario_add_many(s, 0, "other", 500);
+    sim_run_ms(s, 1000);
+    sim_kill(s, 1);
+    sim_run_ms(s, PHASE_MS);
+    scenario_delete(s, 0, "deleted");
+    sim_run_ms(s, PHASE_MS);
+    scenario_expect(s, !sim_stores(s, 0, "deleted"), "a deleted counter is freed without the member");
+    s->options.latency_ms_max = 1 + sim_random(s, 30);
+    sim_start(s, 1);
+    for (uint32_t ms = 0; ms < PHASE_MS && catch_up_state(sim_node(s, 1)) != CATCH_UP_DONE; ms++) sim_run_ms(s, 1);
+    scenario_expect(s, sim_value(s, 1, "deleted") == 0, "its clients wait until it has removed what was collected");
+    scenario_converge(s, SETTLE_MS);
     scenario_end(s);
 }

@@ -2,8 +2,11 @@
 /* Scenarios of partial transfers. A delta omits entries that are superseded beyond its end, so a node at some version
  * may lack writes from below that version. */
 #include "sim/scenarios/scenario_common.h"
+#include "sim/world/faults.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
+
+#include <stdio.h>
 
 /* Links are slow, and reads are not checked while a node catches up. */
 static struct sim *begin(uint64_t seed, struct tally *tally)
@@ -214,5 +217,71 @@ void scenario_owner_away(uint64_t seed, struct tally *tally)
     sim_run_ms(s, 60000);
     scenario_expect(s, sim_bytes_sent(s, 0) - before < 100000, "the traffic stops");
     for (uint32_t i = 0; i < 3; i++) scenario_expect(s, sim_value(s, i, "k") == 0, "the deleted counter stays deleted");
+    scenario_end(s);
+}
+
+/* SIM-3b: n2 gets the entries of n0 only from n1, which scans for them while more arrive and wait for its journal. */
+void scenario_relay_by_scan(uint64_t seed, struct tally *tally)
+{
+    const uint32_t keys = 300;
+    struct sim *s = scenario_begin(&(struct sim_options){ .nodes = 3, .seed = seed, .write_ms_max = 20 }, tally);
+    struct run r = { .sim = s, .one_in = { [FORCE_SERVE_BY_SCAN] = 1, [FORCE_SCAN_SLOW] = seed % 2 } };
+    random_init(&r.random, seed);
+    scenario_expect(s, sim_run_until(s, scenario_all_met, 3000), "the nodes connect");
+    sim_partition(s, 0, 2);
+    sim_break_links(s, 0, 2);
+    forces_begin(&r);
+    for (uint32_t i = 0; i < keys; i++) {
+        char name[16];
+        snprintf(name, sizeof name, "k%u", i);
+        scenario_add(s, 0, name, 1);
+        sim_run_ms(s, sim_random(s, 40));
+    }
+    forces_end();
+    scenario_converge(s, RUN_CONVERGE_MS);
+    scenario_expect(s, keyspace_count(node_keyspace(sim_node(s, 2))) == keys, "every key arrives");
+    scenario_end(s);
+}
+
+/* SIM-7e: n2 receives a part of what it has missed, without two increments that n0 has superseded. A WAIT for one of
+ * them must not count n2. Then n0 dies, so n1 and n2 reach the same version with different entries. */
+void scenario_superseded_entry(uint64_t seed, struct tally *tally)
+{
+    const uint32_t keys = 200 + (uint32_t)(seed % 100); /* this decides whose fingerprint is the greater */
+    const struct sim_options options = { .nodes = 3, .seed = seed, .backoff_ms_max = 1000, .held_bytes_max = 1 };
+    struct sim *s = scenario_begin(&options, tally);
+    struct run r = { .sim = s, .one_in[FORCE_FRAME_SMALL] = 1 };
+    random_init(&r.random, seed);
+    for (uint32_t i = 0; i < 3; i++) scenario_add(s, i, "c", 1);
+    scenario_converge(s, RUN_CONVERGE_MS);
+    sim_kill(s, 2);
+    scenario_add(s, 0, "c", 10);
+    sim_run_ms(s, 100);
+    sim_isolate(s, 1);
+    scenario_add(s, 0, "awaited", 1);
+    const struct ack_wanted wanted = { .commit = sim_read(s, 0, "awaited").commit, .peers = 1 };
+    sim_event(s, 0, &(struct event){ .kind = EVENT_ACK, .as.ack = { .ticket = wanted.commit, .wanted = wanted } });
+    sim_run_ms(s, 100);
+    scenario_add_long_names(s, 0, keys, 100);
+    sim_run_ms(s, 100);
+    scenario_add(s, 0, "awaited", 1);
+    scenario_add(s, 0, "c", 100);
+    sim_run_ms(s, 100);
+    s->options.link_bytes_per_ms = 6;
+    forces_begin(&r);
+    sim_start(s, 2);
+    for (uint32_t ms = 0; keyspace_count(node_keyspace(sim_node(s, 2))) < keys / 2; ms += 100) {
+        scenario_expect(s, ms < RUN_CONVERGE_MS, "the transfer goes on");
+        sim_run_ms(s, 100);
+    }
+    forces_end();
+    sim_partition(s, 0, 2);
+    REQUIRE(sim_remove(s, 0));
+    s->options.link_bytes_per_ms = 0;
+    scenario_expect(s, sim_value(s, 1, "c") == 13 && sim_value(s, 2, "c") == 3, "only n1 has the increment");
+    sim_heal(s, 1, 2);
+    sim_heal(s, 2, 1);
+    scenario_converge(s, RUN_CONVERGE_MS);
+    scenario_expect(s, sim_value(s, 1, "c") == 13 && sim_value(s, 2, "c") == 13, "both have it in the end");
     scenario_end(s);
 }

@@ -274,6 +274,26 @@ void scenario_failed_sync(uint64_t seed, struct tally *tally)
     scenario_end(s);
 }
 
+/* SIM-15b: the sync that fails is that of a full segment, which takes another path than the sync of a commit. */
+void scenario_failed_sync_of_full_segment(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = { .nodes = 2, .seed = seed, .async = true, .segment_bytes = 4096 };
+    struct sim *s = scenario_begin(&options, tally);
+    scenario_converge(s, RUN_CONVERGE_MS);
+    sim_slow_disk(s, 0, 200);
+    disk_fail_sync(sim_disk(s, 0));
+    for (uint32_t i = 0; i < 100 && sim_is_up(s, 0); i++) {
+        scenario_add_long_names(s, 0, 1 + sim_random(s, 9), 200);
+        sim_run_ms(s, 10);
+    }
+    scenario_expect(s, !sim_is_up(s, 0), "the process ends");
+    sim_power_cut(s, 0);
+    sim_slow_disk(s, 0, 0);
+    sim_start(s, 0);
+    scenario_converge(s, RUN_CONVERGE_MS);
+    scenario_end(s);
+}
+
 /* SIM-18: an owner must be able to rely on a peer's durable confirmation, even if the peer loses power right after
  * sending it. The oracle checks the confirmation; SIM-18b checks the GC that depends on it. */
 void scenario_crash_after_ack(uint64_t seed, struct tally *tally)
@@ -386,6 +406,34 @@ void scenario_disk_is_copied(uint64_t seed, struct tally *tally)
     for (uint32_t i = 0; i < 4; i++)
         scenario_expect(s, sim_value(s, i, "a") + sim_value(s, i, "b") == 140,
                         "every acknowledged increment counts once");
+    scenario_end(s);
+}
+
+/* SIM-2i: n0 is rolled back while its last write waits for the disk of n1, so their digests agree. Its second write
+ * after that has the next seq, and seems to continue what n1 has. */
+void scenario_rollback_beside_stalled_disk(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = scenario_begin(&(struct sim_options){ .nodes = 2, .seed = seed, .seeds = 2 }, tally);
+    scenario_add(s, 0, "k", 1);
+    scenario_converge(s, RUN_CONVERGE_MS);
+    sim_keep_image(s, 0);
+    sim_hold_disk(s, 1, true);
+    scenario_add(s, 0, "k", 1000);
+    sim_run_ms(s, 50);
+    sim_kill(s, 0);
+    sim_restore_image(s, 0);
+    sim_start(s, 0);
+    int64_t total = 1001;
+    for (uint32_t i = 0; i < 2; i++) {
+        sim_run_ms(s, 30 + sim_random(s, 30));
+        if (sim_add(s, 0, "k", 10) == ERR_OK) total += 10; /* it refuses writes if it has found out */
+    }
+    sim_run_ms(s, 30);
+    sim_hold_disk(s, 1, false);
+    sim_run_ms(s, 20);
+    scenario_expect(s, sim_value(s, 1, "k") >= 1001, "the new increments do not replace the one that was rolled back");
+    scenario_converge(s, RUN_CONVERGE_MS);
+    scenario_expect(s, sim_value(s, 1, "k") == total, "every acknowledged increment counts once");
     scenario_end(s);
 }
 

@@ -32,6 +32,24 @@ static void run_power_loss(uint64_t seed, struct tally *tally, enum consistency 
     increments_finish(&c);
 }
 
+/* All nodes return on copies of their directories. */
+static void run_copies(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients c;
+    increments_start(&c, (struct sim_options){ .seed = seed, .nodes = NODES, .sync_ms_max = 10 }, tally);
+    struct sim *s = c.sim;
+    increments_add(&c, PROPOSER);
+    for (uint32_t i = 0; i < NODES; i++) {
+        sim_power_cut(s, i);
+        sim_mark_copied(s, i);
+    }
+    sim_start_all(s);
+    sim_run_ms(s, RECOVERY_MS);
+    increments_add(&c, 0);
+    scenario_expect(s, sim_value(s, 0, INCREMENTS_KEY) == 3, "the next command sees the acknowledged write");
+    increments_finish(&c);
+}
+
 static void run_wait(uint64_t seed, struct tally *tally)
 {
     struct strict_clients c;
@@ -49,6 +67,7 @@ static void run_wait(uint64_t seed, struct tally *tally)
 void scenario_strict_deferred_sync(uint64_t seed, struct tally *tally)
 {
     run_wait(seed, tally);
+    run_copies(seed, tally);
     for (enum consistency level = CONSISTENCY_LOCAL; level < CONSISTENCY_STRICT; level++) {
         for (uint32_t absent = 0; absent <= NODES; absent++) run_power_loss(seed, tally, level, absent);
     }
