@@ -25,11 +25,6 @@ struct span_ms {
     int64_t start_ms, end_ms;
 };
 
-static int64_t to_local_ms(const struct time_zone *zone, int64_t ms)
-{
-    return ms + INT64_C(1000) * time_zone_offset_s(zone, ms);
-}
-
 /* The start of the nth period after the one that starts at the anchor. A short month renews on its last day. */
 static int64_t nth_start_ms(enum budget_period period, const struct time_zone *zone, int64_t anchor_ms, int64_t n)
 {
@@ -51,12 +46,12 @@ static struct span_ms period_at(const struct allowance *a, const struct time_zon
     };
     struct parsed_time start = { a->period == PERIOD_WEEK ? FIRST_MONDAY_MS : 0, .is_local = true };
     if (a->start[0]) REQUIRE(calendar_parse(bytes_of_text(a->start), &start));
-    const int64_t anchor_ms = start.is_local ? start.ms : to_local_ms(zone, start.ms);
+    const int64_t anchor_ms = start.is_local ? start.ms : time_zone_to_local_ms(zone, start.ms);
     const int64_t first_ms = start.is_local ? time_zone_to_utc_ms(zone, anchor_ms) : start.ms;
     if (ms < first_ms) return (struct span_ms){ 0, first_ms };
     if (a->period == PERIOD_HOUR) { /* an hour that the clocks repeat counts twice */
         const int64_t hour_ms = (int64_t)HOUR_MS;
-        const int64_t start_ms = ms - ((to_local_ms(zone, ms) - anchor_ms) % hour_ms + hour_ms) % hour_ms;
+        const int64_t start_ms = ms - ((time_zone_to_local_ms(zone, ms) - anchor_ms) % hour_ms + hour_ms) % hour_ms;
         return (struct span_ms){ start_ms, start_ms + hour_ms };
     }
     int64_t n = (ms - first_ms) / (longest_days[a->period] * (int64_t)DAY_MS) - 1;

@@ -30,14 +30,12 @@ bool meter_time_parse(struct bytes text, uint64_t *ret_ms, bool *ret_lacks_offse
 
 struct bytes sum_format(decimal sum, struct sum_text *room)
 {
+    if (sum > DECIMAL_MAX || sum < DECIMAL_MIN)
+        return bytes_of_text(
+            amount_text((struct amount){ sum / DECIMAL_ONE, (int64_t)(sum % DECIMAL_ONE) }, room->text));
     struct decimal_text narrow;
-    const bool is_wide = sum > DECIMAL_MAX || sum < DECIMAL_MIN;
-    const struct bytes text = decimal_format(is_wide ? (sum < 0 ? -sum : sum) % DECIMAL_ONE : sum, &narrow);
-    if (!is_wide) return bytes_of(memcpy(room->text, text.ptr, text.len), text.len);
-    char whole[INT128_TEXT_BYTES];
-    snprintf(room->text, sizeof room->text, "%s%.*s", int128_text(sum / DECIMAL_ONE, whole), (int)text.len - 1,
-             (const char *)text.ptr + 1);
-    return bytes_of_text(room->text);
+    const struct bytes text = decimal_format(sum, &narrow);
+    return bytes_of(memcpy(room->text, text.ptr, text.len), text.len);
 }
 
 /* Writing */
@@ -112,9 +110,7 @@ enum err command_set_bucket(struct command_context *c, struct key key, struct bu
     const struct key_ref ref = command_key_ref(c, key);
     const struct meter_times retention = retention_of(c);
     struct recorded recorded;
-    struct keyspace *k = c->service->keyspace;
-    err = is_dry_run ? keyspace_meter_check_set(k, &ref, &retention, bucket.bucket, &recorded)
-                     : keyspace_meter_set(k, &ref, &retention, bucket.bucket, bucket.amount, &recorded);
+    err = keyspace_meter_set(c->service->keyspace, &ref, &retention, bucket, is_dry_run, &recorded);
     command_depend_on(c, recorded.commit);
     if (err != ERR_OK) command_audit_refusal(c, err);
     *ret_is_set = recorded.outcome == RECORD_APPLIED;
@@ -207,8 +203,8 @@ static bool confirmation_applies(const struct command_context *c, uint64_t end_m
     return c->confirmation != ADMIN_RESULT_NOT_YET || end_ms >= c->confirmed_ms;
 }
 
-enum err command_confirm_range(struct command_context *c, const struct usage_range *range,
-                               enum completeness *ret_completeness)
+static enum err confirm_range(struct command_context *c, const struct usage_range *range,
+                              enum completeness *ret_completeness)
 {
     const struct service *service = c->service;
     const uint64_t end_ms = usage_range_end_ms(range);
@@ -232,11 +228,11 @@ enum err command_confirm_range(struct command_context *c, const struct usage_ran
 
 /* Reading */
 
-enum err command_read_range(const struct command_context *c, const struct range_words *words,
-                            struct usage_range *ret_range, char ret_detail[METER_DETAIL_BYTES])
+enum err command_begin_usage(struct command_context *c, const struct range_words *words, struct meter_query *q)
 {
-    return usage_range_init(ret_range, words, keyspace_clock_ms(c->service->keyspace), c->service->ops->read_zone,
-                            ret_detail);
+    const uint64_t now_ms = keyspace_clock_ms(c->service->keyspace);
+    const enum err err = usage_range_init(&q->range, words, now_ms, c->service->ops->read_zone, q->detail);
+    return err == ERR_OK ? confirm_range(c, &q->range, &q->completeness) : err;
 }
 
 static void describe_refusal(const struct usage *usage, char ret_detail[METER_DETAIL_BYTES])

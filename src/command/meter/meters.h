@@ -57,19 +57,17 @@ const char *incompleteness_reason(enum completeness why);
 void incompleteness_describe(const struct command_context *c, enum completeness why,
                              char ret_detail[METER_DETAIL_BYTES]);
 
-MUST_USE enum err command_read_range(const struct command_context *c, const struct range_words *words,
-                                     struct usage_range *ret_range, char ret_detail[METER_DETAIL_BYTES]);
-/* Call before a query. ERR_PARTIAL: the client is blocked while the members are asked; dispatch the request again when
- * it wakes. One confirmation serves all the requests that had arrived by then. ERR_NOMEM. */
-MUST_USE enum err command_confirm_range(struct command_context *c, const struct usage_range *range,
-                                        enum completeness *ret_completeness);
-
 struct meter_query {
     struct usage_range range;
-    enum completeness completeness; /* from command_confirm_range */
+    enum completeness completeness; /* from command_begin_usage */
     struct usage usage;             /* zero it before each meter */
     char detail[METER_DETAIL_BYTES];
 };
+/* Parses the range, and finds out whether it is complete. ERR_PARTIAL: the client is blocked while the members are
+ * asked; dispatch the request again when it wakes. One confirmation serves all the requests that had arrived by then.
+ * ERR_INVALID with a detail; ERR_NOMEM. */
+MUST_USE enum err command_begin_usage(struct command_context *c, const struct range_words *words,
+                                      struct meter_query *q);
 /* One slice; ERR_PARTIAL if there are more. Sets range.sums and the usage, and the completeness if that is COMPLETE and
  * this meter is not. */
 MUST_USE enum err command_usage(struct command_context *c, struct key key, struct meter_query *q);

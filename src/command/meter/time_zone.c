@@ -151,9 +151,9 @@ int32_t time_zone_offset_s(const struct time_zone *zone, int64_t ms)
     return type_offset_s(zone, passed > 0 ? zone->type_numbers.ptr[passed - 1] : 0);
 }
 
-static bool has_reached(const struct time_zone *zone, int64_t ms, int64_t local_ms)
+int64_t time_zone_to_local_ms(const struct time_zone *zone, int64_t ms)
 {
-    return ms + INT64_C(1000) * time_zone_offset_s(zone, ms) >= local_ms;
+    return ms + INT64_C(1000) * time_zone_offset_s(zone, ms);
 }
 
 int64_t time_zone_to_utc_ms(const struct time_zone *zone, int64_t local_ms)
@@ -161,10 +161,10 @@ int64_t time_zone_to_utc_ms(const struct time_zone *zone, int64_t local_ms)
     const int64_t before = local_ms - INT64_C(1000) * time_zone_offset_s(zone, local_ms - 1000 * SECONDS_PER_DAY);
     const int64_t after = local_ms - INT64_C(1000) * time_zone_offset_s(zone, local_ms + 1000 * SECONDS_PER_DAY);
     int64_t low = before < after ? before : after, high = before < after ? after : before;
-    if (has_reached(zone, low, local_ms)) return low;
+    if (time_zone_to_local_ms(zone, low) >= local_ms) return low;
     while (high - low > 1) { /* the clocks change in between */
         const int64_t middle = low + (high - low) / 2;
-        *(has_reached(zone, middle, local_ms) ? &high : &low) = middle;
+        *(time_zone_to_local_ms(zone, middle) >= local_ms ? &high : &low) = middle;
     }
     return high;
 }

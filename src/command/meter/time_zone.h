@@ -26,6 +26,7 @@ struct time_zone {
 MUST_USE bool time_zone_parse(struct bytes file, struct time_zone *ret_zone);
 /* Seconds ahead of UTC at this time. */
 int32_t time_zone_offset_s(const struct time_zone *zone, int64_t ms);
+int64_t time_zone_to_local_ms(const struct time_zone *zone, int64_t ms);
 /* The first time at which the zone's clocks show this or later. */
 int64_t time_zone_to_utc_ms(const struct time_zone *zone, int64_t local_ms);
 

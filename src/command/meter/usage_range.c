@@ -50,11 +50,6 @@ enum err time_zone_load(struct bytes name, zone_reader *read, struct buffer *fil
 
 /* Periods */
 
-static int64_t to_local_ms(const struct time_zone *zone, int64_t ms)
-{
-    return ms + INT64_C(1000) * time_zone_offset_s(zone, ms);
-}
-
 /* Local times on the first day of 1970 may be negative. */
 static int64_t round_down(int64_t ms, int64_t unit_ms)
 {
@@ -64,7 +59,7 @@ static int64_t round_down(int64_t ms, int64_t unit_ms)
 /* The first start of a period after this time. */
 static int64_t next_start_ms(const struct time_zone *zone, enum usage_step step, int64_t ms)
 {
-    const int64_t local_ms = to_local_ms(zone, ms), day_ms = (int64_t)DAY_MS;
+    const int64_t local_ms = time_zone_to_local_ms(zone, ms), day_ms = (int64_t)DAY_MS;
     if (step == STEP_NONE) return INT64_MAX;
     if (step == STEP_MINUTE) return ms + (int64_t)MINUTE_MS;
     if (step == STEP_HOUR) return ms + round_down(local_ms, (int64_t)HOUR_MS) + (int64_t)HOUR_MS - local_ms;

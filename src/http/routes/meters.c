@@ -77,8 +77,7 @@ static bool query_begin(struct exchange *x, bool is_listing, struct meter_query 
     if (is_listing && !words.from.ptr && !words.to.ptr && !words.step.ptr && !words.zone.ptr && !words.round.ptr)
         return true;
     if (!words.from.ptr) return exchange_fail(x, FAULT_INVALID, "from is missing; allowed: " TIME_ALLOWED);
-    enum err err = command_read_range(x->context, &words, &q->range, q->detail);
-    if (err == ERR_OK) err = command_confirm_range(x->context, &q->range, &q->completeness);
+    const enum err err = command_begin_usage(x->context, &words, q);
     x->is_deferred = err == ERR_PARTIAL;
     return !x->is_deferred && query_succeeded(x, err, q);
 }

@@ -43,17 +43,19 @@ struct recorded {
     uint64_t commit;
 };
 
+struct bucket_amount {
+    decimal amount;
+    struct bucket bucket;
+};
+
 /* Fails like keyspace_add_once; the meter then shows what it did before. */
 MUST_USE enum err keyspace_meter_record(struct keyspace *k, const struct key_ref *key,
                                         const struct meter_times *retention, const struct meter_event *event,
                                         struct recorded *ret_recorded);
-/* Makes the bucket a leaf with this value, by raising the floors of the finer resolutions to its end. */
+/* Makes the bucket a leaf with this value, by raising the floors of the finer resolutions to its end. A dry run
+ * only reports the outcome. */
 MUST_USE enum err keyspace_meter_set(struct keyspace *k, const struct key_ref *key, const struct meter_times *retention,
-                                     struct bucket bucket, decimal amount, struct recorded *ret_recorded);
-/* The outcome that keyspace_meter_set would have. It changes nothing. */
-MUST_USE enum err keyspace_meter_check_set(struct keyspace *k, const struct key_ref *key,
-                                           const struct meter_times *retention, struct bucket bucket,
-                                           struct recorded *ret_recorded);
+                                     struct bucket_amount leaf, bool is_dry_run, struct recorded *ret_recorded);
 
 /* Consecutive periods. Sums may exceed the range of a decimal. */
 struct usage_query {
@@ -99,11 +101,6 @@ MUST_USE enum err keyspace_meter_usage_step(struct keyspace *k, const struct key
 MUST_USE enum err keyspace_meter_usage(struct keyspace *k, const struct key_ref *key,
                                        const struct meter_times *retention, const struct usage_query *query,
                                        struct usage *ret_usage);
-
-struct bucket_amount {
-    decimal amount;
-    struct bucket bucket;
-};
 
 /* The hash of a remembered event's id and time, and a period that contains the time. */
 struct stored_id {

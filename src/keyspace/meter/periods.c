@@ -13,35 +13,11 @@ void period_examine(struct period *p, const struct open_key *o, uint32_t cell, s
 {
     struct counter_room room;
     const struct counter_view view = stripe_view(o->s, cell, &room);
-    p->is_settled = stripe_cell(o->s, cell)->pending == 0;
+    p->is_settled &= stripe_cell(o->s, cell)->pending == 0;
     for (const struct replica_entry *re = view.entries; re < view.entries + view.count; re++) {
         p->is_settled &= re->replica < settled.count && re->entry.seq <= settled.seqs[re->replica];
         p->is_being_filled |= re->entry.extras && is_recent(&re->entry.extras->assigned, view_ms(o->by));
     }
-}
-
-/* The contribution of one bucket to a period. */
-static struct period period_part(const struct open_key *o, struct bucket period, const struct key_member *m,
-                                 bool is_finer, struct settled_seqs settled)
-{
-    struct period p = { .bucket = period };
-    uint64_t commit = 0;
-    bool exists;
-    *(is_finer ? &p.finer : &p.stored) = meter_amount(o, m, &exists, &commit);
-    p.has_finer = is_finer && exists;
-    p.has_deleted_finer = is_finer && !cell_exists(stripe_cell(o->s, m->cell));
-    period_examine(&p, o, m->cell, settled);
-    return p;
-}
-
-static void period_add(struct period *p, const struct period *part)
-{
-    p->stored += part->stored;
-    p->finer += part->finer;
-    p->has_finer |= part->has_finer;
-    p->has_deleted_finer |= part->has_deleted_finer;
-    p->is_settled &= part->is_settled;
-    p->is_being_filled |= part->is_being_filled;
 }
 
 static void add_bucket(struct period *p, const struct open_key *o, struct bucket b, struct settled_seqs settled)
@@ -49,8 +25,13 @@ static void add_bucket(struct period *p, const struct open_key *o, struct bucket
     struct bucket_name room;
     const struct key_member m = meter_find(o, b, &room);
     if (m.cell == 0) return;
-    const struct period part = period_part(o, p->bucket, &m, b.resolution != p->bucket.resolution, settled);
-    period_add(p, &part);
+    period_examine(p, o, m.cell, settled);
+    uint64_t commit = 0;
+    bool exists;
+    const bool is_finer = b.resolution != p->bucket.resolution;
+    *(is_finer ? &p->finer : &p->stored) += meter_amount(o, &m, &exists, &commit);
+    p->has_finer |= is_finer && exists;
+    p->has_deleted_finer |= is_finer && !cell_exists(stripe_cell(o->s, m.cell));
 }
 
 struct period period_read(const struct open_key *o, struct bucket bucket, struct settled_seqs settled)

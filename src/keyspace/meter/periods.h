@@ -22,7 +22,7 @@ struct period {
 
 /* One period, an hour or a day, found by the names of its buckets. */
 struct period period_read(const struct open_key *o, struct bucket bucket, struct settled_seqs settled);
-/* Sets is_settled and is_being_filled from one member's entries. */
+/* Examines one member's entries, which may clear is_settled and set is_being_filled. */
 void period_examine(struct period *p, const struct open_key *o, uint32_t cell, struct settled_seqs settled);
 
 /* Whether its finer buckets have been freed under a floor that this node has not received. */

@@ -236,25 +236,13 @@ static enum err set_leaf(struct open_key *o, struct bucket leaf, decimal amount,
 }
 
 enum err keyspace_meter_set(struct keyspace *k, const struct key_ref *key, const struct meter_times *retention,
-                            struct bucket bucket, decimal amount, struct recorded *ret_recorded)
+                            struct bucket_amount leaf, bool is_dry_run, struct recorded *ret_recorded)
 {
     struct open_key o = key_lock(k, key);
     enum err err = begin_write(&o, ret_recorded);
-    if (err == ERR_OK &&
-        accepts_time(&o, retention, meter_floors(&o).ms[bucket.resolution], bucket_start_ms(bucket), ret_recorded))
-        err = set_leaf(&o, bucket, amount, &ret_recorded->commit);
-    key_unlock(&o);
-    return err;
-}
-
-enum err keyspace_meter_check_set(struct keyspace *k, const struct key_ref *key, const struct meter_times *retention,
-                                  struct bucket bucket, struct recorded *ret_recorded)
-{
-    struct open_key o = key_lock(k, key);
-    const enum err err = begin_write(&o, ret_recorded);
-    if (err == ERR_OK)
-        (void)accepts_time(&o, retention, meter_floors(&o).ms[bucket.resolution], bucket_start_ms(bucket),
-                           ret_recorded);
+    const bool is_accepted = err == ERR_OK && accepts_time(&o, retention, meter_floors(&o).ms[leaf.bucket.resolution],
+                                                           bucket_start_ms(leaf.bucket), ret_recorded);
+    if (is_accepted && !is_dry_run) err = set_leaf(&o, leaf.bucket, leaf.amount, &ret_recorded->commit);
     key_unlock(&o);
     return err;
 }

@@ -189,7 +189,7 @@ static enum err delete_metadata(struct meter_visit *v)
     struct key_member m;
     struct bucket b;
     for (uint32_t cursor = 0; err == ERR_OK && key_member_next(&v->key, &cursor, &m);) {
-        struct period state = { 0 };
+        struct period state = { .is_settled = true };
         if (m.type != KEY_METER || bucket_decode(m.name, &b) || !cell_exists(stripe_cell(v->key.s, m.cell))) continue;
         period_examine(&state, &v->key, m.cell, v->sweep->settled);
         if (state.is_being_filled) continue;

@@ -166,8 +166,7 @@ void quipu_usage(struct resp_session *s, const struct request *q)
         reply_refused(s, ERR_NOMEM);
         return;
     }
-    enum err err = command_read_range(&s->context, &words, &query->range, query->detail);
-    if (err == ERR_OK) err = command_confirm_range(&s->context, &query->range, &query->completeness);
+    const enum err err = command_begin_usage(&s->context, &words, query);
     if (err == ERR_PARTIAL) {
         consistency_repeat_later(s);
     } else if (meter_succeeded(s, err == ERR_INVALID ? ERR_STALE : err, query->detail)) {

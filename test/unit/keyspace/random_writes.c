@@ -181,9 +181,11 @@ static enum err write_meter(struct write *w)
     const uint64_t at_ms = RANDOM_WRITES_FROM_MS - 25 * MINUTE_MS * number;
     const struct meter_event event = { DECIMAL_ONE * 3 / 2, at_ms, kind > 2, kind > 4, .id = { number, kind > 4 } };
     struct recorded recorded = { 0 };
-    const enum err err = kind == 0 ? keyspace_meter_set(w->k, &w->key, &retention, bucket_at(RESOLUTION_HOUR, at_ms),
-                                                        DECIMAL_ONE, &recorded)
-                                   : keyspace_meter_record(w->k, &w->key, &retention, &event, &recorded);
+    const enum err err =
+        kind == 0 ? keyspace_meter_set(w->k, &w->key, &retention,
+                                       (struct bucket_amount){ DECIMAL_ONE, bucket_at(RESOLUTION_HOUR, at_ms) }, false,
+                                       &recorded)
+                  : keyspace_meter_record(w->k, &w->key, &retention, &event, &recorded);
     w->is_skipped = recorded.outcome != RECORD_APPLIED;
     return err;
 }

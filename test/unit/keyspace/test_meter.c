@@ -127,8 +127,9 @@ static void import_is_not_swept_while_it_runs(void **state)
     assert_ok(begin(&f));
     const struct key_ref key = key_of(&f, "m");
     for (uint32_t i = 0; i < 2; i++) {
-        assert_ok(keyspace_meter_set(f.keyspace, &key, &retention,
-                                     bucket_at(RESOLUTION_MINUTE, TODAY_MS + i * MINUTE_MS), 5, &recorded));
+        assert_ok(keyspace_meter_set(
+            f.keyspace, &key, &retention,
+            (struct bucket_amount){ 5, bucket_at(RESOLUTION_MINUTE, TODAY_MS + i * MINUTE_MS) }, false, &recorded));
         sweep(&f, limits, true);
     }
     keyspace_set_clock(f.keyspace, (NOW_MS + HOUR_MS) * 1000);
