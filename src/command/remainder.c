@@ -1,6 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/remainder.h"
 
+const char *explained_part_node(const struct explained_part *part, const struct view *view)
+{
+    for (uint32_t i = 0; i < view->members_count; i++) {
+        const struct view_member *m = &view->members[i];
+        if (id128_equal(m->is_self ? &view->replica : &m->replica, &part->replica)) return m->node;
+    }
+    return NULL;
+}
+
 struct amount explanation_remainder(const struct explanation *e, const struct view *view)
 {
     struct amount remainder = { 0 };

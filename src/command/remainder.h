@@ -6,6 +6,8 @@
 
 #include "command/counter.h"
 
+/* NULL for the replica of a removed member, or a node's former replica from before it lost its disk. */
+const char *explained_part_node(const struct explained_part *part, const struct view *view);
 struct amount explanation_remainder(const struct explanation *e, const struct view *view);
 /* Call before a drain, which does not change the remainder, so that an error here loses no drained amount. Errors are
  * those of command_explain. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/budget/call.h"
 
+#include "base/alloc.h"
 #include "base/random.h"
 #include "command/admission.h"
 #include "command/budget/plan.h"
@@ -245,4 +246,10 @@ void budget_call_release(struct budget_call *call)
     buffer_release(&call->rows);
     buffer_release(&call->cursor);
     call->survey = NULL;
+}
+
+void budget_call_free(void *call)
+{
+    budget_call_release(call);
+    mem_free(call);
 }

@@ -109,6 +109,7 @@ MUST_USE enum err budget_call_check(const struct command_context *c, struct budg
  * ERR_INVALID, and the errors of the keyspace. */
 MUST_USE enum err budget_call_run(struct command_context *c, struct budget_call *call);
 void budget_call_release(struct budget_call *call);
+void budget_call_free(void *call); /* for one that was moved to the heap between slices */
 /* The work of a step_runner (node/forward_gate.h). The service has no wait queue and no key locks. */
 bool budget_transfer_run(const struct service *service, struct bytes step, struct buffer *result);
 

@@ -132,12 +132,6 @@ static void answer_call(struct exchange *x, const struct budget_call *call, enum
 
 /* --- Running --- */
 
-static void call_free(void *call)
-{
-    budget_call_release(call);
-    mem_free(call);
-}
-
 /* If a strict turn has failed, the session answers. */
 static void run_slice(struct exchange *x)
 {
@@ -172,7 +166,7 @@ static void run_call(struct exchange *x, struct budget_call *call)
     struct budget_call *moved = err == ERR_PARTIAL ? mem_alloc(sizeof *moved) : NULL;
     if (moved) {
         *moved = *call;
-        *x->task = (struct task){ moved, call_free, .admits_slices = true, .must_finish = call->step->writes };
+        *x->task = (struct task){ moved, budget_call_free, .admits_slices = true, .must_finish = call->step->writes };
         exchange_yield(x, run_slice);
         return;
     }

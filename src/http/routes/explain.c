@@ -19,24 +19,16 @@ void remainder_write(struct buffer *out, struct amount remainder)
     amount_write(out, remainder);
 }
 
-/* Writes null for the replica of a removed member, or a node's former replica from before it lost its disk. */
-static void write_node(struct buffer *out, const struct view *view, const struct id128 *replica)
-{
-    for (uint32_t i = 0; i < view->members_count; i++) {
-        const struct view_member *m = &view->members[i];
-        if (!id128_equal(m->is_self ? &view->replica : &m->replica, replica)) continue;
-        json_write_text(out, bytes_of_text(m->node));
-        return;
-    }
-    buffer_text(out, "null");
-}
-
 static void write_part(struct buffer *out, const struct view *view, const struct explained_part *part)
 {
     char hex[33];
     id128_hex(&part->replica, hex);
     buffer_printf(out, "{\"replica\":\"%s\",\"node\":", hex);
-    write_node(out, view, &part->replica);
+    const char *node = explained_part_node(part, view);
+    if (node)
+        json_write_text(out, bytes_of_text(node));
+    else
+        buffer_text(out, "null");
     buffer_text(out, ",\"net\":");
     amount_write(out, part->net);
     buffer_text(out, ",\"base\":");

@@ -8,13 +8,15 @@
 
 /* Shown as a decimal fraction with all its digits. */
 struct fraction {
-    uint64_t value, per_one; /* per_one: 1,000 or 1,000,000 */
+    uint64_t value, per_one; /* per_one: 1, 1,000 or 1,000,000 */
 };
 
 static void write_fraction(struct buffer *out, struct fraction f)
 {
     int digits = f.per_one == 1000 ? 3 : 6;
-    buffer_printf(out, " %" PRIu64 ".%0*" PRIu64 "\n", f.value / f.per_one, digits, f.value % f.per_one);
+    buffer_printf(out, " %" PRIu64, f.value / f.per_one);
+    if (f.per_one > 1) buffer_printf(out, ".%0*" PRIu64, digits, f.value % f.per_one);
+    buffer_u8(out, '\n');
 }
 
 static void write_label(struct buffer *out, const char *value)
@@ -160,12 +162,7 @@ static void write_peer_metric(struct buffer *out, const struct view *view, size_
             write_label(out, member->relay);
         }
         buffer_u8(out, '}');
-        struct fraction value = peer_metric_of(member, index).value;
-        if (value.per_one == 1) {
-            buffer_printf(out, " %" PRIu64 "\n", value.value);
-        } else {
-            write_fraction(out, value);
-        }
+        write_fraction(out, peer_metric_of(member, index).value);
     }
     for (uint32_t i = 0; index == PEER_UP && i < view->contacts_count; i++) {
         if (!view->contacts[i].is_unreached) continue;

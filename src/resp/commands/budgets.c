@@ -147,12 +147,6 @@ static void reply_call(struct resp_session *s, const struct budget_call *call, e
 
 /* --- Running --- */
 
-static void call_free(void *call)
-{
-    budget_call_release(call);
-    mem_free(call);
-}
-
 static bool run_slice(struct resp_session *s)
 {
     const enum err err = budget_call_run(&s->context, s->incremental.state);
@@ -167,7 +161,7 @@ static enum err continue_in_slices(struct resp_session *s, const struct budget_c
     if (!moved) return ERR_NOMEM;
     *moved = *call;
     s->incremental.state = moved;
-    s->incremental.free_state = call_free;
+    s->incremental.free_state = budget_call_free;
     s->incremental.must_finish = call->step->writes;
     s->incremental.own_level = &moved->level;
     incremental_begin(s, run_slice);

@@ -36,17 +36,6 @@ void quipu_drain(struct resp_session *s, const struct request *q)
     if (shows_remainder) put_amount(&s->reply, "remainder", remainder);
 }
 
-static void put_node(struct reply *r, const struct view *view, const struct id128 *replica)
-{
-    for (uint32_t i = 0; i < view->members_count; i++) {
-        const struct view_member *m = &view->members[i];
-        if (!id128_equal(m->is_self ? &view->replica : &m->replica, replica)) continue;
-        reply_bulk_text(r, m->node);
-        return;
-    }
-    reply_null(r); /* a removed member, or a node's replica ID from before it lost its disk */
-}
-
 static void put_part(struct reply *r, const struct view *view, const struct explained_part *part)
 {
     char hex[33];
@@ -54,7 +43,11 @@ static void put_part(struct reply *r, const struct view *view, const struct expl
     reply_map(r, 6);
     reply_pair_text(r, "replica", hex);
     reply_bulk_text(r, "node");
-    put_node(r, view, &part->replica);
+    const char *node = explained_part_node(part, view);
+    if (node)
+        reply_bulk_text(r, node);
+    else
+        reply_null(r);
     put_amount(r, "net", part->net);
     put_amount(r, "base", (struct amount){ .whole = part->cleared });
     put_amount(r, "counts", part->counts);
