@@ -2,6 +2,7 @@
 #include "server/node_thread.h"
 
 #include "base/alloc.h"
+#include "config/settings.h"
 #include "net/links.h"
 #include "net/names.h"
 #include "node/admission.h"
@@ -44,7 +45,7 @@ struct inbox {
     uv_mutex_t lock;
     STAILQ_HEAD(, post) posts;
     atomic_uint peers_waiting; /* here, and among node_thread.posts */
-    bool step_down, refuse_writes, stop, quit;
+    uint32_t shutdown;         /* each enum shutdown_step that has been requested */
     atomic_bool dirty, has_progress;
 };
 
@@ -216,7 +217,7 @@ static void publish_view(struct node_thread *nt)
 {
     report_usage(nt);
     const struct view *latest = NULL;
-    uint64_t version = node_view_version(nt->node), ticket = views_last_ticket(&nt->views);
+    uint64_t version = node_view_version(nt->node), ticket = views_pending_ticket(&nt->views);
     if (node_view(nt->node, clock_ms(), &latest) != ERR_OK || report_waits(nt, latest) != ERR_OK) {
         view_drop(latest);
         log_line(LOG_WARN, "cannot update the cluster status: out of memory");
@@ -247,9 +248,7 @@ const struct view *node_thread_view(struct node_thread *nt)
 
 void node_thread_refresh_view(struct node_thread *nt)
 {
-    uint64_t ticket = views_request(&nt->views);
-    loop_wake(&nt->async);
-    views_wait(&nt->views, ticket);
+    views_refresh(&nt->views, &nt->async);
 }
 
 /* Pending work: journal progress and dirty counters */
@@ -385,7 +384,7 @@ static void node_unlock(struct node_thread *nt)
 {
     observe_waits(nt);
     nt->options.changed(nt->options.context);
-    if (node_view_version(nt->node) != nt->view_version || views_has_request(&nt->views)) publish_view(nt);
+    if (node_view_version(nt->node) != nt->view_version || views_pending_ticket(&nt->views) > 0) publish_view(nt);
     arm_wake(nt);
     writer_hurry(nt->writer, node_awaits_snapshot(nt->node));
     if (expedite(nt) || node_journal_is_paused(nt->node)) writer_wake(nt->writer);
@@ -484,15 +483,14 @@ static void on_async(uv_async_t *async)
     struct inbox *in = &nt->inbox;
     uv_mutex_lock(&in->lock);
     STAILQ_CONCAT(&nt->posts, &in->posts);
-    bool refuse_writes = in->refuse_writes, stop = in->stop, asked_to_quit = in->quit;
-    const bool steps_down = in->step_down && !stop;
+    const uint32_t requested = in->shutdown;
     uv_mutex_unlock(&in->lock);
-    if (steps_down) shard_watch_step_down(nt->shard_watch);
+    if (requested & SHUTDOWN_STEP_DOWN && !(requested & SHUTDOWN_STOP)) shard_watch_step_down(nt->shard_watch);
     node_lock(nt);
     step_pending(nt);
-    take_posts(nt, asked_to_quit);
-    handle_shutdown(nt, refuse_writes, stop);
-    if (asked_to_quit) {
+    take_posts(nt, requested & SHUTDOWN_QUIT);
+    handle_shutdown(nt, requested & SHUTDOWN_REFUSE_WRITES, requested & SHUTDOWN_STOP);
+    if (requested & SHUTDOWN_QUIT) {
         handles_close(nt);
         uv_mutex_unlock(&nt->lock);
     } else {
@@ -515,15 +513,15 @@ static enum err loop_init(struct node_thread *nt)
     REQUIRE(uv_timer_init(&nt->loop, &nt->wake) == 0);
     REQUIRE(uv_timer_init(&nt->loop, &nt->view_timer) == 0);
     REQUIRE(uv_timer_start(&nt->view_timer, on_view_timer, VIEW_PERIOD_MS, VIEW_PERIOD_MS) == 0);
-    names_start(&nt->names, &nt->loop, nt->options.peers, nt->options.peers_count, on_resolved, nt);
+    names_start(&nt->names, &nt->loop, nt->options.settings->peers, nt->options.settings->peers_count, on_resolved, nt);
     nt->wake.data = nt;
     nt->view_timer.data = nt;
     return ERR_OK;
 }
 
-static enum err parts_init(struct node_thread *nt)
+static struct links_options links_options_of(struct node_thread *nt)
 {
-    struct links_options links = {
+    return (struct links_options){
         .loop = &nt->loop,
         .greeting = LINK_GREETING,
         .event = on_event,
@@ -532,6 +530,11 @@ static enum err parts_init(struct node_thread *nt)
         .tls = nt->options.tls,
         .secrets = nt->options.secrets,
     };
+}
+
+static enum err parts_init(struct node_thread *nt)
+{
+    const struct links_options links = links_options_of(nt);
     enum err err = links_new(&links, &nt->links);
     if (err != ERR_OK) return err;
     const struct view *first = NULL;
@@ -579,14 +582,11 @@ static void on_force_unready(void *context, bool is_forced)
 
 static enum err watch_shard_table(struct node_thread *nt)
 {
-    if (!nt->options.shard_table) return ERR_OK;
+    if (!nt->options.settings->shard_table) return ERR_OK;
     const struct shard_watch_options options = {
-        .loop = &nt->loop,
-        .table = nt->options.shard_table,
-        .cluster = nt->options.cluster,
-        .tls = nt->options.tls,
-        .secrets = nt->options.secrets,
-        .random_seed = nt->options.random_seed,
+        .links = links_options_of(nt),
+        .table = nt->options.settings->shard_table,
+        .cluster = nt->options.settings->cluster,
         .view = views_hold(&nt->views),
         .force_unready = on_force_unready,
         .context = nt,
@@ -749,33 +749,13 @@ enum err node_thread_ack(struct node_thread *nt, const struct ack_wanted *wanted
     return ERR_OK;
 }
 
-static void set_inbox_flag(struct node_thread *nt, bool *which)
+void node_thread_shut_down(struct node_thread *nt, enum shutdown_step requested)
 {
+    REQUIRE(requested != SHUTDOWN_STEP_DOWN || nt->options.settings->shard_table);
     uv_mutex_lock(&nt->inbox.lock);
-    *which = true;
+    nt->inbox.shutdown |= requested;
     uv_mutex_unlock(&nt->inbox.lock);
     loop_wake(&nt->async);
-}
-
-void node_thread_step_down(struct node_thread *nt)
-{
-    REQUIRE(nt->options.shard_table);
-    set_inbox_flag(nt, &nt->inbox.step_down);
-}
-
-void node_thread_refuse_writes(struct node_thread *nt)
-{
-    set_inbox_flag(nt, &nt->inbox.refuse_writes);
-}
-
-void node_thread_stop(struct node_thread *nt)
-{
-    set_inbox_flag(nt, &nt->inbox.stop);
-}
-
-void node_thread_quit(struct node_thread *nt)
-{
-    set_inbox_flag(nt, &nt->inbox.quit);
 }
 
 void node_thread_join(struct node_thread *nt)

@@ -18,17 +18,14 @@
 #include "server/disk/writer.h"
 
 struct node_thread;
-struct shard_table;
+struct settings;
 
 struct node_thread_options {
-    struct node *node; /* recovered, not started; owned by the thread from node_thread_start to node_thread_quit */
+    struct node *node;       /* recovered, not started; owned by the thread from node_thread_start to SHUTDOWN_QUIT */
     struct tls_context *tls; /* both as in struct links_options */
     const struct secrets *secrets;
     uint64_t random_seed;
-    char *const *peers; /* from the settings */
-    uint32_t peers_count;
-    struct shard_table *shard_table; /* NULL: there is none */
-    const char *cluster;             /* the name */
+    const struct settings *settings; /* for the peers, the shard table and the cluster's name */
     /* On the node thread. */
     void (*stopped)(void *context); /* all is durable, peers are notified, links are closed; also after a leave */
     void (*ended)(void *context);   /* the thread is about to end */
@@ -42,7 +39,7 @@ struct node_thread_options {
 MUST_USE enum err node_thread_new(const struct node_thread_options *options, struct node_thread **ret_thread);
 /* Starts the node, then the thread; the writer must be running. Afterwards workers may use the keyspace. */
 MUST_USE enum err node_thread_start(struct node_thread *nt, struct writer *writer);
-/* After node_thread_quit, or when it was never started. NULL is fine. */
+/* After SHUTDOWN_QUIT, or when it was never started. NULL is fine. */
 void node_thread_free(struct node_thread *nt);
 
 /* --- Any thread, from start to quit --- */
@@ -71,14 +68,13 @@ MUST_USE enum err node_thread_ack(struct node_thread *nt, const struct ack_wante
                                   struct node_request *request);
 /* As node_report_pods. */
 void node_thread_report_pods(struct node_thread *nt, uint64_t count);
-/* As shard_watch_step_down; requires a shard table. */
-void node_thread_step_down(struct node_thread *nt);
-/* Refuses writes from now on. */
-void node_thread_refuse_writes(struct node_thread *nt);
-/* Notifies the peers and syncs the journal, then calls `stopped`. */
-void node_thread_stop(struct node_thread *nt);
-/* Ends the thread. node_thread_join waits for it. */
-void node_thread_quit(struct node_thread *nt);
+enum shutdown_step {
+    SHUTDOWN_STEP_DOWN = 1 << 0,     /* as shard_watch_step_down; requires a shard table */
+    SHUTDOWN_REFUSE_WRITES = 1 << 1, /* from now on */
+    SHUTDOWN_STOP = 1 << 2,          /* notifies the peers and syncs the journal, then calls `stopped` */
+    SHUTDOWN_QUIT = 1 << 3,          /* ends the thread; node_thread_join waits for it */
+};
+void node_thread_shut_down(struct node_thread *nt, enum shutdown_step requested);
 void node_thread_join(struct node_thread *nt);
 
 /* Returns a reference to the current view, which the caller drops. */

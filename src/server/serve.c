@@ -204,9 +204,10 @@ static void deadline_set(struct serve *s, uint64_t ms)
     REQUIRE(uv_timer_start(&s->deadline, on_deadline, ms, 0) == 0);
 }
 
-static void finish(struct serve *s)
+static void finish(struct serve *s, const char *cause)
 {
     struct server *server = &s->server;
+    log_event(LOG_INFO, "{detail}: stopping", log_kind("stopping"), log_text("detail", cause));
     s->phase = SERVE_FINISHING;
     notify_service_manager("STOPPING=1");
     scaling_end(&s->scaling);
@@ -214,7 +215,7 @@ static void finish(struct serve *s)
     discovery_stop(s->discovery);
     s->discovery = NULL;
     keyspace_refuse_writes(node_keyspace(s->boot.node), ERR_CLOSED);
-    node_thread_refuse_writes(server->node_thread); /* keeps the refusal in force */
+    node_thread_shut_down(server->node_thread, SHUTDOWN_REFUSE_WRITES); /* keeps the refusal in force */
     for (uint32_t i = 0; i < server->workers_count; i++) worker_finish(server->workers[i], clock_ms() + FINISH_MS);
     deadline_set(s, FINISH_MS + STOP_MS); /* a worker may wait for a disk */
 }
@@ -242,7 +243,7 @@ static void end(struct serve *s)
     }
     for (uint32_t i = 0; i < server->workers_count; i++) worker_quit(server->workers[i]);
     (void)alarm(0);
-    node_thread_quit(server->node_thread);
+    node_thread_shut_down(server->node_thread, SHUTDOWN_QUIT);
     deadline_set(s, END_MS);
 }
 
@@ -274,20 +275,17 @@ static void handles_close(struct serve *s)
 
 static void finish_after_sigterm(void *context)
 {
-    log_event(LOG_INFO, "{detail}: stopping", log_kind("stopping"), log_text("detail", "SIGTERM"));
-    finish(context);
+    finish(context, "SIGTERM");
 }
 
 static void obey_signal(struct serve *s, int number)
 {
     arm_second_signal(s);
     if (s->phase != SERVE_RUNNING) return;
-    if (number == SIGTERM) {
+    if (number == SIGTERM)
         scaling_terminate(&s->scaling);
-        return;
-    }
-    log_event(LOG_INFO, "{detail}: stopping", log_kind("stopping"), log_text("detail", "SIGINT"));
-    finish(s);
+    else
+        finish(s, "SIGINT");
 }
 
 static void obey_postponed_signal(void *context)
@@ -312,15 +310,13 @@ static void on_report(uv_async_t *async)
     struct serve *s = async->data;
     const bool has_left = atomic_load(&s->node_has_stopped);
     if (s->phase == SERVE_RUNNING && (has_left || atomic_load(&s->server.is_stop_asked))) {
-        log_event(LOG_INFO, "{detail}: stopping", log_kind("stopping"),
-                  log_text("detail", has_left ? "this node has left the cluster" : "SHUTDOWN"));
-        finish(s);
+        finish(s, has_left ? "this node has left the cluster" : "SHUTDOWN");
         step_down_end(&s->step_down);
     }
     step_down_review(&s->step_down);
     if (s->phase == SERVE_FINISHING && atomic_load(&s->workers_finished) == s->server.workers_count) {
         s->phase = SERVE_STOPPING;
-        node_thread_stop(s->server.node_thread);
+        node_thread_shut_down(s->server.node_thread, SHUTDOWN_STOP);
         deadline_set(s, STOP_MS);
     }
     if (s->phase == SERVE_STOPPING && atomic_load(&s->node_has_stopped)) end(s);
@@ -458,10 +454,7 @@ static enum err make_node_thread_and_writer(struct serve *s)
         .tls = server->tls,
         .secrets = server->secrets,
         .random_seed = entropy_u64(),
-        .peers = server->settings->peers,
-        .peers_count = server->settings->peers_count,
-        .shard_table = server->settings->shard_table,
-        .cluster = server->settings->cluster,
+        .settings = server->settings,
         .stopped = report_node_stopped,
         .ended = report_node_ended,
         .measure = measure_usage,

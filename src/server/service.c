@@ -158,11 +158,6 @@ static uint64_t service_stat(void *server, enum stats_item stat)
     return sum;
 }
 
-static void *service_verify(void *worker, verify_done *done, void *context)
-{
-    return verifier_request(worker_verifier(worker), done, context);
-}
-
 static uint64_t service_wall_us(void *server)
 {
     return keyspace_time_us(((const struct server *)server)->keyspace, clock_wall_us(), clock_us());
@@ -174,12 +169,6 @@ static void service_tick_clock(void *server)
     struct keyspace *k = ((const struct server *)server)->keyspace;
     const uint64_t wall_us = clock_wall_us();
     if (wall_us / 1000 != keyspace_clock_ms(k)) keyspace_tick_clock(k, wall_us, clock_us());
-}
-
-static void *service_schedule(void *worker, void (*run_slice)(void *context), void *context)
-{
-    struct scheduler_task *task = NULL;
-    return scheduler_add(worker_scheduler(worker), run_slice, context, &task) == ERR_OK ? task : NULL;
 }
 
 static void *service_await_clear(void *worker, const atomic_bool *flag, uint32_t timeout_ms,
@@ -250,7 +239,7 @@ const struct service_ops server_service_ops = {
     .stat = service_stat,
     .is_durable = service_is_durable,
     .metrics = server_write_metrics,
-    .verify = service_verify,
+    .verify = worker_verify,
     .verify_cancel = verifier_cancel,
     .wall_us = service_wall_us,
     .tick_clock = service_tick_clock,
@@ -263,7 +252,7 @@ const struct service_ops server_service_ops = {
     .ack_cancel = node_call_cancel,
     .await_clear = service_await_clear,
     .await_clear_cancel = loading_wait_cancel,
-    .schedule = service_schedule,
+    .schedule = worker_schedule,
     .unschedule = scheduler_remove,
     .backup = backup_begin,
     .backup_next = backup_next,

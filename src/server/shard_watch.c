@@ -55,7 +55,7 @@ struct shard_watch {
 
 static uint64_t now_ms(const struct shard_watch *w)
 {
-    return uv_now(w->options.loop);
+    return uv_now(w->options.links.loop);
 }
 
 /* Links */
@@ -318,13 +318,10 @@ enum err shard_watch_new(const struct shard_watch_options *options, struct shard
 {
     struct shard_watch *w = mem_alloc_zero(1, sizeof *w + options->table->count * sizeof *w->lines);
     if (!w) return ERR_NOMEM;
-    const struct links_options links = { .loop = options->loop,
-                                         .greeting = SHARD_GREETING,
-                                         .event = on_event,
-                                         .context = w,
-                                         .random_seed = options->random_seed,
-                                         .tls = options->tls,
-                                         .secrets = options->secrets };
+    struct links_options links = options->links;
+    links.greeting = SHARD_GREETING;
+    links.event = on_event;
+    links.context = w;
     const enum err err = links_new(&links, &w->links);
     if (err != ERR_OK) {
         mem_free(w);
@@ -332,14 +329,14 @@ enum err shard_watch_new(const struct shard_watch_options *options, struct shard
     }
     w->options = *options;
     w->next_id = 1;
-    uv_update_time(options->loop);
+    uv_update_time(links.loop);
     w->started_ms = now_ms(w);
     for (uint32_t i = 0; i < options->table->count; i++)
         w->lines[i] = (struct watched_line){ .index = i, .reported_ms = now_ms(w), .error = "no answer" };
     w->lines[options->table->own].agreement = LINE_AGREES;
     shard_watch_observe(w, options->view);
     atomic_store(&options->table->unready, why_unready(w));
-    REQUIRE(uv_timer_init(options->loop, &w->timer) == 0);
+    REQUIRE(uv_timer_init(links.loop, &w->timer) == 0);
     REQUIRE(uv_timer_start(&w->timer, on_timer, 0, POLL_MS) == 0);
     w->timer.data = w;
     *ret_watch = w;

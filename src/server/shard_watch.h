@@ -22,12 +22,9 @@
 struct shard_watch;
 
 struct shard_watch_options {
-    uv_loop_t *loop;
+    struct links_options links; /* those of the peer links; the watch sets its own greeting and callback */
     struct shard_table *table;
-    const char *cluster;     /* the name, without the slots */
-    struct tls_context *tls; /* these three as in struct links_options */
-    const struct secrets *secrets;
-    uint64_t random_seed;
+    const char *cluster;                           /* the name, without the slots */
     const struct view *view;                       /* the first one; only used by shard_watch_new */
     void (*force_unready)(void *context, bool is); /* table->unready was set or cleared; not from shard_watch_new */
     void *context;

@@ -3,12 +3,17 @@
 
 #include "os/log.h"
 
-#define WAIT_MS 4000 /* covers the default peer timeout */
 /* With the limits in serve.c, these fit into a grace period of 30 s. */
-#define DRAIN_MS 1000
-#define ANNOUNCE_MS 1000 /* only a stuck node thread takes that long */
-#define SPREAD_MS 100    /* well below 250 ms, the default timeout of valkey-glide */
-#define REDIRECT_MS 5000
+static const struct {
+    uint32_t ms;
+    enum step_down_state next;
+} timeouts[] = {
+    [STEP_DOWN_WAITING] = { 4000, STEP_DOWN_DRAINING }, /* covers the default peer timeout */
+    [STEP_DOWN_DRAINING] = { 1000, STEP_DOWN_ANNOUNCING },
+    [STEP_DOWN_ANNOUNCING] = { 1000, STEP_DOWN_REDIRECTING }, /* only a stuck node thread takes that long */
+    [STEP_DOWN_SPREADING] = { 100, STEP_DOWN_REDIRECTING },   /* well below valkey-glide's default timeout, 250 ms */
+    [STEP_DOWN_REDIRECTING] = { 5000, STEP_DOWN_NONE },
+};
 
 /* Whether another member can take this node's clients. */
 static bool has_ready_peer(const struct view *view)
@@ -32,54 +37,27 @@ static bool has_suspect_peer(const struct view *view, const struct settings *set
     return false;
 }
 
+static void on_timeout(uv_timer_t *timer);
+
 static void enter(struct step_down *d, enum step_down_state state)
 {
     atomic_store(&d->state, state);
     const bool drains = state >= STEP_DOWN_DRAINING && state <= STEP_DOWN_SPREADING;
     for (uint32_t i = 0; i < d->server->workers_count; i++) worker_drain(d->server->workers[i], drains);
+    if (state == STEP_DOWN_ANNOUNCING) node_thread_shut_down(d->server->node_thread, SHUTDOWN_STEP_DOWN);
+    if (state != STEP_DOWN_NONE) REQUIRE(uv_timer_start(&d->timer, on_timeout, timeouts[state].ms, 0) == 0);
 }
 
-static void on_redirect_timeout(uv_timer_t *timer)
+static void on_timeout(uv_timer_t *timer)
 {
-    step_down_end(timer->data);
-}
-
-static void on_spread_timeout(uv_timer_t *timer)
-{
-    enter(timer->data, STEP_DOWN_REDIRECTING);
-    REQUIRE(uv_timer_start(timer, on_redirect_timeout, REDIRECT_MS, 0) == 0);
-}
-
-/* Requires a view in which this node is not ready. The shard table follows a view before that is published. */
-static void spread(struct step_down *d)
-{
-    enter(d, STEP_DOWN_SPREADING);
-    REQUIRE(uv_timer_start(&d->timer, on_spread_timeout, SPREAD_MS, 0) == 0);
-}
-
-static void announce(struct step_down *d)
-{
-    REQUIRE(atomic_load(&d->state) == STEP_DOWN_WAITING || atomic_load(&d->state) == STEP_DOWN_DRAINING);
-    enter(d, STEP_DOWN_ANNOUNCING);
-    node_thread_step_down(d->server->node_thread);
-    REQUIRE(uv_timer_start(&d->timer, on_spread_timeout, ANNOUNCE_MS, 0) == 0);
-}
-
-static void on_drain_timeout(uv_timer_t *timer)
-{
-    log_line(LOG_WARN, "stepping down although some commands are still unanswered after %u ms", DRAIN_MS);
-    announce(timer->data);
-}
-
-static void drain(struct step_down *d)
-{
-    enter(d, STEP_DOWN_DRAINING);
-    REQUIRE(uv_timer_start(&d->timer, on_drain_timeout, DRAIN_MS, 0) == 0);
-}
-
-static void on_wait_timeout(uv_timer_t *timer)
-{
-    drain(timer->data);
+    struct step_down *d = timer->data;
+    const enum step_down_state state = atomic_load(&d->state);
+    if (state == STEP_DOWN_DRAINING)
+        log_line(LOG_WARN, "stepping down although some commands are still unanswered after %u ms", timeouts[state].ms);
+    if (timeouts[state].next == STEP_DOWN_NONE)
+        step_down_end(d);
+    else
+        enter(d, timeouts[state].next);
 }
 
 void step_down_init(struct step_down *d, uv_loop_t *loop, struct server *server, void (*ended)(void *context),
@@ -105,14 +83,11 @@ bool step_down_begin(struct step_down *d)
     view_drop(view);
     if (!has_successor) return false;
     log_line(LOG_INFO, "stepping down: redirecting cluster clients for %u s; send another signal to stop now",
-             REDIRECT_MS / 1000u);
-    if (!must_wait) {
-        drain(d);
-        return true;
-    }
-    log_line(LOG_INFO, "a member is silent: waiting up to %u s before choosing a successor", WAIT_MS / 1000u);
-    enter(d, STEP_DOWN_WAITING);
-    REQUIRE(uv_timer_start(&d->timer, on_wait_timeout, WAIT_MS, 0) == 0);
+             timeouts[STEP_DOWN_REDIRECTING].ms / 1000u);
+    if (must_wait)
+        log_line(LOG_INFO, "a member is silent: waiting up to %u s before choosing a successor",
+                 timeouts[STEP_DOWN_WAITING].ms / 1000u);
+    enter(d, must_wait ? STEP_DOWN_WAITING : STEP_DOWN_DRAINING);
     return true;
 }
 
@@ -124,19 +99,20 @@ void step_down_review(struct step_down *d)
     if (!has_ready_peer(view))
         step_down_end(d);
     else if (state == STEP_DOWN_WAITING && !has_suspect_peer(view, d->server->settings))
-        drain(d);
+        enter(d, STEP_DOWN_DRAINING);
     else if (state == STEP_DOWN_DRAINING && atomic_load(&d->workers_drained) == d->server->workers_count)
-        announce(d);
+        enter(d, STEP_DOWN_ANNOUNCING);
     else if (state == STEP_DOWN_ANNOUNCING && !view->self->status.is_ready)
-        spread(d);
+        enter(d, STEP_DOWN_SPREADING); /* the shard table follows a view before that is published */
     view_drop(view);
 }
 
 void step_down_end(struct step_down *d)
 {
     if (!step_down_is_active(d)) return;
-    if (atomic_load(&d->state) < STEP_DOWN_ANNOUNCING) announce(d); /* the node may yet have to leave the cluster */
-    (void)uv_timer_stop(&d->timer);                                 /* always 0 */
+    if (atomic_load(&d->state) < STEP_DOWN_ANNOUNCING)
+        enter(d, STEP_DOWN_ANNOUNCING); /* the node may yet have to leave the cluster */
+    (void)uv_timer_stop(&d->timer);     /* always 0 */
     enter(d, STEP_DOWN_NONE);
     d->ended(d->context);
 }

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "server/views.h"
 
+#include "os/loop.h"
+
 #define WAIT_NS 1000000000u
 
 void views_init(struct views *v, const struct view *first)
@@ -21,7 +23,7 @@ void views_replace(struct views *v, const struct view *latest, uint64_t ticket)
     uv_mutex_lock(&v->lock);
     const struct view *old = v->current;
     v->current = latest;
-    v->served = ticket;
+    if (ticket > 0) v->served = ticket;
     uv_cond_broadcast(&v->is_replaced);
     uv_mutex_unlock(&v->lock);
     view_drop(old);
@@ -35,35 +37,21 @@ const struct view *views_hold(struct views *v)
     return view;
 }
 
-uint64_t views_request(struct views *v)
-{
-    uv_mutex_lock(&v->lock);
-    uint64_t ticket = ++v->requested;
-    uv_mutex_unlock(&v->lock);
-    return ticket;
-}
-
-void views_wait(struct views *v, uint64_t ticket)
+void views_refresh(struct views *v, uv_async_t *node_thread)
 {
     uint64_t end_ns = uv_hrtime() + WAIT_NS;
     uv_mutex_lock(&v->lock);
+    const uint64_t ticket = ++v->requested;
+    loop_wake(node_thread);
     for (uint64_t now_ns = uv_hrtime(); v->served < ticket && now_ns < end_ns; now_ns = uv_hrtime())
         (void)uv_cond_timedwait(&v->is_replaced, &v->lock, end_ns - now_ns);
     uv_mutex_unlock(&v->lock);
 }
 
-uint64_t views_last_ticket(struct views *v)
+uint64_t views_pending_ticket(struct views *v)
 {
     uv_mutex_lock(&v->lock);
-    uint64_t ticket = v->requested;
+    uint64_t ticket = v->served < v->requested ? v->requested : 0;
     uv_mutex_unlock(&v->lock);
     return ticket;
-}
-
-bool views_has_request(struct views *v)
-{
-    uv_mutex_lock(&v->lock);
-    bool is_wanted = v->served < v->requested;
-    uv_mutex_unlock(&v->lock);
-    return is_wanted;
 }

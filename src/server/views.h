@@ -18,15 +18,14 @@ struct views {
 /* Takes over one reference to first. */
 void views_init(struct views *v, const struct view *first);
 void views_release(struct views *v);
-/* Takes over one reference to the view. ticket: views_last_ticket from before that view was built. */
+/* Takes over one reference to the view. ticket: views_pending_ticket from before that view was built. */
 void views_replace(struct views *v, const struct view *latest, uint64_t ticket);
 const struct view *views_hold(struct views *v);
 
 /* A thread that needs an up-to-date view takes a ticket, wakes the node thread, and waits for at most a second. The
  * node thread builds a view and serves the tickets issued before it began. */
-uint64_t views_request(struct views *v);
-void views_wait(struct views *v, uint64_t ticket);
-uint64_t views_last_ticket(struct views *v);
-bool views_has_request(struct views *v);
+void views_refresh(struct views *v, uv_async_t *node_thread);
+/* The last ticket issued, or 0 if it has been served. */
+uint64_t views_pending_ticket(struct views *v);
 
 #endif

@@ -196,20 +196,10 @@ static bool choose_protocol(struct connection *c, struct bytes first)
             connection_close(c);
         return false;
     }
-    switch (kind) {
-    case SNIFF_MORE:
-    case SNIFF_TLS: /* already rejected */
-        return false;
-    case SNIFF_PEER:
-        /* Wait for the first frame, so that a peer that goes silent stays here and times out. */
-        if (first.len > LINK_GREETING_BYTES) hand_over_peer(c, first);
-        return false;
-    case SNIFF_HTTP:
-    case SNIFF_RESP:
-        begin_session(c, kind);
-        return c->protocol != PROTOCOL_UNKNOWN;
-    }
-    return false;
+    /* Wait for the first frame, so that a peer that goes silent stays here and times out. */
+    if (kind == SNIFF_PEER && first.len > LINK_GREETING_BYTES) hand_over_peer(c, first);
+    if (kind == SNIFF_HTTP || kind == SNIFF_RESP) begin_session(c, kind);
+    return c->protocol != PROTOCOL_UNKNOWN;
 }
 
 /* Feeding */

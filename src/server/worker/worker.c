@@ -589,14 +589,17 @@ struct server *worker_server(struct worker *w)
     return w->server;
 }
 
-struct verifier *worker_verifier(struct worker *w)
+void *worker_verify(void *worker, verify_done *done, void *context)
 {
-    return &w->verifier;
+    struct worker *w = worker;
+    return verifier_request(&w->verifier, done, context);
 }
 
-struct scheduler *worker_scheduler(struct worker *w)
+void *worker_schedule(void *worker, void (*run_slice)(void *context), void *context)
 {
-    return &w->scheduler;
+    struct worker *w = worker;
+    struct scheduler_task *task = NULL;
+    return scheduler_add(&w->scheduler, run_slice, context, &task) == ERR_OK ? task : NULL;
 }
 
 void worker_set_exclusive(void *worker, bool is_exclusive)

@@ -13,8 +13,6 @@
 #include "server/worker/connection.h"
 
 struct server;
-struct scheduler;
-struct verifier;
 struct worker;
 
 struct worker_options {
@@ -52,8 +50,8 @@ const struct wait_times *worker_wait_times(const struct worker *w);
 /* For service_ops; call on the worker's thread. */
 uv_loop_t *worker_loop(struct worker *w);
 struct server *worker_server(struct worker *w);
-struct verifier *worker_verifier(struct worker *w);
-struct scheduler *worker_scheduler(struct worker *w);
+void *worker_verify(void *worker, verify_done *done, void *context);
+void *worker_schedule(void *worker, void (*run_slice)(void *context), void *context);
 /* Upgrades the big-reader lock to exclusive mode, or downgrades it. */
 void worker_set_exclusive(void *worker, bool is_exclusive);
 
