@@ -22,9 +22,10 @@ bool exchange_read_body(struct exchange *x, uint32_t allowed, struct request_bod
     return is_valid || exchange_fail(x, FAULT_INVALID, ret_args->error);
 }
 
-static void refuse(struct exchange *x, enum fault fault)
+/* False: the exchange was answered. */
+static bool succeeded(struct exchange *x, enum fault fault)
 {
-    answer_fail(x->answer, fault, fault == FAULT_RANGE ? DETAIL_RANGE : NULL);
+    return fault == FAULT_NONE || exchange_fail(x, fault, fault == FAULT_RANGE ? DETAIL_RANGE : NULL);
 }
 
 void exchange_answer_counter(struct exchange *x, struct bytes name, const struct read_result *reading)
@@ -56,11 +57,8 @@ void route_set(struct exchange *x)
     struct changed changed;
     if (!exchange_read_body(x, MEMBERS_SET, &args)) return;
     const struct change change = request_body_to_change(&args);
-    enum fault fault = precondition_apply(x, x->path_key, &change, &changed);
-    if (fault == FAULT_NONE)
+    if (succeeded(x, precondition_apply(x, x->path_key, &change, &changed)))
         exchange_answer_counter(x, x->path_key, &changed.after);
-    else
-        refuse(x, fault);
 }
 
 void delete_key(struct exchange *x, const struct change *change, const char *detail_missing)
@@ -68,9 +66,8 @@ void delete_key(struct exchange *x, const struct change *change, const char *det
     struct changed changed;
     enum fault fault = precondition_apply(x, x->path_key, change, &changed);
     if (fault == FAULT_PRECONDITION && !changed.before.exists) fault = FAULT_NONE; /* 404 wins: RFC 9110, 13.2.1 */
-    if (fault != FAULT_NONE)
-        refuse(x, fault);
-    else if (changed.done)
+    if (!succeeded(x, fault)) return;
+    if (changed.done)
         x->answer->status = 204;
     else
         answer_fail(x->answer, FAULT_NOT_FOUND, detail_missing);
@@ -91,11 +88,7 @@ void route_drain(struct exchange *x)
     struct amount remainder;
     const struct key key = command_lock_key(x->context, x->path_key);
     if (!exchange_succeeded(x, command_find_remainder(x->context, key, &remainder))) return;
-    enum fault fault = precondition_apply(x, x->path_key, &change, &changed);
-    if (fault != FAULT_NONE) {
-        refuse(x, fault);
-        return;
-    }
+    if (!succeeded(x, precondition_apply(x, x->path_key, &change, &changed))) return;
     exchange_ignore_key(x);
     command_record_remainder(x->context, remainder);
     struct buffer *body = &x->answer->body;
@@ -160,8 +153,7 @@ void route_increment(struct exchange *x)
     if (!exchange_read_body(x, MEMBERS_INCREMENT, &args)) return;
     if (!exchange_admit(x, has_condition(&args))) return;
     if (x->request->key.state != KEY_ABSENT && !exchange_take_header_id(x, &args)) return;
-    enum fault fault = increment(x, &args, x->path_key);
-    if (fault != FAULT_NONE) refuse(x, fault);
+    (void)succeeded(x, increment(x, &args, x->path_key));
 }
 
 /* Batches */
