@@ -346,7 +346,8 @@ static void run_slow_successor(uint64_t seed, struct tally *tally)
         strict_clients_serve(c, 2);
     }
     sim_hold_disk(s, 1, true);
-    const bool has_accepted = acceptor_state(sim_node(s, 1))->next.number > 0;
+    /* The whole change may have fitted into the last 2 ms. */
+    const bool has_accepted = acceptor_state(sim_node(s, 1))->next.number > 0 || scripted_status(s, 1).voters == 2;
     strict_clients_serve(c, 2000);
     scenario_expect(s, has_accepted || scripted_status(s, 0).voters == 1,
                     "the next voters begin once they hold the floor");
