@@ -120,7 +120,8 @@ MUTANTS = (
         "at equal seq a foreign base beats the self base",
         "src/crdt/entry.c",
         "    *ret_is_foreign = foreign.seq > 0 && foreign.seq >= self.seq;\n",
-        "    *ret_is_foreign = foreign.seq > 0 && foreign.seq > self.seq;\n"),
+        "    *ret_is_foreign = foreign.seq > 0 && foreign.seq > self.seq;\n",
+        scenario="SIM-82b"),
 
     # --- Resets, deletion, drains
 
@@ -172,13 +173,15 @@ MUTANTS = (
         "a drain takes this node's own increments and nobody else's",
         "src/crdt/reset.c",
         "if (entry_is_former(replicas, &view.entries[i]) && !has_only",
-        "if (replicas && !has_only"),
+        "if (replicas && !has_only",
+        nodes=2),
     Mutant(
         "drain_skips_former_ids",
         "a drain also takes what the node counted under its former replica ids",
         "src/node/rotation.c",
         "        replicas_set_former_to(n->replicas, i, is_open ? OPEN_END : last_seq(n, i));\n",
-        ""),
+        "",
+        nodes=2),
     Mutant(
         "new_id_at_every_start",
         "a node takes a new replica id only when a limit is reached",
@@ -190,13 +193,15 @@ MUTANTS = (
         "a node takes a new replica id before too many incarnations are provisional",
         "src/node/rotation.c",
         "provisional >= ROTATION_PROVISIONAL_MAX",
-        "provisional > ROTATION_PROVISIONAL_MAX"),
+        "provisional > ROTATION_PROVISIONAL_MAX",
+        scenario="SIM-19b"),
     Mutant(
         "ownerless_finalized_without_votes",
         "a replica without an owner is finalized only after every member has voted",
         "src/node/replication/finalize.c",
         "        have_all_voted &= peer.voted >= vote;\n",
-        ""),
+        "",
+        nodes=3),
     Mutant(
         "flush_passes_over_zero",
         "FLUSHALL deletes each counter that exists, whatever its value",
@@ -217,13 +222,15 @@ MUTANTS = (
         "INCREX stays above its lower bound too",
         "src/keyspace/ops/change.c",
         "    if (result < change->lower) result = change->lower;\n",
-        ""),
+        "",
+        nodes=2),
     Mutant(
         "msetnx_looks_at_one",
         "MSETNX sets all or nothing",
         "src/keyspace/ops/bulk_reset.c",
         "        if (existing > 0 && if_absent) return ERR_OK;\n",
-        "        if (existing > 0 && if_absent && i == 0) return ERR_OK;\n"),
+        "        if (existing > 0 && if_absent && i == 0) return ERR_OK;\n",
+        nodes=2),
 
     # --- Deadlines
 
@@ -490,7 +497,8 @@ MUTANTS = (
         "the walk of a snapshot begins when all that the old segments hold is in the keyspace",
         "src/node/snapshots.c",
         "->after = n->commits.appended;",
-        "->after = n->commits.synced;"),
+        "->after = n->commits.synced;",
+        nodes=2),
     Mutant(
         "snapshot_claims_the_accepted",
         "the vector in a snapshot is what is known, not what waits",
@@ -592,7 +600,8 @@ MUTANTS = (
         "a boot is firm after every member has compared notes and pledged",
         "src/node/replication/finalize.c",
         "    else if (have_all_voted || (is_running && !history_wrote_before_vote(n)))\n",
-        "    else\n"),
+        "    else\n",
+        nodes=2),
     Mutant(
         "verified_by_some",
         "a boot compares notes with every member before it pledges",
@@ -629,7 +638,8 @@ MUTANTS = (
         "ten healthy seconds reset the waits",
         "src/node/peers/peering.c",
         "    uint64_t lived_ms = l->established_ms > 0 ? n->now_ms - l->established_ms : 0;\n",
-        "    uint64_t lived_ms = l->established_ms > 0 ? n->now_ms - l->heard_ms : 0;\n"),
+        "    uint64_t lived_ms = l->established_ms > 0 ? n->now_ms - l->heard_ms : 0;\n",
+        nodes=2),
     Mutant(
         "goodbye_is_for_good",
         "who says goodbye stays a member, and is dialled",
@@ -724,7 +734,8 @@ MUTANTS = (
         "who was asked has time to answer before there is a verdict",
         "src/node/peers/roster.c",
         "    if (verdict == VERDICT_ASK && ask_others(n, index) == 0) {\n",
-        "    if (verdict == VERDICT_ASK && ask_others(n, index) < ASKED_MAX) {\n"),
+        "    if (verdict == VERDICT_ASK && ask_others(n, index) < ASKED_MAX) {\n",
+        scenario="SIM-11b"),
     Mutant(
         "vouched_by_anybody",
         "who is asked says whether it hears the member itself",
