@@ -685,8 +685,8 @@ MUTANTS = (
         "members_are_not_kept",
         "known members are on disk, so that a cluster that starts as a whole finds itself",
         "src/node/commit.c",
-        "    if (has_identity || has_members) members_record(n, has_identity, records, &count);\n",
-        "    if (has_identity || (has_members && c->number == 1)) members_record(n, has_identity, records, &count);\n"),
+        "    if (has_identity || has_members) members_record(n, has_identity, records);\n",
+        "    if (has_identity || (has_members && c->number == 1)) members_record(n, has_identity, records);\n"),
     Mutant(
         "hearsay_brings_back",
         "a member that was forgotten comes back by contact with itself, and by nothing else",

@@ -20,7 +20,6 @@
 #include "keyspace/replica.h"
 #include "keyspace/section.h"
 #include "node/context.h"
-#include "node/records.h"
 #include "node/replication/frame_cache.h"
 
 #define HISTORY_EACH_BYTES (8u << 10) /* over a sector, so losing one cannot erase an incarnation's start */
@@ -35,10 +34,9 @@ enum proposal_stage {
 struct commit_queue {
     struct commit *items; /* the unsynced appends: a ring of cap, oldest first */
     uint32_t first, count, cap;
-    struct record *held; /* records that the next append begins with */
-    uint32_t held_count;
-    uint64_t awaited; /* under `sync`, the latest append without may_defer_sync */
-    bool is_hurried;  /* the next append does not wait for that one's sync */
+    struct record_list held; /* records that the next append begins with */
+    uint64_t awaited;        /* under `sync`, the latest append without may_defer_sync */
+    bool is_hurried;         /* the next append does not wait for that one's sync */
     enum proposal_stage proposal_stage;
     struct commit proposal;        /* while commits.proposed is not 0 */
     uint64_t since_identity_bytes; /* of own blocks and histories since the identity record */
@@ -53,8 +51,7 @@ static void commit_release(struct commit *c)
 {
     batch_release(&c->batch);
     shared_drop(c->frame);
-    for (uint32_t i = 0; i < c->blocks_count; i++) shared_drop(c->blocks[i]);
-    mem_free(c->blocks);
+    records_release(&c->blocks);
     incoming_release(&c->incoming);
     *c = (struct commit){ 0 };
 }
@@ -63,9 +60,8 @@ static void commits_release(struct node *n)
 {
     struct commit_queue *c = n->commit_queue;
     for (uint32_t i = 0; i < c->count; i++) commit_release(commit_at(c, i));
-    for (uint32_t i = 0; i < c->held_count; i++) shared_drop(c->held[i].bytes);
     commit_release(&c->proposal);
-    mem_free(c->held);
+    records_release(&c->held);
     mem_free(c->items);
 }
 
@@ -83,25 +79,22 @@ static enum err commits_grow(struct commit_queue *c)
 }
 
 /* Splits the buffer, which begins with room for a frame header, into its blocks. */
-static enum err split_blocks(struct commit *c, struct bytes written)
+static enum err split_blocks(struct node *n, struct commit *c, struct bytes written)
 {
     uint32_t count = c->batch.blocks_count + 1;
-    c->blocks = mem_alloc_zero(count, sizeof *c->blocks);
-    if (!c->blocks) return ERR_NOMEM;
     for (uint32_t i = 0; i < count; i++) {
         size_t from = i > 0 ? c->batch.blocks[i - 1] : FRAME_HEADER_BYTES;
         size_t to = i + 1 < count ? c->batch.blocks[i] : written.len;
-        c->blocks[i] = shared_copy(bytes_of(written.ptr + from, to - from));
-        if (!c->blocks[i]) return ERR_NOMEM;
-        c->blocks_count++;
+        struct shared *block = shared_copy(bytes_of(written.ptr + from, to - from));
+        records_add(n, &c->blocks, (struct record){ .kind = RECORD_OWN, .bytes = block });
     }
-    return ERR_OK;
+    return n->failed ? ERR_NOMEM : ERR_OK;
 }
 
 /* A single block can be sent to peers unchanged. Several would be too long for that anyway. */
-static enum err commit_keep_blocks(struct commit *c, struct bytes written)
+static enum err commit_keep_blocks(struct node *n, struct commit *c, struct bytes written)
 {
-    if (c->batch.blocks_count > 0) return split_blocks(c, written);
+    if (c->batch.blocks_count > 0) return split_blocks(n, c, written);
     c->frame = shared_copy(written);
     if (!c->frame) return ERR_NOMEM;
     size_t body = c->frame->len - FRAME_HEADER_BYTES;
@@ -129,21 +122,21 @@ static enum err commit_take(struct node *n, struct commit *c)
     if (err == ERR_OK && c->batch.count > 0) {
         block_end(&writer, c->seq_to);
         err = buffer_end(&out);
-        if (err == ERR_OK) err = commit_keep_blocks(c, buffer_view(&out));
+        if (err == ERR_OK) err = commit_keep_blocks(n, c, buffer_view(&out));
     }
     buffer_release(&out);
     if (err == ERR_OK) n->own_seq = c->seq_to;
     return err;
 }
 
-static void members_record(struct node *n, bool has_identity, struct record *records, uint32_t *count)
+static void members_record(struct node *n, bool has_identity, struct record_list *records)
 {
     struct record all[IDENTITY_RECORDS_MAX];
     uint32_t all_count;
     records_identity(n, all, &all_count, false);
     for (uint32_t i = 0; i < all_count; i++) {
         if (has_identity || all[i].kind == RECORD_MEMBERS)
-            records[(*count)++] = all[i];
+            records_add(n, records, all[i]);
         else
             shared_drop(all[i].bytes);
     }
@@ -151,70 +144,53 @@ static void members_record(struct node *n, bool has_identity, struct record *rec
 
 /* The own history is written after the identity, after each of the first own blocks, and then periodically. So the
  * remains of a corrupt journal still show which incarnations wrote them (salvage.h). */
-static void history_record(struct node *n, const struct commit *c, bool is_first, struct record *records,
-                           uint32_t *count)
+static void history_record(struct node *n, const struct commit *c, bool is_first, struct record_list *records)
 {
     uint64_t *bytes = &n->commit_queue->since_identity_bytes;
     if (is_first) *bytes = 0;
     const uint64_t before = *bytes;
-    *bytes += c->blocks_count > 0 ? HISTORY_AGAIN_BYTES : c->frame ? c->frame->len : 0;
+    *bytes += c->blocks.count > 0 ? HISTORY_AGAIN_BYTES : c->frame ? c->frame->len : 0;
     const bool is_due = before < HISTORY_EACH_BYTES || before / HISTORY_AGAIN_BYTES != *bytes / HISTORY_AGAIN_BYTES;
     if (n->own_seq == 0 || !(is_first || (is_due && *bytes > before))) return;
-    struct record *record = &records[(*count)++];
-    *record = records_history(n);
-    if (record->bytes) *bytes += record->bytes->len;
+    const struct record record = records_history(n);
+    if (record.bytes) *bytes += record.bytes->len;
+    records_add(n, records, record);
 }
 
-static void emit_append(struct node *n, struct commit *c, const struct record *receipts, uint32_t receipts_count)
+static void collect_records(struct node *n, const struct commit *c, struct record_list *records)
 {
-    uint32_t held = n->commit_queue->held_count;
-    uint32_t others = held + receipts_count + c->blocks_count + c->incoming.count;
-    struct record *records = mem_alloc((IDENTITY_RECORDS_MAX + 5 + others) * sizeof *records);
-    struct action *a = records ? node_act(n, ACTION_APPEND) : NULL;
-    if (!a) {
-        mem_free(records);
-        n->failed = true;
-        return;
-    }
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < held; i++) records[count++] = n->commit_queue->held[i];
-    n->commit_queue->held_count = 0;
-    if (staging_take_request(n, RECORD_VECTOR)) records[count++] = records_horizons(n);
+    if (staging_take_request(n, RECORD_VECTOR)) records_add(n, records, records_horizons(n));
     const bool has_identity = staging_take_request(n, RECORD_IDENTITY) || c->number == 1;
     const bool has_members = staging_take_request(n, RECORD_MEMBERS);
-    if (has_identity || has_members) members_record(n, has_identity, records, &count);
-    for (uint32_t i = 0; i < receipts_count; i++)
-        records[count++] = (struct record){ .kind = receipts[i].kind, .bytes = shared_hold(receipts[i].bytes) };
-    if (c->frame)
-        records[count++] =
-            (struct record){ .kind = RECORD_OWN, .bytes = shared_hold(c->frame), .skip = FRAME_HEADER_BYTES };
-    for (uint32_t i = 0; i < c->blocks_count; i++)
-        records[count++] = (struct record){ .kind = RECORD_OWN, .bytes = shared_hold(c->blocks[i]) };
-    history_record(n, c, has_identity, records, &count);
+    if (has_identity || has_members) members_record(n, has_identity, records);
+    receipt_sync_journal(n, c->incoming.count > 0 || staging_is_requested(n, RECORD_ACCEPTOR), records);
+    if (c->frame) records_add(n, records, (struct record){ RECORD_OWN, shared_hold(c->frame), FRAME_HEADER_BYTES });
+    for (uint32_t i = 0; i < c->blocks.count; i++)
+        records_add(n, records, (struct record){ RECORD_OWN, shared_hold(c->blocks.items[i].bytes), 0 });
+    history_record(n, c, has_identity, records);
     for (uint32_t i = 0; i < c->incoming.count; i++)
-        records[count++] = (struct record){ .kind = RECORD_PEER, .bytes = shared_hold(c->incoming.items[i].bytes) };
-    if (c->incoming.discards.len > 0) records[count++] = records_discards(n, buffer_view(&c->incoming.discards));
-    if (staging_take_request(n, RECORD_ACCEPTOR)) records[count++] = records_acceptor(n);
+        records_add(n, records, (struct record){ RECORD_PEER, shared_hold(c->incoming.items[i].bytes), 0 });
+    if (c->incoming.discards.len > 0)
+        records_add(n, records, (struct record){ RECORD_DISCARDS, shared_copy(buffer_view(&c->incoming.discards)), 0 });
+    if (staging_take_request(n, RECORD_ACCEPTOR)) records_add(n, records, records_acceptor(n));
     /* Votes follow the entries that they cover, since a new incarnation starts as provisional (incarnations_extend). */
-    if (staging_take_request(n, RECORD_VOTES)) records[count++] = records_votes(n, c->number);
-    a->as.append.number = c->number;
-    a->as.append.records = records;
-    a->as.append.count = count;
-    a->as.append.may_defer_sync = c->may_defer_sync;
-    WORK(COMMIT, c->batch.count);
-    stats_add(n->stats, STAT_commits, 1);
-    stats_add(n->stats, STAT_commit_entries, c->batch.count);
+    if (staging_take_request(n, RECORD_VOTES)) records_add(n, records, records_votes(n, c->number));
 }
 
 void commit_emit(struct node *n, struct commit *c)
 {
-    struct buffer list = { 0 };
-    receipt_sync_journal(n, c->incoming.count > 0 || staging_is_requested(n, RECORD_ACCEPTOR), &list);
-    const struct record *receipts = (void *)list.ptr;
-    const uint32_t count = (uint32_t)(list.len / sizeof *receipts);
-    if (!n->failed) emit_append(n, c, receipts, count);
-    for (uint32_t i = 0; i < count; i++) shared_drop(receipts[i].bytes);
-    buffer_release(&list);
+    struct record_list *records = &n->commit_queue->held;
+    collect_records(n, c, records);
+    struct action *a = n->failed ? NULL : node_act(n, ACTION_APPEND);
+    if (!a) return;
+    a->as.append.number = c->number;
+    a->as.append.records = records->items;
+    a->as.append.count = records->count;
+    a->as.append.may_defer_sync = c->may_defer_sync;
+    *records = (struct record_list){ 0 };
+    WORK(COMMIT, c->batch.count);
+    stats_add(n->stats, STAT_commits, 1);
+    stats_add(n->stats, STAT_commit_entries, c->batch.count);
 }
 
 /* The first append records the new incarnation, which has to be on disk before it is given a sequence number. */
@@ -237,20 +213,14 @@ bool commit_is_hurried(const struct node *n)
 }
 
 /* Puts the record of a reassignment at the start of the next append. */
-enum err commit_hold_reassignment(struct node *n, uint32_t replica, uint64_t divergence, uint64_t incarnation_id)
+void commit_hold_reassignment(struct node *n, uint32_t replica, uint64_t divergence, uint64_t incarnation_id)
 {
-    struct commit_queue *c = n->commit_queue;
-    struct record *grown = mem_resize(c->held, (c->held_count + 1) * sizeof *grown);
-    if (!grown) return ERR_NOMEM;
-    c->held = grown;
-    c->held[c->held_count] = records_reassignment(n, replica, divergence, incarnation_id);
-    if (c->held[c->held_count].bytes) c->held_count++; /* even after an earlier failure */
-    return n->failed ? ERR_NOMEM : ERR_OK;
+    records_add(n, &n->commit_queue->held, records_reassignment(n, replica, divergence, incarnation_id));
 }
 
 bool commit_holds_reassignment(const struct node *n)
 {
-    return n->commit_queue->held_count > 0;
+    return n->commit_queue->held.count > 0;
 }
 
 /* True: no client is halfway through a group of writes, and none begins one until gate_open. A request that is no
@@ -267,14 +237,11 @@ static bool exclude_writers(struct node *n, bool is_due)
 static void swap_proposal(struct node *n, struct commit *c)
 {
     struct commit *proposal = &n->commit_queue->proposal;
-    const struct commit own = {
-        .batch = c->batch, .frame = c->frame, .blocks = c->blocks, .blocks_count = c->blocks_count
-    };
+    const struct commit own = { .batch = c->batch, .frame = c->frame, .blocks = c->blocks };
     REQUIRE(own.batch.count == 0 || proposal->batch.count == 0);
     c->batch = proposal->batch;
     c->frame = proposal->frame;
     c->blocks = proposal->blocks;
-    c->blocks_count = proposal->blocks_count;
     *proposal = own;
     if (own.batch.count == 0) commit_release(proposal);
     n->own_seq = c->seq_to = c->seq_from + c->batch.count;
@@ -286,7 +253,7 @@ struct commit *commit_prepare(struct node *n, enum commit_demand demand)
     struct commit_queue *c = n->commit_queue;
     const bool is_chosen = c->proposal_stage == PROPOSAL_CONFIRMED;
     const bool may_begin = !n->failed && append_may_begin(n) && (demand != COMMIT_PAUSED || is_chosen);
-    const bool is_own = may_begin && (demand == COMMIT_NOW || c->held_count > 0 || staging_has_requests(n) ||
+    const bool is_own = may_begin && (demand == COMMIT_NOW || c->held.count > 0 || staging_has_requests(n) ||
                                       keyspace_is_dirty(n->keyspace));
     const bool is_due =
         is_own || (may_begin && (is_chosen || staging_blocks(n)->bytes > 0 || receipt_sync_needs_append(n)));
@@ -333,7 +300,8 @@ struct commit *commit_prepare_proposal(struct node *n, struct buffer *writes)
     if (!c) queue->proposal_stage = PROPOSAL_OPEN;
     if (!c || c->batch.count == 0 || n->failed) return c;
     if (c->frame) put_block(writes, bytes_after(bytes_of(c->frame->ptr, c->frame->len), FRAME_HEADER_BYTES));
-    for (uint32_t i = 0; i < c->blocks_count; i++) put_block(writes, bytes_of(c->blocks[i]->ptr, c->blocks[i]->len));
+    for (uint32_t i = 0; i < c->blocks.count; i++)
+        put_block(writes, bytes_of(c->blocks.items[i].bytes->ptr, c->blocks.items[i].bytes->len));
     swap_proposal(n, c);
     return c;
 }

@@ -4,7 +4,7 @@
 #define QUIPU_NODE_COMMIT_H
 
 #include "keyspace/replica.h"
-#include "node/part.h"
+#include "node/records.h"
 #include "node/staging.h"
 
 /* A commit starts another block at this size, because journal records have a size limit and commits do not. An append
@@ -15,11 +15,10 @@
 struct commit {
     uint64_t number;
     struct batch batch;
-    uint64_t seq_from, seq_to; /* own entries (from, to] */
-    uint64_t seq_shown;        /* the last own seq that its replies may show: seq_to, or that of a proposal */
-    struct shared *frame;      /* their FRAME_BLOCK; NULL if there are none, or several blocks */
-    struct shared **blocks;    /* if there are several */
-    uint32_t blocks_count;
+    uint64_t seq_from, seq_to;     /* own entries (from, to] */
+    uint64_t seq_shown;            /* the last own seq that its replies may show: seq_to, or that of a proposal */
+    struct shared *frame;          /* their FRAME_BLOCK; NULL if there are none, or several blocks */
+    struct record_list blocks;     /* if there are several */
     struct incoming_list incoming; /* until it is written */
     bool is_chosen;                /* its own entries are a proposal that a majority has on disk */
     bool may_defer_sync;           /* it holds only those and what peers have sent, and nothing waits for it */
@@ -57,8 +56,7 @@ MUST_USE enum err commit_abort_proposal(struct node *n);
 MUST_USE enum err commit_end_proposal(struct node *n);
 
 void commit_update_write_refusal(struct node *n);
-MUST_USE enum err commit_hold_reassignment(struct node *n, uint32_t replica, uint64_t divergence,
-                                           uint64_t incarnation_id);
+void commit_hold_reassignment(struct node *n, uint32_t replica, uint64_t divergence, uint64_t incarnation_id);
 bool commit_holds_reassignment(const struct node *n); /* whose record is not in an append yet */
 void commit_set_journal_full(struct node *n, bool full);
 /* The size of the peer blocks that are not written yet. */

@@ -13,6 +13,7 @@ struct member;
 struct node;
 struct node_options;
 struct peer_link;
+struct record_list;
 
 /* How node.c manages a part. The state starts as zero bytes, and each function may be NULL. */
 struct node_part {

@@ -7,6 +7,22 @@
 #include "node/peers/region.h"
 #include "node/strict/voters_record.h"
 
+void records_add(struct node *n, struct record_list *list, struct record record)
+{
+    if (record.bytes && mem_reserve(&list->items, &list->cap, greater(list->count + 1, 8), sizeof record) == ERR_OK) {
+        list->items[list->count++] = record;
+    } else {
+        shared_drop(record.bytes);
+        n->failed = true;
+    }
+}
+
+void records_release(struct record_list *list)
+{
+    for (uint32_t i = 0; i < list->count; i++) shared_drop(list->items[i].bytes);
+    mem_free(list->items);
+}
+
 static struct record record_from(struct node *n, uint8_t kind, struct buffer *body)
 {
     struct shared *bytes = buffer_end(body) == ERR_OK ? shared_copy(buffer_view(body)) : NULL;
@@ -43,13 +59,6 @@ struct record records_acceptor(struct node *n)
     struct buffer out = { 0 };
     voters_record_write(n, &out);
     return record_from(n, RECORD_VOTERS, &out);
-}
-
-struct record records_discards(struct node *n, struct bytes list)
-{
-    const struct record record = { .kind = RECORD_DISCARDS, .bytes = shared_copy(list) };
-    if (!record.bytes) n->failed = true;
-    return record;
 }
 
 static void write_identity(const struct node *n, struct buffer *out)

@@ -9,11 +9,19 @@
 
 #define IDENTITY_RECORDS_MAX 6u
 
+struct record_list {
+    struct record *items;
+    uint32_t count, cap;
+};
+
+/* Takes over the record's bytes. If it has none, the node fails for lack of memory. */
+void records_add(struct node *n, struct record_list *list, struct record record);
+void records_release(struct record_list *list);
+
 void records_identity(struct node *n, struct record *records, uint32_t *count, bool with_vector);
 struct record records_votes(struct node *n, uint64_t append);
 struct record records_history(struct node *n); /* of the own replica, up to the last assigned seq */
 struct record records_reassignment(struct node *n, uint32_t replica, uint64_t divergence, uint64_t incarnation_id);
-struct record records_discards(struct node *n, struct bytes list);
 struct record records_horizons(struct node *n);
 struct record records_acceptor(struct node *n);
 

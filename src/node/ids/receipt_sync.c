@@ -3,6 +3,7 @@
 
 #include "keyspace/receipts/batch.h"
 #include "node/context.h"
+#include "node/records.h"
 
 #define APPEND_RECEIPTS_MIN 8192u /* fewer receipts of peers wait for the append of their entries */
 #define APPEND_RECEIPTS_GOAL 16384u
@@ -83,7 +84,7 @@ enum err receipt_sync_recover(struct node *n, struct bytes record)
     return err;
 }
 
-void receipt_sync_journal(struct node *n, bool has_peer_blocks, struct buffer *records)
+void receipt_sync_journal(struct node *n, bool has_peer_blocks, struct record_list *records)
 {
     struct receipts *r = n->receipts;
     struct buffer batch = { 0 };
@@ -96,11 +97,8 @@ void receipt_sync_journal(struct node *n, bool has_peer_blocks, struct buffer *r
         const uint64_t end = log == r->own ? log->end : log->journaled + count;
         budget -= count;
         while (!n->failed && log->journaled < end && receipt_batch_write(r, log, &log->journaled, &batch)) {
-            struct record record = { .kind = RECORD_RECEIPTS };
-            if (buffer_end(&batch) == ERR_OK && buffer_reserve(records, sizeof record))
-                record.bytes = shared_copy(buffer_view(&batch));
-            if (record.bytes) buffer_bytes(records, bytes_of(&record, sizeof record));
-            n->failed |= !record.bytes;
+            struct shared *bytes = buffer_end(&batch) == ERR_OK ? shared_copy(buffer_view(&batch)) : NULL;
+            records_add(n, records, (struct record){ .kind = RECORD_RECEIPTS, .bytes = bytes });
             buffer_clear(&batch);
         }
     }

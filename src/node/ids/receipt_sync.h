@@ -41,8 +41,8 @@ MUST_USE enum err receipt_sync_recover(struct node *n, struct bytes record);
 void receipt_sync_set_writer(struct node *n);
 /* Tells the logs where their increments are, after the incarnation histories may have changed. */
 void receipt_sync_locate(struct node *n);
-/* Adds receipts that are not in the journal to the append that is being emitted, as `struct record`. */
-void receipt_sync_journal(struct node *n, bool has_peer_blocks, struct buffer *records);
+/* Adds receipts that are not in the journal to the append that is being emitted. */
+void receipt_sync_journal(struct node *n, bool has_peer_blocks, struct record_list *records);
 /* How many wait for an append; 0 while the node cannot journal them. */
 uint64_t receipt_sync_unjournaled(const struct node *n);
 bool receipt_sync_needs_append(const struct node *n);

@@ -443,11 +443,9 @@ static void reassign(struct node *n, uint32_t replica)
     REQUIRE(is_own ? n->fenced : divergence >= replicas_history(n->replicas, replica)->finalized);
     uint64_t incarnation_id = is_own ? n->incarnation_id : incarnation->id;
     if (err == ERR_OK) err = divergence_reassign(n, replica, divergence, is_own ? incarnation_id : 0);
-    if (err == ERR_OK) err = commit_hold_reassignment(n, replica, divergence, is_own ? incarnation_id : 0);
-    if (err != ERR_OK) {
-        n->failed = true;
-        return;
-    }
+    if (err == ERR_OK) commit_hold_reassignment(n, replica, divergence, is_own ? incarnation_id : 0);
+    n->failed |= err != ERR_OK;
+    if (n->failed) return;
     acceptor_reset_floor(n);
     if (is_own) acks_reassigned(n, replica, divergence);
     if (is_own) switch_own_replica(n);
