@@ -43,16 +43,6 @@
 NODE_PARTS(X)
 #undef X
 
-/* The options that several parts need. */
-struct node_config {
-    uint32_t heartbeat_ms, barrier_timeout_ms;
-    uint32_t grace_ms;                    /* until an absent member is excused; 0: never */
-    uint32_t barrier_period_ms;           /* between the steps of a node that waits for a peer, or makes one wait */
-    uint32_t held_bytes_max, held_ms_max; /* reassembly.h */
-    uint32_t slice_cells;                 /* the unit of bulk work (bulk.h): about a millisecond */
-    bool durability_sync, is_diskless, gc_enabled, relays;
-};
-
 /* The latest append at each stage (commit.c). */
 struct commit_progress {
     uint64_t appended, written, synced;
@@ -85,7 +75,7 @@ enum leave_stage {
 struct node {
     /* Written by node.c, stall_detector.c. */
     char name[ADDRESS_BYTES_MAX], cluster[CLUSTER_BYTES_MAX + 1];
-    struct node_config config;
+    struct node_options config; /* with the defaults filled in, and without the strings */
     struct stats *stats;
     struct replicas *replicas;
     struct keyspace *keyspace;

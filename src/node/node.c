@@ -61,18 +61,16 @@ static void take_options(struct node *n, const struct node_options *o)
 {
     memcpy(n->name, o->name, strlen(o->name));
     memcpy(n->cluster, o->cluster, strlen(o->cluster));
-    const uint32_t barrier_timeout_ms = o->barrier_timeout_ms ? o->barrier_timeout_ms : BARRIER_TIMEOUT_MS_DEFAULT;
-    n->config = (struct node_config){ .heartbeat_ms = o->heartbeat_ms,
-                                      .barrier_timeout_ms = barrier_timeout_ms,
-                                      .barrier_period_ms = (barrier_timeout_ms + 4) / 5,
-                                      .held_ms_max = o->held_ms_max ? o->held_ms_max : HELD_MS_MAX_DEFAULT,
-                                      .durability_sync = o->durability_sync,
-                                      .is_diskless = o->is_diskless,
-                                      .gc_enabled = o->gc_enabled,
-                                      .grace_ms = o->grace_ms,
-                                      .held_bytes_max = o->held_bytes_max ? o->held_bytes_max : HELD_BYTES_MAX_DEFAULT,
-                                      .slice_cells = o->slice_cells ? o->slice_cells : BULK_SLICE_CELLS_DEFAULT,
-                                      .relays = !o->no_relay };
+    struct node_options *config = &n->config;
+    *config = *o;
+    config->name = config->cluster = config->region = NULL; /* the caller may free them */
+    config->seeds = NULL;
+    if (o->barrier_timeout_ms == 0) config->barrier_timeout_ms = BARRIER_TIMEOUT_MS_DEFAULT;
+    if (o->barrier_period_ms == 0) config->barrier_period_ms = (config->barrier_timeout_ms + 4) / 5;
+    if (o->held_ms_max == 0) config->held_ms_max = HELD_MS_MAX_DEFAULT;
+    if (o->held_bytes_max == 0) config->held_bytes_max = HELD_BYTES_MAX_DEFAULT;
+    if (o->slice_cells == 0) config->slice_cells = BULK_SLICE_CELLS_DEFAULT;
+    if (o->snapshot_bytes == 0) config->snapshot_bytes = SNAPSHOT_BYTES_DEFAULT;
     n->incarnation_id = o->incarnation_id;
     n->stats = o->stats;
     n->wake.relay_ms = n->wake.bulk_ms = UINT64_MAX;

@@ -37,6 +37,7 @@ struct node_options {
     uint64_t retention_ms;        /* of deleted entries without an owner (gc/retire.h); 0: none is retired */
     uint64_t forget_after_ms;     /* until a member that is down is removed (peers/removal.h); 0: never */
     uint32_t barrier_timeout_ms;  /* 0: the default */
+    uint32_t barrier_period_ms;   /* between steps while it or a peer waits for the other; 0: a fifth of that */
     const char *region;           /* NULL or empty: none */
     enum consistency consistency; /* the default of its clients, which is only reported */
     bool durability_sync;
@@ -49,7 +50,7 @@ struct node_options {
     uint64_t snapshot_bytes; /* journal size at which a snapshot is asked for; 0: the default */
     /* Limits on a peer's blocks that wait for the rest of their commit; 0: the default. */
     uint32_t held_bytes_max, held_ms_max;
-    uint32_t slice_cells; /* the unit of bulk work, which the simulator scales down; 0: the default */
+    uint32_t slice_cells; /* the unit of bulk work (bulk.h), which the simulator scales down; 0: about a millisecond */
     /* Entropy from outside. */
     uint64_t hash_seed, random_seed, incarnation_id; /* the incarnation ID must not be 0 */
     struct id128 replica;                            /* the id to take if the journal holds none */

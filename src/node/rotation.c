@@ -15,12 +15,12 @@
 struct rotation {
     struct id128 offered; /* random: the node's next ID is made from it */
     struct restore_point restored;
-    bool keeps_id, is_copy;
+    bool is_copy;
 };
 
 static void init(struct node *n, const struct node_options *options)
 {
-    *n->rotation = (struct rotation){ .offered = options->replica, .keeps_id = options->keeps_id };
+    n->rotation->offered = options->replica;
 }
 
 void node_was_restored(struct node *n, const struct id128 *replica, uint64_t seq)
@@ -156,7 +156,7 @@ enum err rotation_start(struct node *n)
 {
     n->has_new_id = id128_equal(replicas_id(n->replicas, n->own), &n->rotation->offered);
     const bool is_open = (boot_marker_is_stale(n) || acceptor_has_own_writes(n)) && !n->has_new_id;
-    const bool rotates = !n->rotation->keeps_id && (is_open || is_due(n) || is_lone_copy(n));
+    const bool rotates = !n->config.keeps_id && (is_open || is_due(n) || is_lone_copy(n));
     const enum err err = rotates ? rotate(n, is_open ? OPEN_END : last_seq(n, n->own)) : ERR_OK;
     keyspace_set_own(n->keyspace, n->own);
     for (uint32_t replica = n->own; replica != REPLICA_NONE;) replica = mark_predecessor(n, replica);

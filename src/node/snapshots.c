@@ -13,7 +13,7 @@ struct snapshots {
     uint64_t after;   /* append that must be synced before the walk begins */
     uint64_t segment; /* the boundary of the running or failed snapshot; 0: none */
     uint64_t retry_ms;
-    uint64_t threshold_bytes, journal_bytes, latest_bytes;
+    uint64_t journal_bytes, latest_bytes;
     bool is_boundary_void; /* the rotation that is under way */
     bool is_repair_due;    /* the journal is corrupt until a snapshot replaces it */
 };
@@ -42,7 +42,7 @@ void snapshots_begin_if_ready(struct node *n)
 static void snapshot_seek(struct node *n)
 {
     struct snapshots *s = n->snapshots;
-    uint64_t limit = s->threshold_bytes;
+    uint64_t limit = n->config.snapshot_bytes;
     if (s->stage != SNAPSHOT_NONE || n->stopping || n->reassignments_due || n->now_ms < s->retry_ms) return;
     if (commit_holds_reassignment(n)) return; /* its record must precede a snapshot with its result */
     if (limit < 2 * s->latest_bytes) limit = 2 * s->latest_bytes;
@@ -124,11 +124,6 @@ void snapshots_drop_boundary(struct node *n)
     s->segment = 0;
 }
 
-static void snapshots_init(struct node *n, const struct node_options *options)
-{
-    n->snapshots->threshold_bytes = options->snapshot_bytes ? options->snapshot_bytes : SNAPSHOT_BYTES_DEFAULT;
-}
-
 static const char *snapshots_check(const struct node *n)
 {
     const bool is_early =
@@ -137,5 +132,5 @@ static const char *snapshots_check(const struct node *n)
 }
 
 const struct node_part snapshots_part = { .size = sizeof(struct snapshots),
-                                          .init = snapshots_init,
+
                                           .check = snapshots_check };

@@ -14,7 +14,6 @@
 #define LIST_BYTES_GOAL (64u << 10)
 
 struct retire {
-    uint64_t retention_ms; /* of deleted entries; 0: nothing is retired */
     uint64_t scan_at_ms;
     bool is_scanning;
     struct retirement_scan scan;
@@ -65,7 +64,7 @@ static bool scan_begin(struct node *n)
                               .count = marks.count,
                               .delivered_ms = marks.delivered_ms },
                    .ownerless_since_ms = (uint64_t *)r->ownerless_since_ms.ptr,
-                   .deleted_before_ms = wall_ms > r->retention_ms ? wall_ms - r->retention_ms : 0 },
+                   .deleted_before_ms = wall_ms > n->config.retention_ms ? wall_ms - n->config.retention_ms : 0 },
     };
     return !n->failed;
 }
@@ -92,7 +91,7 @@ static bool is_backlogged(const struct node *n)
 void retire_step(struct node *n)
 {
     struct retire *r = n->retire;
-    if (r->retention_ms == 0 || (!r->is_scanning && n->now_ms < r->scan_at_ms)) return;
+    if (n->config.retention_ms == 0 || (!r->is_scanning && n->now_ms < r->scan_at_ms)) return;
     r->is_scanning = may_retire(n) && (r->is_scanning || scan_begin(n));
     if (r->is_scanning) bulk_continue_at(n, n->now_ms + STEP_PAUSE_MS);
     if (!r->is_scanning || is_backlogged(n)) return;
@@ -108,15 +107,10 @@ void retire_step(struct node *n)
     buffer_release(&batch.list);
 }
 
-static void init(struct node *n, const struct node_options *options)
-{
-    n->retire->retention_ms = options->retention_ms;
-}
-
 static void release(struct node *n)
 {
     buffer_release(&n->retire->replicated);
     buffer_release(&n->retire->ownerless_since_ms);
 }
 
-const struct node_part retire_part = { .size = sizeof(struct retire), .init = init, .release = release };
+const struct node_part retire_part = { .size = sizeof(struct retire), .release = release };

@@ -10,7 +10,6 @@
 struct initial_sync {
     enum sync_state state;
     atomic_bool is_loading; /* initial_sync_blocks, for other threads */
-    bool serves_partial;    /* the setting: clients never wait */
     bool is_new;            /* it started without peers' data and has not met all peers yet: a sync may still begin */
     bool needs_peer;        /* (6), (7): it started empty, and has had no digest */
     bool is_first_seed;     /* its list of peers starts with its own name */
@@ -26,7 +25,7 @@ struct initial_sync {
 bool initial_sync_blocks(const struct node *n)
 {
     const struct initial_sync *s = n->initial_sync;
-    return !s->serves_partial && (s->state == SYNC_CONNECTING || s->state == SYNC_LOADING);
+    return !n->config.serves_partial && (s->state == SYNC_CONNECTING || s->state == SYNC_LOADING);
 }
 
 const atomic_bool *node_loading_flag(const struct node *n)
@@ -87,7 +86,7 @@ void initial_sync_start(struct node *n)
     s->is_new = s->is_unfinished || held == replicas_version(n->replicas, n->own)->known;
     s->was_empty = held == 0;
     s->has_other_pods &= n->members.members_count == 0;
-    s->needs_peer = s->was_empty && (n->members.forget_after_ms > 0 || s->has_other_pods) && !s->serves_partial;
+    s->needs_peer = s->was_empty && (n->members.forget_after_ms > 0 || s->has_other_pods) && !n->config.serves_partial;
     s->began_ms = n->now_ms;
     s->connect_by_ms = n->now_ms + CONNECT_WAIT_MS;
     if (s->is_unfinished || (held == 0 && !membership_is_alone(&n->members))) set_state(n, SYNC_CONNECTING);
@@ -304,7 +303,6 @@ void initial_sync_step(struct node *n, bool timed)
 
 static void init(struct node *n, const struct node_options *options)
 {
-    n->initial_sync->serves_partial = options->serves_partial;
     n->initial_sync->is_first_seed = options->seeds_count > 0 && strcmp(options->seeds[0], options->name) == 0;
 }
 
