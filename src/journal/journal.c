@@ -15,18 +15,6 @@
 
 /* Opening and closing */
 
-static enum err journal_new(const struct journal_options *options, struct journal **ret_journal)
-{
-    struct journal *j = mem_alloc_zero(1, sizeof *j);
-    if (!j) return ERR_NOMEM;
-    j->storage = options->storage;
-    j->id = options->id;
-    j->segment_bytes = options->segment_bytes > 0 ? options->segment_bytes : JOURNAL_SEGMENT_BYTES;
-    REQUIRE(j->segment_bytes >= SEGMENT_HEADER_BYTES + SEGMENT_BLOCK_BYTES);
-    *ret_journal = j;
-    return ERR_OK;
-}
-
 /* (5) Without disk space, or memory for the file handle, the journal is full. That is a state, not a failure. */
 static enum err reserve_if_possible(struct journal *j)
 {
@@ -38,9 +26,13 @@ enum err journal_open(const struct journal_options *options, journal_sink *sink,
                       struct journal **ret_journal, struct journal_report *ret_report)
 {
     *ret_report = (struct journal_report){ 0 };
-    struct journal *j = NULL;
-    enum err err = journal_new(options, &j);
-    if (err == ERR_OK) err = recovery_run(j, options, sink, context, ret_report);
+    struct journal *j = mem_alloc_zero(1, sizeof *j);
+    if (!j) return ERR_NOMEM;
+    j->storage = options->storage;
+    j->id = options->id;
+    j->segment_bytes = options->segment_bytes > 0 ? options->segment_bytes : JOURNAL_SEGMENT_BYTES;
+    REQUIRE(j->segment_bytes >= SEGMENT_HEADER_BYTES + SEGMENT_BLOCK_BYTES);
+    enum err err = recovery_run(j, options, sink, context, ret_report);
     if (err == ERR_OK) err = reserve_if_possible(j);
     if (err != ERR_OK) {
         journal_close(j);
@@ -140,10 +132,7 @@ static enum err spare_publish(struct journal *j, uint64_t number)
     uint8_t bytes[SEGMENT_HEADER_BYTES];
     segment_put_header(bytes, &header);
     enum err err = j->storage.ops->write(j->spare, 0, bytes_of(bytes, sizeof bytes));
-    if (err != ERR_OK) return err;
-    char name[STORAGE_NAME_MAX];
-    name_of(NAME_SEGMENT, number, name);
-    return j->storage.ops->rename(j->storage.disk, spare_name(j->spare_is_b), name);
+    return err == ERR_OK ? storage_rename_to(&j->storage, spare_name(j->spare_is_b), NAME_SEGMENT, number) : err;
 }
 
 static void retire_active(struct journal *j)

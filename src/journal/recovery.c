@@ -35,13 +35,6 @@ static bool name_is_numbered(const char *name, struct found *found)
     return false;
 }
 
-static enum err found_add(struct recovery *r, const struct found *found)
-{
-    if (mem_reserve(&r->found, &r->cap, r->count + 1, sizeof *r->found) != ERR_OK) return ERR_NOMEM;
-    r->found[r->count++] = *found;
-    return ERR_OK;
-}
-
 static void found_visit(void *context, const char *name, uint64_t bytes)
 {
     struct recovery *r = context;
@@ -53,7 +46,8 @@ static void found_visit(void *context, const char *name, uint64_t bytes)
     if (!name_is_numbered(name, &found) && !name_is_temporary(name)) return; /* not ours */
     memcpy(found.name, name, strlen(name) + 1);
     found.is_stale = found.kind == FOUND_TEMPORARY;
-    if (r->list_err == ERR_OK) r->list_err = found_add(r, &found);
+    if (r->list_err == ERR_OK) r->list_err = mem_reserve(&r->found, &r->cap, r->count + 1, sizeof found);
+    if (r->list_err == ERR_OK) r->found[r->count++] = found;
 }
 
 /* By number, then kind; a file that was set aside sorts after its namesake. */

@@ -20,10 +20,7 @@ static enum err publish_segment(const struct journal *j, struct storage_file *fi
 {
     enum err err = j->storage.ops->write(file, 0, image);
     if (err == ERR_OK) err = j->storage.ops->sync(file); /* (4) in journal.h */
-    if (err != ERR_OK) return err;
-    char name[STORAGE_NAME_MAX];
-    name_of(NAME_SEGMENT, number, name);
-    return j->storage.ops->rename(j->storage.disk, NAME_SEGMENT_NEW, name);
+    return err == ERR_OK ? storage_rename_to(&j->storage, NAME_SEGMENT_NEW, NAME_SEGMENT, number) : err;
 }
 
 static enum err begin_copy(struct recovery *r, uint64_t number)

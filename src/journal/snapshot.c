@@ -169,14 +169,6 @@ static enum err write_footer(struct snapshot *s)
     return err == ERR_OK ? snapshot_sync(s) : err;
 }
 
-static enum err publish(struct snapshot *s)
-{
-    const struct storage *storage = &s->options.journal->storage;
-    char name[STORAGE_NAME_MAX];
-    name_of(NAME_SNAPSHOT, s->file_id.number, name);
-    return storage->ops->rename(storage->disk, NAME_SNAPSHOT_NEW, name);
-}
-
 uint64_t snapshot_unsynced_bytes(const struct snapshot *s)
 {
     return s->bytes - s->synced_bytes;
@@ -191,10 +183,9 @@ enum err snapshot_sync(struct snapshot *s)
 
 static enum err rename_aside(const struct journal *j, const char *prefix, const char *prefix_aside, uint64_t number)
 {
-    char from[STORAGE_NAME_MAX], to[STORAGE_NAME_MAX];
+    char from[STORAGE_NAME_MAX];
     name_of(prefix, number, from);
-    name_of(prefix_aside, number, to);
-    enum err err = j->storage.ops->rename(j->storage.disk, from, to);
+    enum err err = storage_rename_to(&j->storage, from, prefix_aside, number);
     return err == ERR_NOT_FOUND ? ERR_OK : err;
 }
 
@@ -219,7 +210,7 @@ enum err snapshot_finish(struct snapshot *s)
     REQUIRE(j->block_synced == j->block_written);
     enum err err = write_footer(s);
     if (err == ERR_OK) err = set_aside(j, s->file_id.number);
-    if (err == ERR_OK) err = publish(s);
+    if (err == ERR_OK) err = storage_rename_to(&j->storage, NAME_SNAPSHOT_NEW, NAME_SNAPSHOT, s->file_id.number);
     if (err != ERR_OK) return err;
     s->is_finished = true;
     j->snapshot_is_corrupt = false;

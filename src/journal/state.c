@@ -39,6 +39,13 @@ enum err storage_recreate(const struct storage *storage, const char *name, uint6
     return err == ERR_OK ? storage->ops->create(storage->disk, name, reserve, ret_file) : err;
 }
 
+enum err storage_rename_to(const struct storage *storage, const char *from, const char *prefix, uint64_t number)
+{
+    char to[STORAGE_NAME_MAX];
+    name_of(prefix, number, to);
+    return storage->ops->rename(storage->disk, from, to);
+}
+
 void storage_discard(const struct storage *storage, const char *name)
 {
     enum err err = storage->ops->remove(storage->disk, name);

@@ -26,6 +26,9 @@ bool name_number(const char *name, const char *prefix, uint64_t *ret_number);
 MUST_USE enum err storage_recreate(const struct storage *storage, const char *name, uint64_t reserve,
                                    struct storage_file **ret_file);
 MUST_USE enum err storage_remove_if_present(const struct storage *storage, const char *name);
+/* Gives the file a numbered name. */
+MUST_USE enum err storage_rename_to(const struct storage *storage, const char *from, const char *prefix,
+                                    uint64_t number);
 /* Removes a temporary file after a failure. If that fails too, storage_recreate or the next startup removes it. */
 void storage_discard(const struct storage *storage, const char *name);
 
