@@ -44,6 +44,14 @@ uint32_t membership_find(const struct membership *m, struct bytes name)
     return MEMBER_NONE;
 }
 
+const struct member *membership_find_hash(const struct membership *m, uint64_t name_hash)
+{
+    for (uint32_t i = 0; i < m->members_count; i++) {
+        if (m->members[i].name_hash == name_hash) return &m->members[i];
+    }
+    return NULL;
+}
+
 static struct contact *contact_find(struct membership *m, struct bytes address)
 {
     for (uint32_t i = 0; i < m->contacts_count; i++) {

@@ -119,6 +119,8 @@ void membership_release(struct membership *m);
 
 /* MEMBER_NONE if there is no member of that name. */
 uint32_t membership_find(const struct membership *m, struct bytes name);
+/* By member_name_hash. NULL if there is no such member. */
+const struct member *membership_find_hash(const struct membership *m, uint64_t name_hash);
 /* The member has not left, so it is dialled, monitored and waited for. */
 static inline bool member_is_active(const struct member *peer)
 {

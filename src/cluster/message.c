@@ -191,12 +191,6 @@ void horizon_item_put(struct buffer *out, const struct horizon_item *item)
     buffer_u64(out, item->gc_horizon);
 }
 
-enum err horizon_items_read(struct bytes body, struct reader *ret_items)
-{
-    *ret_items = reader_of(body);
-    return body.len % HORIZON_ITEM_BYTES == 0 ? ERR_OK : ERR_CORRUPT;
-}
-
 bool horizon_item_next(struct reader *items, struct horizon_item *ret_item)
 {
     if (reader_left(items) < HORIZON_ITEM_BYTES) return false;

@@ -131,7 +131,6 @@ struct horizon_item {
 };
 #define HORIZON_ITEM_BYTES 24u
 void horizon_item_put(struct buffer *out, const struct horizon_item *item);
-MUST_USE enum err horizon_items_read(struct bytes body, struct reader *ret_items);
 bool horizon_item_next(struct reader *items, struct horizon_item *ret_item);
 
 /* HISTORY: the incarnations that wrote the sender's copy of a replica. It is sent when a digest, range request or block

@@ -37,7 +37,7 @@ struct node_options {
     uint64_t retention_ms;        /* of deleted entries without an owner (gc/retire.h); 0: none is retired */
     uint64_t forget_after_ms;     /* until a member that is down is removed (peers/removal.h); 0: never */
     uint32_t barrier_timeout_ms;  /* 0: the default */
-    uint32_t barrier_period_ms;   /* between steps while it or a peer waits for the other; 0: a fifth of that */
+    uint32_t barrier_period_ms;   /* between steps while one node waits for another; 0: a fifth of the timeout */
     const char *region;           /* NULL or empty: none */
     enum consistency consistency; /* the default of its clients, which is only reported */
     bool durability_sync;

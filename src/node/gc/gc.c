@@ -24,20 +24,6 @@ struct gc {
     struct buffer inputs;    /* of the last round */
 };
 
-enum gc_mode { GC_PAUSED, GC_REWRITES_ONLY, GC_COLLECTS };
-
-struct gc_conditions {
-    bool has_garbage, can_write;
-    bool awaits_refetch;  /* an older version must find the tombstone that supersedes it */
-    bool is_snapshotting; /* a snapshot records the horizons at its start, so it must find everything above them */
-};
-
-static enum gc_mode gc_decide(struct gc_conditions c)
-{
-    if (!c.has_garbage || !c.can_write) return GC_PAUSED;
-    return c.awaits_refetch || c.is_snapshotting ? GC_REWRITES_ONLY : GC_COLLECTS;
-}
-
 /* Waiting counters are visited again only if something has changed that gc_plan depends on. */
 static uint64_t next_round(struct node *n, const struct gc_pass *pass)
 {
@@ -83,19 +69,17 @@ static bool has_much_garbage(const struct node *n)
 static void collect(struct node *n)
 {
     struct gc *gc = n->gc;
-    const enum gc_mode mode = gc_decide((struct gc_conditions){
-        .has_garbage = keyspace_has_garbage(n->keyspace),
-        .can_write = !n->reassignments_due && keyspace_writes_refused(n->keyspace) == ERR_OK,
-        .awaits_refetch = n->commits.merged < gc->refetch_append,
-        .is_snapshotting = snapshots_has_boundary(n),
-    });
+    const bool can_write = !n->reassignments_due && keyspace_writes_refused(n->keyspace) == ERR_OK;
+    /* An older version must find the tombstone that supersedes it. And a snapshot records the horizons at its start,
+     * so it must find everything above them. */
+    const bool only_rewrites = n->commits.merged < gc->refetch_append || snapshots_has_boundary(n);
     const uint32_t cells = slice_cells(n);
-    gc->has_more = mode != GC_PAUSED;
+    gc->has_more = keyspace_has_garbage(n->keyspace) && can_write;
     gc->awaits_snapshot = gc->has_more && snapshots_has_boundary(n) && has_much_garbage(n);
     gc->pass_at_ms = n->now_ms + (gc->has_more ? PAUSED_MS : 0);
     if (!gc->has_more || cells == 0) return;
     struct gc_pass pass = { .cells_max = cells };
-    pass.may_drop = watermarks_find(n, &pass.marks) && mode == GC_COLLECTS;
+    pass.may_drop = watermarks_find(n, &pass.marks) && !only_rewrites;
     pass.round = next_round(n, &pass);
     if (n->failed) return;
     node_fail(n, keyspace_collect(n->keyspace, &pass));

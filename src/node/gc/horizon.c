@@ -46,9 +46,9 @@ uint32_t horizon_note(struct node *n, struct peer_link *l, const struct id128 *i
 
 void horizons_receive(struct node *n, struct peer_link *l, struct bytes body)
 {
-    struct reader items;
+    struct reader items = reader_of(body);
     struct horizon_item item;
-    if (horizon_items_read(body, &items) != ERR_OK) {
+    if (body.len % HORIZON_ITEM_BYTES != 0) {
         link_broken(n, l, "malformed GC horizon");
         return;
     }

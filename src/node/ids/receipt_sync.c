@@ -164,8 +164,8 @@ static bool is_linked(const struct node *n, uint64_t incarnation_id)
     return false;
 }
 
-/* Rule (2). `needed`: an incarnation whose log is sent in any case; 0: none. */
-static bool send_logs(struct node *n, struct peer_link *l, uint64_t needed)
+/* Rule (2). */
+bool receipt_sync_send(struct node *n, struct peer_link *l, uint64_t needed)
 {
     struct receipts *r = n->receipts;
     if (r->logs_count == 0 || l->stage != LINK_ESTABLISHED || !l->digest.received_full) return true;
@@ -185,16 +185,6 @@ static bool send_logs(struct node *n, struct peer_link *l, uint64_t needed)
         }
     }
     return true;
-}
-
-bool receipt_sync_send(struct node *n, struct peer_link *l)
-{
-    return send_logs(n, l, 0);
-}
-
-bool receipt_sync_send_log(struct node *n, struct peer_link *l, uint64_t incarnation_id)
-{
-    return l->digest.received_full && send_logs(n, l, incarnation_id);
 }
 
 /* Receiving */

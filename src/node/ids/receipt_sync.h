@@ -49,10 +49,9 @@ bool receipt_sync_needs_append(const struct node *n);
 
 void receipt_sync_greet(struct node *n, struct peer_link *l); /* before the link's first digest */
 void receipt_sync_report(struct node *n, struct peer_link *l);
-/* Call before sending entries. False if receipts remain, so that the entries have to wait. */
-bool receipt_sync_send(struct node *n, struct peer_link *l);
-/* The same before a proposal (strict/vote_link.h), whose receipts are in that incarnation's log. */
-bool receipt_sync_send_log(struct node *n, struct peer_link *l, uint64_t incarnation_id);
+/* Call before sending entries. False if receipts remain, so that the entries have to wait. `needed`: an incarnation
+ * whose log is sent in any case, as for a proposal (strict/vote_link.h); 0: none. */
+bool receipt_sync_send(struct node *n, struct peer_link *l, uint64_t needed);
 void receipt_sync_receive(struct node *n, struct peer_link *l, struct bytes body);
 
 #endif

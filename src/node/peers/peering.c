@@ -186,9 +186,9 @@ static void adopt(struct node *n, struct peer_link *l)
     outage_link_up(n, l);
     if (membership_linked(&n->members, l->member, l->id, n->now_ms))
         node_notice(n, NOTICE_PEER_UP, member->name, 0, "");
-    sync_send_options(n, l);   /* before the heartbeat and the digest, whose answers depend on them */
-    heartbeat_send(n, l);      /* before the digest, so that the peer's clock precedes its entries */
-    roster_send_members(n, l); /* before the digest, so that a vote includes these members (finalize.h) */
+    sync_send_options(n, l);      /* before the heartbeat and the digest, whose answers depend on them */
+    heartbeat_send(n, l);         /* before the digest, so that the peer's clock precedes its entries */
+    roster_send_members(n, l, 0); /* before the digest, so that a vote includes these members (finalize.h) */
 }
 
 static void receive_hello(struct node *n, struct peer_link *l, const struct hello *hello)

@@ -29,14 +29,6 @@ void relay_send(struct node *n, struct peer_link *carrier, uint32_t member, stru
     transmit(n, carrier, &message);
 }
 
-static uint32_t find_member(const struct node *n, uint64_t name_hash)
-{
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        if (n->members.members[i].name_hash == name_hash && member_is_active(&n->members.members[i])) return i;
-    }
-    return MEMBER_NONE;
-}
-
 static void report_dropped(struct node *n, struct peer_link *origin, const struct relay_message *dropped)
 {
     const bool is_tunnel = dropped->type == RELAY_OPEN || dropped->type == RELAY_DATA || dropped->type == RELAY_ACK;
@@ -74,7 +66,8 @@ uint32_t relay_receive(struct node *n, struct peer_link *carrier, struct bytes b
         link_broken(n, carrier, "malformed relay message");
         return MEMBER_NONE;
     }
-    const uint32_t peer = find_member(n, message.peer);
+    const struct member *m = membership_find_hash(&n->members, message.peer);
+    const uint32_t peer = m && member_is_active(m) ? (uint32_t)(m - n->members.members) : MEMBER_NONE;
     if (!message.is_last_hop) {
         if (carrier->stage == LINK_ESTABLISHED) forward(n, carrier, peer, message);
         return MEMBER_NONE;

@@ -88,7 +88,7 @@ void roster_forget(struct node *n, uint32_t member, const char *source)
 
 /* Sends the members that changed after change `since`. The peer's own item is included only if it has ever rejoined.
  * So is this node's, since the peers may have lost its epoch in a crash, and founding.h needs all to agree on it. */
-static void send_members(struct node *n, struct peer_link *l, uint64_t since)
+void roster_send_members(struct node *n, struct peer_link *l, uint64_t since)
 {
     struct buffer body = { 0 };
     for (uint32_t i = 0; i < n->members.members_count; i++) {
@@ -106,18 +106,13 @@ static void send_members(struct node *n, struct peer_link *l, uint64_t since)
     node_send_body(n, l, FRAME_MEMBERS, &body);
 }
 
-void roster_send_members(struct node *n, struct peer_link *l)
-{
-    send_members(n, l, 0);
-}
-
 /* Changes are coalesced, and not sent back to their source. The node ticks every 100 ms while some are unsent, so this
  * needs no timer. */
 static void send_changes(struct node *n, struct peer_link *l)
 {
     if (l->stage != LINK_ESTABLISHED || l->gossip_seq_sent == n->members.gossip_seq) return;
     if (n->now_ms - l->members_ms < MEMBERS_INTERVAL_MS || !node_may_answer(l)) return;
-    send_members(n, l, l->gossip_seq_sent);
+    roster_send_members(n, l, l->gossip_seq_sent);
 }
 
 bool roster_send_changes(struct node *n, bool timed)

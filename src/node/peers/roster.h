@@ -10,7 +10,7 @@
 #define MEMBERS_INTERVAL_MS 100u /* a link gets at most one list of changed members in this time */
 
 void roster_tick(struct node *n);
-void roster_send_members(struct node *n, struct peer_link *l); /* all of them */
+void roster_send_members(struct node *n, struct peer_link *l, uint64_t since); /* 0: all of them */
 /* Sends changes of the member list to all peers. False if this step had no reason to check. */
 bool roster_send_changes(struct node *n, bool timed);
 /* Call at the end of a step. */

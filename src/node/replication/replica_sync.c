@@ -115,10 +115,8 @@ void sync_send_digest(struct node *n, struct peer_link *l, uint32_t only)
     if (!l->is_greeted) return;
     bool is_full = !l->digest.sent_full;
     enum err err = digest_write_changes(&l->digest, n->replicas, only, &body, &count);
-    if (err == ERR_OK && (is_full || count > 0))
-        node_send_body(n, l, FRAME_DIGEST, &body);
-    else
-        buffer_release(&body);
+    if (err == ERR_OK && (is_full || count > 0)) node_send_body(n, l, FRAME_DIGEST, &body);
+    buffer_release(&body);
     node_fail(n, err);
     l->confirm.sent_ms = n->now_ms;
 }

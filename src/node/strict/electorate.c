@@ -25,10 +25,8 @@ static void note_change(struct node *n)
 
 static bool is_member(const struct node *n, uint64_t name_hash)
 {
-    FOR_EACH_MEMBER (n, m) {
-        if (m->name_hash == name_hash) return member_is_active(m);
-    }
-    return name_hash == n->electorate->own.name_hash;
+    const struct member *m = membership_find_hash(&n->members, name_hash);
+    return m ? member_is_active(m) : name_hash == n->electorate->own.name_hash;
 }
 
 /* The bit of that node's seat if the node has begun anew in another region, and otherwise 0. */
@@ -69,14 +67,20 @@ static void review_voters(struct node *n)
     e->view_version = view_version_of(n);
 }
 
-/* NULL: there is no room. */
+static struct configuration *find_known(const struct node *n, uint64_t foreign_region)
+{
+    for (uint32_t i = 0; i < n->electorate->foreign_count; i++) {
+        if (n->electorate->foreign[i].region == foreign_region) return &n->electorate->foreign[i];
+    }
+    return NULL;
+}
+
+/* Adds the region if it is new. NULL: there is no room. */
 static struct configuration *find_foreign(struct node *n, uint64_t region)
 {
     struct electorate *e = n->electorate;
-    for (uint32_t i = 0; i < e->foreign_count; i++) {
-        if (e->foreign[i].region == region) return &e->foreign[i];
-    }
-    if (e->foreign_count + 1 >= REGIONS_MAX) return NULL;
+    struct configuration *known = find_known(n, region);
+    if (known || e->foreign_count + 1 >= REGIONS_MAX) return known;
     struct configuration *foreign = node_grow(n, e->foreign, e->foreign_count, &e->foreign_cap, sizeof *foreign);
     if (!foreign) return NULL;
     e->foreign = foreign;
@@ -195,13 +199,6 @@ bool electorate_includes(const struct node *n, const struct member *m)
 bool electorate_is_moving(const struct node *n)
 {
     return n->electorate->current.region != n->electorate->named_region;
-}
-
-static const struct configuration *find_known(const struct node *n, uint64_t foreign_region)
-{
-    const struct configuration *c = electorate_configuration(n, 1);
-    for (uint32_t i = 2; c && c->region != foreign_region; i++) c = electorate_configuration(n, i);
-    return c;
 }
 
 const struct configuration *electorate_destination(const struct node *n)

@@ -30,20 +30,12 @@ static bool has_quorum(const struct node *n, const struct configuration *c)
 
 /* --- Suggesting --- */
 
-static const struct member *find_member(const struct node *n, uint64_t name_hash)
-{
-    FOR_EACH_MEMBER (n, m) {
-        if (m->name_hash == name_hash) return m;
-    }
-    return NULL;
-}
-
 /* Rule (2), for a current voter. Puts its seat into one of the two lists, or neither. */
 static void sort_voter(const struct node *n, const struct voter_report *own, struct seat seat,
                        struct configuration *present, struct configuration *absent)
 {
     const bool is_own = seat.name_hash == electorate_own_seat(n).name_hash;
-    const struct member *m = is_own ? NULL : find_member(n, seat.name_hash);
+    const struct member *m = is_own ? NULL : membership_find_hash(&n->members, seat.name_hash);
     const struct peer_link *l = m && m->link != 0 ? link_find(n, m->link) : NULL;
     const struct voter_report *report = is_own ? own : l ? &l->votes.report : NULL;
     if (m && !region_includes(m)) return;
@@ -227,7 +219,7 @@ bool reconfiguration_needs_override(const struct node *n, uint64_t name_hash)
     for (uint32_t i = 0; (c = electorate_configuration(n, i)) != NULL; i++) {
         if (configuration_find(c, name_hash) != SEAT_NONE) return !has_quorum(n, c);
     }
-    const struct member *m = find_member(n, name_hash);
+    const struct member *m = membership_find_hash(&n->members, name_hash);
     return m && region_includes(m) && !electorate_voters(n) && !has_quorum(n, NULL);
 }
 

@@ -53,7 +53,8 @@ void vote_link_pump(struct node *n, struct peer_link *l)
     struct vote_transfer *request = &l->votes.transfers[TRANSFER_REQUEST], *reply = &l->votes.transfers[TRANSFER_REPLY];
     while (l->stage == LINK_ESTABLISHED && l->outstanding < LINK_WINDOW_BYTES && !n->failed) {
         struct vote_transfer *t = request->sent == 0 && reply->writes.bytes ? reply : request; /* one at a time */
-        if (!t->writes.bytes || !receipt_sync_send_log(n, l, t->writes.header.incarnation_id)) return;
+        if (!t->writes.bytes || !l->digest.received_full) return;
+        if (!receipt_sync_send(n, l, t->writes.header.incarnation_id)) return;
         send_part(n, l, t);
     }
 }

@@ -247,7 +247,8 @@ static bool reports_incomplete(struct mock_link *l)
     struct horizon_item item;
     bool is_incomplete = false;
     while (mock_receive(l, FRAME_HORIZONS, &frame)) {
-        assert_ok(horizon_items_read(frame.body, &items));
+        assert_int_equal(frame.body.len % HORIZON_ITEM_BYTES, 0);
+        items = reader_of(frame.body);
         while (horizon_item_next(&items, &item)) {
             if (id128_equal(&item.replica, &dead)) is_incomplete = item.gc_horizon == 0;
         }
