@@ -50,6 +50,8 @@ BULK_MUTANTS = tuple(Mutant(*fields[:5], scenario=fields[5]) for fields in (
      "== UINT64_MAX && is_old)", "== UINT64_MAX && is_old && n->failed)", "SIM-41r"),
     ("relayed_backlog_not_awaited", "the lock waits for all of a dead member's backlog", CATCH_UP,
      "region_is_foreign_replica(n, replica) ||", "!n->failed ||", "SIM-44k"),
+    ("returned_owner_stays_silent", "a member that takes over from a relay gets a new timeout", CATCH_UP,
+     "if (owner && known < w->to &&", "if (owner && n->failed &&", "SIM-44p"),
     ("restart_needs_a_scan", "a restarted node sends its last entries without a scan", "src/node/node.c",
      "if (boot_marker_was_found(n) &&", "if (n->failed &&", "SIM-44m"),
     ("held_grant_is_silent", "a peer is told that a new link waits for a sync", LOCK,

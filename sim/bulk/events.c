@@ -243,6 +243,13 @@ void scenario_join_with_many_keys(uint64_t seed, struct tally *tally)
     finish(r);
 }
 
+static void restart(struct event_run *r, uint32_t node)
+{
+    sim_start(r->sim, node);
+    linearizability_restarted(&r->exact.history, node, true);
+    linearizability_fault_ends(&r->exact.history, node, false);
+}
+
 /* The owner of the backlog is down too, so node 2 fetches it from node 1. */
 void scenario_backlog_of_dead_node(uint64_t seed, struct tally *tally)
 {
@@ -255,9 +262,38 @@ void scenario_backlog_of_dead_node(uint64_t seed, struct tally *tally)
     linearizability_fault_begins(&r->exact.history, 0);
     sim_kill(s, 0);
     serve(r, 500);
-    sim_start(s, 2);
-    linearizability_restarted(&r->exact.history, 2, true);
-    linearizability_fault_ends(&r->exact.history, 2, false);
+    restart(r, 2);
+    catch_up(r, 2, 2 * KEYS);
+    finish(r);
+}
+
+/* Node 2 turns to node 1 while the owner of its backlog is frozen. The owner's next scan takes longer than a timeout.
+ */
+void scenario_stall_during_catch_up(uint64_t seed, struct tally *tally)
+{
+    struct event_run *r = begin(seed - seed % 2, 0, tally);
+    struct sim *s = r->sim;
+    limit_waits(r, EVENT_MS_MAX);
+    linearizability_fault_begins(&r->exact.history, 2);
+    sim_kill(s, 2);
+    fill(r, 0, 2 * KEYS, 0);
+    linearizability_fault_begins(&r->exact.history, 0);
+    sim_kill(s, 0); /* which empties its backlog, as millions of writes would */
+    restart(r, 0);
+    serve(r, RECONNECT_MS);
+    sim_machine(s, 0)->slowness = 1;
+    restart(r, 2);
+    serve(r, 50 + sim_random(s, 100));
+    linearizability_fault_begins(&r->exact.history, 0);
+    sim_pause(s, 0);
+    serve(r, 700 + sim_random(s, 600));
+    sim_resume(s, 0);
+    linearizability_fault_ends(&r->exact.history, 0, false);
+    const struct region_lock *lock = node_admission(sim_node(s, 2)).lock;
+    for (const uint64_t end_ms = s->now_ms + EVENT_MS_MAX; keys_of(s, 2) < 2 * KEYS; serve(r, 1)) {
+        scenario_expect(s, s->now_ms < end_ms, "the node catches up");
+        scenario_expect(s, atomic_load(&lock->turns.begun) == 0, "no exact command runs before the node has the keys");
+    }
     catch_up(r, 2, 2 * KEYS);
     finish(r);
 }

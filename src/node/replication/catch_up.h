@@ -6,7 +6,7 @@
  *      workers of a stall (node/stall.h) even if the node has no peers.
  *  (2) It waits for each member until that has replied, is silent or has stopped (node/peers/peer_wait.h).
  *  (3) It also fetches what peers hold from members that this node cannot reach, and waits until the node has removed
- *      what they have collected (node/gc/resync.h).
+ *      what they have collected (node/gc/resync.h). A member that returns meanwhile gets a new timeout.
  *  (4) Clients of the levels `local` and `fresh` wait at most CATCH_UP_TIMEOUTS barrier timeouts. The lock waits for as
  *      long as the node is behind its own region, which it can also become by meeting a backlog.
  *  (5) Writes that meet the fence of a replica ID change (divergence.c) wait in the same bounded rounds.
