@@ -46,14 +46,13 @@ static bool find_databases(struct scanner *s, bool selected[DATABASES])
 {
     pipeline_command(&s->pages, "INFO", 1);
     pipeline_bytes(&s->pages, bytes_of_text("keyspace"));
-    redisReply *info = pipeline_expect(&s->pages, "INFO", REDIS_REPLY_STRING);
+    const redisReply *info = pipeline_expect(&s->pages, "INFO", REDIS_REPLY_STRING);
     if (!info) return false;
     for (unsigned db = 0; db < DATABASES; db++) {
         char label[16];
         snprintf(label, sizeof label, "\ndb%u:", db);
         if (strstr(info->str, label)) selected[db] = true;
     }
-    freeReplyObject(info);
     return true;
 }
 
@@ -63,7 +62,6 @@ static bool find_shards(const struct options *o, const struct output *out, struc
     struct redis_status status = { 0 };
     const bool ok = scanner_open(s, &(struct pipeline_target){ .server = &o->node, .caller = &o->caller }) &&
                     redis_status_read(&status, &s->pages);
-    redis_status_release(&status);
     return ok && (!status.is_sharded || ask_shards(o, out, 0));
 }
 

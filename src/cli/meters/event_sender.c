@@ -49,7 +49,7 @@ static uint32_t reply_timeout_ms(const struct event_sender *s)
 static void inspect_node(struct event_sender *s, size_t shard)
 {
     pipeline_shard_command(&s->node, shard, "INFO", 0);
-    redisReply *info = pipeline_read(&s->node);
+    const redisReply *info = pipeline_read(&s->node);
     const char *text = info && info->type == REDIS_REPLY_STRING ? info->str : ""; /* the user may lack the permission */
     buffer_u8(&s->awaits_peer,
               !s->report->is_dry_run && strstr(text, "quipu_peers:") && !strstr(text, "quipu_peers:0"));
@@ -59,7 +59,6 @@ static void inspect_node(struct event_sender *s, size_t shard)
     s->lacks_dated_ids |= strstr(text, "quipu_version:0.5.") != NULL;
     const char *retention = strstr(text, ID_RETENTION_FIELD);
     if (retention) s->id_retention_ms = strtoull(retention + strlen(ID_RETENTION_FIELD), NULL, 10);
-    freeReplyObject(info);
 }
 
 static bool connect_node(struct event_sender *s)
@@ -158,22 +157,20 @@ static void take_reply(struct event_sender *s, struct queued_event *event, const
 /* Without a peer the events are still recorded, as any write in a partition is. */
 static void read_confirmation(struct event_sender *s, size_t shard)
 {
-    redisReply *reply = pipeline_read(&s->node);
+    const redisReply *reply = pipeline_read(&s->node);
     if (reply && (reply->type != REDIS_REPLY_INTEGER || reply->integer == 0)) {
         s->awaits_peer.ptr[shard] = false;
         output_error(s->report->out,
                      "warning: no peer of %s has confirmed the events; if its disk is lost, run the command again",
                      s->node.server);
     }
-    freeReplyObject(reply);
 }
 
 static void read_replies(struct event_sender *s)
 {
     for (size_t i = 0; i < s->sent.count && !s->node.failed; i++) {
-        redisReply *reply = s->sent.events[i].is_due ? pipeline_read(&s->node) : NULL;
+        const redisReply *reply = s->sent.events[i].is_due ? pipeline_read(&s->node) : NULL;
         if (reply) take_reply(s, &s->sent.events[i], reply);
-        freeReplyObject(reply);
     }
     for (size_t shard = 0; shard < s->awaits_peer.len; shard++)
         if (s->awaits_peer.ptr[shard]) read_confirmation(s, shard);

@@ -94,12 +94,11 @@ void meter_sums_reject(struct meter_sums *s, struct bytes subject, const redisRe
     pipeline_reject(&s->sender->node, "a command for a meter", reply);
 }
 
-redisReply *meter_sums_take(struct meter_sums *s, struct bytes subject, int type)
+const redisReply *meter_sums_take(struct meter_sums *s, struct bytes subject, int type)
 {
-    redisReply *reply = pipeline_read(&s->sender->node);
+    const redisReply *reply = pipeline_read(&s->sender->node);
     if (!reply || reply->type == type) return reply;
     meter_sums_reject(s, subject, reply);
-    freeReplyObject(reply);
     return NULL;
 }
 
@@ -135,11 +134,9 @@ void meter_sums_ask_local_total(struct meter_sums *s, const struct summed_meter 
 
 bool meter_sums_take_local_total(struct meter_sums *s, decimal expected)
 {
-    for (int i = 0; i < 2; i++) freeReplyObject(pipeline_read(&s->sender->node)); /* an error recurs in EXEC's reply */
-    redisReply *results = pipeline_read(&s->sender->node);
-    const bool is_equal = results && results->elements == 1 && meter_sums_total_is(results->element[0], expected);
-    freeReplyObject(results);
-    return is_equal;
+    for (int i = 0; i < 2; i++) (void)pipeline_read(&s->sender->node); /* an error recurs in EXEC's reply */
+    const redisReply *results = pipeline_read(&s->sender->node);
+    return results && results->elements == 1 && meter_sums_total_is(results->element[0], expected);
 }
 
 /* Only the error for a range that needs freed buckets lists them. This range has not ended, so it polls no member. */
@@ -152,7 +149,7 @@ struct meter_times meter_sums_take_floors(struct meter_sums *s, const struct sum
 {
     static const char *const labels[RESOLUTIONS] = { "minutes from ", "hours from ", "days from " };
     struct meter_times floors = { 0 };
-    redisReply *reply = pipeline_read(&s->sender->node);
+    const redisReply *reply = pipeline_read(&s->sender->node);
     for (enum resolution r = 0; r < RESOLUTIONS && redis_reply_is_error(reply, ""); r++) {
         const char *label = strstr(reply->str, labels[r]), *text = label ? label + strlen(labels[r]) : "";
         struct parsed_time time = { 0 };
@@ -160,7 +157,6 @@ struct meter_times meter_sums_take_floors(struct meter_sums *s, const struct sum
             meter_sums_reject(s, buffer_view(&m->name), reply);
         floors.ms[r] = (uint64_t)time.ms;
     }
-    freeReplyObject(reply);
     return floors;
 }
 
@@ -174,7 +170,7 @@ void meter_sums_ask_periods(struct meter_sums *s, const struct summed_meter *m)
 
 static void take_buckets(struct meter_sums *s, const struct summed_meter *m)
 {
-    redisReply *page = meter_sums_take(s, buffer_view(&m->name), REDIS_REPLY_ARRAY);
+    const redisReply *page = meter_sums_take(s, buffer_view(&m->name), REDIS_REPLY_ARRAY);
     bool is_valid = redis_reply_is_page(page);
     for (size_t i = 0; is_valid && i + 1 < page->element[1]->elements; i += 2) {
         redisReply *const *pair = page->element[1]->element + i;
@@ -186,7 +182,6 @@ static void take_buckets(struct meter_sums *s, const struct summed_meter *m)
         buffer_bytes(&s->merged, bytes_of(&sum, sizeof sum));
     }
     if (page && !is_valid) meter_sums_reject(s, buffer_view(&m->name), page);
-    freeReplyObject(page);
 }
 
 size_t meter_sums_take_periods(struct meter_sums *s, const struct summed_meter *m)

@@ -68,8 +68,8 @@ MUST_USE bool meter_sums_exchange(struct meter_sums *s, uint32_t *next, meter_st
                                   void *context);
 /* Fails the pipeline because of this reply. `subject` names the meter or pattern. */
 void meter_sums_reject(struct meter_sums *s, struct bytes subject, const redisReply *reply);
-/* The next reply, for freeReplyObject; or NULL, also if it is rejected for its type. */
-MUST_USE redisReply *meter_sums_take(struct meter_sums *s, struct bytes subject, int type);
+/* The next reply, as from pipeline_read; or NULL, also if it is rejected for its type. */
+const redisReply *meter_sums_take(struct meter_sums *s, struct bytes subject, int type);
 
 /* QUIPU.USAGE for the meter's range, and the total in its reply. */
 void meter_sums_ask_usage(struct meter_sums *s, const struct summed_meter *m);

@@ -150,8 +150,9 @@ static void ask_meter(void *context, struct summed_meter *m)
 static void take_meter(void *context, struct summed_meter *m)
 {
     struct replacement *r = context;
-    freeReplyObject(meter_sums_take(r->sums, buffer_view(&m->name), REDIS_REPLY_INTEGER));
-    redisReply *usage = meter_sums_take(r->sums, buffer_view(&m->name), REDIS_REPLY_ARRAY);
+    (void)meter_sums_take(r->sums, buffer_view(&m->name), REDIS_REPLY_INTEGER);
+    redisReply *usage = pipeline_read_owned(node_of(r));
+    if (usage && usage->type != REDIS_REPLY_ARRAY) meter_sums_reject(r->sums, buffer_view(&m->name), usage);
     const size_t known = r->differences.len;
     decimal old_sum = 0, new_sum = 0;
     for (size_t i = 0, count = meter_sums_take_periods(r->sums, m); i < count; i++) {
@@ -313,7 +314,7 @@ static void remember_ids(struct replacement *r)
             }
         }
         while (commands-- > 0)
-            freeReplyObject(meter_sums_take(r->sums, bytes_of_text("cannot store the ids"), REDIS_REPLY_INTEGER));
+            (void)meter_sums_take(r->sums, bytes_of_text("cannot store the ids"), REDIS_REPLY_INTEGER);
         if (!node->failed) r->remembered = meter;
     }
 }

@@ -194,13 +194,12 @@ static void prune_page(const struct budget_set *set, struct pipeline *node, uint
             pipeline_key_command(node, "TYPE", 1, redis_reply_bytes(keys->element[i]));
     for (size_t i = 0; i < keys->elements; i++) {
         const struct bytes key = redis_reply_bytes(keys->element[i]);
-        redisReply *type =
+        const redisReply *type =
             is_stale(set, db, keys->element[i]) ? pipeline_expect(node, "TYPE", REDIS_REPLY_STATUS) : NULL;
         if (type && (!split_key(set, db, key).is_request || strcmp(type->str, "hash") == 0)) {
             pipeline_key_command(node, command, 1, key);
             commands++;
         }
-        freeReplyObject(type);
     }
     for (int64_t found; commands-- > 0 && pipeline_expect_integer(node, command, &found);) *count += (uint64_t)found;
 }

@@ -25,7 +25,6 @@ bool cluster_pipeline_open(struct pipeline *p, const struct options *o, const st
         seed.node = *node;
         const struct pipeline_target target = { node, &o->caller, .reply_timeout_ms = reply_timeout_ms };
         const bool is_open = pipeline_open(p, &target) && redis_status_read(&status, p);
-        redis_status_release(&status);
         if (!(is_open ? status.is_sharded : p->needs_http && proxy_shows_shards(&seed))) return is_open;
         pipeline_close(p);
         if (!ask_shards(&seed, out, 0) || !spans_shards(o))

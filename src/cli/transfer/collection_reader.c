@@ -32,17 +32,15 @@ static void skip(struct scanned_collection *key, const char *reason)
 static void read_reply(struct pipeline *p, struct scanned_collection *key)
 {
     freeReplyObject(key->reply);
-    key->reply = pipeline_read(p);
+    key->reply = pipeline_read_owned(p);
 }
 
 /* Measuring. An error reply only means that the size is not known; HSCAN will report a lasting cause. */
 
 static int64_t read_length(struct pipeline *p)
 {
-    redisReply *reply = pipeline_read(p);
-    const int64_t length = reply && reply->type == REDIS_REPLY_INTEGER ? reply->integer : -1;
-    freeReplyObject(reply);
-    return length;
+    const redisReply *reply = pipeline_read(p);
+    return reply && reply->type == REDIS_REPLY_INTEGER ? reply->integer : -1;
 }
 
 static void request_size(const struct collection_reader *r, const struct scanned_collection *key)
@@ -232,21 +230,17 @@ static void request_ttls(struct pipeline *p, const struct scanned_collection *ke
 
 static bool store_page_with_ttls(struct collection_reader *r, struct scanned_collection *key)
 {
-    redisReply *reply = pipeline_read(r->server);
-    bool ok = true;
-    if (redis_reply_is_error(reply, "WRONGTYPE")) {
-        skip(key, SKIP_GONE);
-    } else if (redis_reply_is_error(reply, "ERR") || redis_reply_is_error(reply, "NOPERM")) {
+    const redisReply *reply = pipeline_read(r->server);
+    if (reply && reply->type == REDIS_REPLY_ARRAY && reply->elements == items_of(key)->elements / 2)
+        return store_page(r, key, reply);
+    if (redis_reply_is_error(reply, "ERR") || redis_reply_is_error(reply, "NOPERM")) {
         const bool is_unknown = redis_reply_is_error(reply, "ERR unknown command");
         r->field_ttls = is_unknown ? FIELD_TTLS_UNSUPPORTED : FIELD_TTLS_REFUSED;
-        ok = store_page(r, key, NULL);
-    } else if (reply && reply->type == REDIS_REPLY_ARRAY && reply->elements == items_of(key)->elements / 2) {
-        ok = store_page(r, key, reply);
-    } else {
-        ok = pipeline_reject(r->server, "HPTTL", reply);
+        return store_page(r, key, NULL);
     }
-    freeReplyObject(reply);
-    return ok;
+    if (!redis_reply_is_error(reply, "WRONGTYPE")) return pipeline_reject(r->server, "HPTTL", reply);
+    skip(key, SKIP_GONE);
+    return true;
 }
 
 /* Groups */

@@ -155,7 +155,6 @@ static bool find_servers(struct migration *m)
     struct pipeline *p = &m->scanner.pages;
     struct redis_status status = { 0 };
     const bool ok = open_server(m, seed.server) && redis_status_read(&status, p);
-    redis_status_release(&status);
     m->scanner.is_quipu = m->scanner.reads_receipts = status.is_quipu;
     if (ok && status.is_sharded && !m->arguments->is_single_shard) return find_shards(m);
     if (!ok || !status.is_cluster || m->arguments->is_single_shard) return ok;
@@ -188,7 +187,7 @@ static void warn_of_other_databases(struct migration *m, const struct redis_stat
     if (m->url.has_db) return;
     if (!status->info && !status->is_cluster)
         warn(m, "the user may not run INFO, so other databases may also have keys; to copy one, end the URL with /N");
-    for (const char *at = status->info ? status->info->str : ""; (at = strstr(at, "\ndb")); at++) {
+    for (const char *at = status->info ? status->info : ""; (at = strstr(at, "\ndb")); at++) {
         char *end;
         const unsigned long db = strtoul(at + strlen("\ndb"), &end, 10);
         if (db > 0 && *end == ':') warn(m, "database %lu also has keys; to copy them, end the URL with /%lu", db, db);
@@ -226,7 +225,6 @@ static bool check_server(struct migration *m, size_t at)
              "%s has duplicate increments that are not corrected yet, and the copy would keep them; import again when "
              "all members are up and quipu_duplicates_waiting is 0",
              p->server);
-    redis_status_release(&status);
     if (!ok || m->cluster.map.count == 0) return ok;
     const enum slots_check slots = redis_cluster_check(&m->cluster, p, at);
     if (slots == SLOTS_NOT_CHECKED)

@@ -5,20 +5,18 @@
 
 #define WAIT_MS 2000
 
-static redisReply *read_cluster(struct pipeline *node, size_t shard)
+static const redisReply *read_members(struct pipeline *node, size_t shard)
 {
     pipeline_shard_command(node, shard, "QUIPU.CLUSTER", 0);
-    return pipeline_expect(node, "QUIPU.CLUSTER", REDIS_REPLY_ARRAY);
+    return redis_reply_field(pipeline_expect(node, "QUIPU.CLUSTER", REDIS_REPLY_ARRAY), "members");
 }
 
 /* A member that has just been cut off still seems to be alive. */
 static bool live_peers_confirm(struct pipeline *node, size_t shard)
 {
-    redisReply *cluster = read_cluster(node, shard);
-    const redisReply *members = redis_reply_field(cluster, "members");
+    const redisReply *members = read_members(node, shard);
     int64_t peers = -1, confirmed = 0;
     for (size_t i = 0; i < members->elements; i++) peers += redis_reply_field_is(members->element[i], "state", "alive");
-    freeReplyObject(cluster);
     if (peers <= 0) return true;
     pipeline_shard_command(node, shard, "WAIT", 2);
     pipeline_integer(node, peers);
@@ -30,8 +28,7 @@ void lagging_members_warn(struct pipeline *node, const struct output *out)
 {
     for (size_t shard = 0; shard < pipeline_shard_count(node); shard++) {
         const bool is_confirmed = live_peers_confirm(node, shard);
-        redisReply *cluster = read_cluster(node, shard);
-        const redisReply *members = redis_reply_field(cluster, "members");
+        const redisReply *members = read_members(node, shard);
         for (size_t i = 0; i < members->elements; i++) {
             const redisReply *m = members->element[i];
             const bool lags = !is_confirmed && redis_reply_field(m, "lag_ms")->integer >= WAIT_MS / 2;
@@ -44,7 +41,6 @@ void lagging_members_warn(struct pipeline *node, const struct output *out)
                          "or budget step that is sent to it again counts twice",
                          name);
         }
-        freeReplyObject(cluster);
     }
     if (node->failed) output_error(out, "warning: some members may lack the imported keys: %s", node->failure.text);
 }

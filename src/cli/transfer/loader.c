@@ -170,7 +170,7 @@ static void read_result(struct loader *l, struct row *row)
     int64_t deleted;
     if (row->is_omitted) return;
     if (row->starts_key && !pipeline_expect_integer(&l->node, "DEL", &deleted)) return;
-    redisReply *reply = pipeline_read(&l->node);
+    const redisReply *reply = pipeline_read(&l->node);
     if (!reply) return;
     if (row->is_receipt && reply->type == REDIS_REPLY_ERROR)
         refuse_receipt(l, row, reply->str);
@@ -180,7 +180,6 @@ static void read_result(struct loader *l, struct row *row)
         refuse(l, row, "the value would overflow"); /* INCREX then adds 0 */
     else if (row->type == DATA_METER && reply->integer == 0 && !row_has_ids(row))
         *(row->event_id.len > 0 ? &l->replays : &l->old_buckets) += 1;
-    freeReplyObject(reply);
 }
 
 static bool has_collection_ttl(const struct row *row)
@@ -206,7 +205,7 @@ static void expire_collections(struct loader *l)
     }
     for (const struct row *row = l->sent.rows; row < end; row++) {
         if (!sets_collection_ttl(row, end)) continue;
-        redisReply *reply = pipeline_read(&l->node);
+        const redisReply *reply = pipeline_read(&l->node);
         if (redis_reply_is_error(reply, "")) {
             char name[128];
             text_show(row->name, name, sizeof name);
@@ -214,7 +213,6 @@ static void expire_collections(struct loader *l)
                          reply->str);
             l->refused++;
         }
-        freeReplyObject(reply);
     }
 }
 

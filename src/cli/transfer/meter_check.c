@@ -29,11 +29,9 @@ struct meter_batch {
 
 static bool read_is_dropped(const struct meter_batch *b, struct row *row)
 {
-    redisReply *reply = pipeline_read(b->node);
-    const bool is_dropped = reply && reply->type == REDIS_REPLY_INTEGER && reply->integer == 0;
+    const redisReply *reply = pipeline_read(b->node);
     if (redis_reply_is_error(reply, "")) b->rejecter.refuse(b->rejecter.context, row, reply->str);
-    freeReplyObject(reply);
-    return is_dropped;
+    return reply && reply->type == REDIS_REPLY_INTEGER && reply->integer == 0;
 }
 
 static bool find_dropped(const struct meter_batch *b)

@@ -189,13 +189,12 @@ static void check_resolution(const struct comparison *c, struct bucket bucket)
     pipeline_key_command(node, "QUIPU.USAGE", 3, c->key.name);
     pipeline_integer(node, (int64_t)(bucket_start_ms(bucket) + resolution_ms(bucket.resolution - 1)));
     pipeline_integer(node, (int64_t)((clock_wall_us() / 1000 / DAY_MS + 3) * DAY_MS));
-    redisReply *reply = pipeline_read(node);
+    const redisReply *reply = pipeline_read(node);
     if (reply && reply->type != REDIS_REPLY_ERROR)
         snprintf(c->reason, OVERLAP_REASON_BYTES,
                  "the node keeps shorter buckets than %s, and their sums are unknown; add that amount with quipu "
                  "record, and remove its row",
                  bucket_text_of(bucket).text);
-    freeReplyObject(reply);
 }
 
 /* Rules (2) and (4). A merge writes the ids last, so those in both may be its own only if it has added all buckets. */

@@ -142,7 +142,7 @@ static redisReply *read_within(struct pipeline *p, uint32_t timeout_ms)
     return NULL;
 }
 
-redisReply *pipeline_read(struct pipeline *p)
+redisReply *pipeline_read_owned(struct pipeline *p)
 {
     if (!p->shards) return read_within(p, p->reply_timeout_ms);
     if (!pipeline_flush(p)) return NULL;
@@ -154,6 +154,13 @@ redisReply *pipeline_read(struct pipeline *p)
     redisReply *reply = read_within(connection, connection->reply_timeout_ms);
     check_shard(p, shard);
     return reply;
+}
+
+const redisReply *pipeline_read(struct pipeline *p)
+{
+    freeReplyObject(p->reply);
+    p->reply = pipeline_read_owned(p);
+    return p->reply;
 }
 
 const redisReply *redis_reply_field(const redisReply *map, const char *name)
@@ -200,21 +207,19 @@ bool pipeline_reject(struct pipeline *p, const char *command, const redisReply *
     return pipeline_fail(p, "unexpected reply to %s from %s", command, p->server);
 }
 
-redisReply *pipeline_expect(struct pipeline *p, const char *command, int type)
+const redisReply *pipeline_expect(struct pipeline *p, const char *command, int type)
 {
-    redisReply *reply = pipeline_read(p);
+    const redisReply *reply = pipeline_read(p);
     if (!reply || reply->type == type) return reply;
     pipeline_reject(p, command, reply);
-    freeReplyObject(reply);
     return NULL;
 }
 
 bool pipeline_expect_integer(struct pipeline *p, const char *command, int64_t *ret_value)
 {
-    redisReply *reply = pipeline_expect(p, command, REDIS_REPLY_INTEGER);
+    const redisReply *reply = pipeline_expect(p, command, REDIS_REPLY_INTEGER);
     if (!reply) return false;
     *ret_value = reply->integer;
-    freeReplyObject(reply);
     return true;
 }
 
@@ -223,7 +228,7 @@ bool pipeline_select(struct pipeline *p, uint32_t db)
     for (size_t i = 0; i < pipeline_shard_count(p); i++) {
         pipeline_shard_command(p, i, "SELECT", 1);
         pipeline_integer(p, db);
-        freeReplyObject(pipeline_expect(p, "SELECT", REDIS_REPLY_STATUS));
+        (void)pipeline_expect(p, "SELECT", REDIS_REPLY_STATUS);
     }
     return !p->failed;
 }
@@ -233,7 +238,7 @@ bool pipeline_keep_alive(struct pipeline *p)
     for (size_t i = 0; i < pipeline_shard_count(p); i++) {
         if (clock_ms() - (p->shards ? &p->shards[i].connection : p)->sent_ms < IDLE_MS) continue;
         pipeline_shard_command(p, i, "PING", 0);
-        freeReplyObject(pipeline_read(p));
+        (void)pipeline_read(p);
     }
     return !p->failed;
 }
@@ -252,7 +257,7 @@ const redisReply *pipeline_scan_next(struct pipeline_scan *s)
     pipeline_text(p, s->reply ? s->reply->element[0]->str : "0");
     for (size_t i = 0; i < options; i++) pipeline_bytes(p, s->options[i]);
     freeReplyObject(s->reply);
-    s->reply = pipeline_read(p);
+    s->reply = pipeline_read_owned(p);
     return redis_reply_is_page(s->reply) ? s->reply->element[1] : NULL;
 }
 
@@ -271,7 +276,7 @@ static bool log_in(struct pipeline *p, struct bytes user, struct bytes password)
     if (user.len > 0) pipeline_bytes(p, user);
     pipeline_bytes(p, password);
     const size_t len = p->queued.len;
-    freeReplyObject(pipeline_expect(p, "the login", REDIS_REPLY_STATUS));
+    (void)pipeline_expect(p, "the login", REDIS_REPLY_STATUS);
     secret_wipe(p->queued.ptr, len);
     return !p->failed;
 }
@@ -329,8 +334,8 @@ static bool open_once(struct pipeline *p, const struct pipeline_target *target)
     p->failed = client_stream_open(target->server, target->caller, &p->failure, &p->stream) != ERR_OK;
     if (p->failed || !greet(p, target)) return false;
     pipeline_command(p, "QUIPU.LOCAL", 0);
-    freeReplyObject(pipeline_read(p)); /* Redis and older nodes refuse it, and redirect no key that they hold */
-    pipeline_command(p, "DBSIZE", 0);  /* unlike PING, it fails during the initial sync */
+    (void)pipeline_read(p);           /* Redis and older nodes refuse it, and redirect no key that they hold */
+    pipeline_command(p, "DBSIZE", 0); /* unlike PING, it fails during the initial sync */
     return pipeline_expect_integer(p, "DBSIZE", &keys);
 }
 
@@ -374,6 +379,7 @@ bool pipeline_open_shards(struct pipeline *p, const struct options *cluster, uin
 
 static void close_connection(struct pipeline *p)
 {
+    freeReplyObject(p->reply);
     client_stream_close(p->stream);
     resp_session_free(p->local);
     if (p->reader) redisReaderFree(p->reader);

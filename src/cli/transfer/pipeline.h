@@ -33,6 +33,7 @@ struct pipeline {
     struct client_stream *stream;
     struct resp_session *local; /* in place of the stream */
     redisReader *reader;
+    redisReply *reply; /* the last one that was read */
     struct buffer queued;
     struct reply encoder; /* writes to `queued` */
     uint64_t sent_ms;
@@ -69,11 +70,13 @@ void pipeline_text(struct pipeline *p, const char *argument);
 void pipeline_integer(struct pipeline *p, int64_t argument);
 MUST_USE bool pipeline_flush(struct pipeline *p);
 
-/* Flushes, and returns the next reply for freeReplyObject, or NULL. */
-MUST_USE redisReply *pipeline_read(struct pipeline *p);
+/* Flushes, and returns the next reply, or NULL. The reply is valid until the next is read or the pipeline is closed. */
+const redisReply *pipeline_read(struct pipeline *p);
 /* The same, but a reply of another type is a failure of `command`. */
-MUST_USE redisReply *pipeline_expect(struct pipeline *p, const char *command, int type);
+const redisReply *pipeline_expect(struct pipeline *p, const char *command, int type);
 MUST_USE bool pipeline_expect_integer(struct pipeline *p, const char *command, int64_t *ret_value);
+/* Like pipeline_read, for a reply that must last longer. The caller frees it with freeReplyObject. */
+MUST_USE redisReply *pipeline_read_owned(struct pipeline *p);
 /* Fails because of this reply. Returns false. */
 bool pipeline_reject(struct pipeline *p, const char *command, const redisReply *reply);
 /* No reply may be outstanding. */

@@ -71,12 +71,11 @@ static bool collect_redirects(struct redis_cluster *c, struct pipeline *p, const
     queue_probes(c, p, NO_OWNER);
     for (uint32_t slot = 0; slot < ROUTING_SLOTS && !p->failed; slot++) {
         if (c->map.owners[slot] != NO_OWNER) continue;
-        redisReply *reply = pipeline_read(p);
+        const redisReply *reply = pipeline_read(p);
         if (redis_reply_is_error(reply, "MOVED "))
             accept_reason(p, shard_map_read_redirect(&c->map, redis_reply_bytes(reply), asked));
         else if (redis_reply_is_error(reply, ""))
             reject_probe(p, slot, reply);
-        freeReplyObject(reply);
     }
     return !p->failed;
 }
@@ -101,12 +100,11 @@ bool redis_cluster_discover(struct redis_cluster *c, struct pipeline *p, const s
 {
     pipeline_command(p, "CLUSTER", 1);
     pipeline_text(p, "SLOTS");
-    redisReply *reply = pipeline_read(p);
+    const redisReply *reply = pipeline_read(p);
     if (!reply) return false;
     const bool ok = redis_reply_is_error(reply, "")
                         ? discover_by_probes(c, p, seed)
                         : accept_reason(p, shard_map_read_slots(&c->map, reply, seed->server));
-    freeReplyObject(reply);
     const uint32_t gap = shard_map_first_gap(&c->map);
     return ok && (gap == ROUTING_SLOTS || pipeline_fail(p, CANNOT_FIND "slot %" PRIu32 " has none", p->server, gap));
 }
@@ -118,12 +116,11 @@ enum slots_check redis_cluster_check(const struct redis_cluster *c, struct pipel
     queue_probes(c, p, primary + 1);
     for (uint32_t slot = 0; slot < ROUTING_SLOTS && !p->failed; slot++) {
         if (c->map.owners[slot] != primary + 1) continue;
-        redisReply *reply = pipeline_read(p);
+        const redisReply *reply = pipeline_read(p);
         if (redis_reply_is_error(reply, "NOPERM"))
             result = SLOTS_NOT_CHECKED;
         else if (redis_reply_is_error(reply, ""))
             reject_probe(p, slot, reply);
-        freeReplyObject(reply);
     }
     return p->failed ? SLOTS_FAILED : result;
 }

@@ -21,25 +21,17 @@ bool redis_status_read(struct redis_status *status, struct pipeline *p)
 {
     *status = (struct redis_status){ .role = ROLE_UNKNOWN, .may_evict = true };
     pipeline_command(p, "INFO", 0);
-    redisReply *reply = pipeline_read(p);
+    const redisReply *reply = pipeline_read(p);
     if (reply && reply->type == REDIS_REPLY_STRING) {
-        status->info = reply;
+        status->info = reply->str;
         read_info(status, reply->str);
         return true;
     }
-    freeReplyObject(reply);
     pipeline_command(p, "HELLO", 1);
     pipeline_integer(p, 2);
     reply = pipeline_read(p);
     status->is_cluster = redis_reply_field_is(reply, "mode", "cluster");
     if (redis_reply_field(reply, "role")->str)
         status->role = redis_reply_field_is(reply, "role", "master") ? ROLE_PRIMARY : ROLE_REPLICA_LINK_UNKNOWN;
-    freeReplyObject(reply);
     return !p->failed;
-}
-
-void redis_status_release(struct redis_status *status)
-{
-    freeReplyObject(status->info);
-    status->info = NULL;
 }

@@ -19,11 +19,10 @@ struct redis_status {
     bool is_cluster, is_quipu;
     bool is_sharded, has_duplicates; /* of Quipu; the duplicates await their correction */
     bool may_evict;                  /* also if that is not known */
-    redisReply *info;                /* NULL if the server refused INFO */
+    const char *info;                /* valid until the next reply is read; NULL if the server refused INFO */
 };
 
-/* No reply may be outstanding. Call redis_status_release also after false. */
+/* No reply may be outstanding. */
 MUST_USE bool redis_status_read(struct redis_status *status, struct pipeline *p);
-void redis_status_release(struct redis_status *status);
 
 #endif

@@ -133,7 +133,7 @@ static bool may_be_selected(const struct scanner *s, const struct scanned_key *k
 
 static bool read_length(struct scanner *s, struct scanned_key *key)
 {
-    redisReply *reply = pipeline_read(&s->details);
+    const redisReply *reply = pipeline_read(&s->details);
     if (redis_reply_is_error(reply, "WRONGTYPE")) {
         skip(s, key, SKIP_GONE);
     } else if (!reply || reply->type != REDIS_REPLY_INTEGER || reply->integer < 0) {
@@ -144,24 +144,18 @@ static bool read_length(struct scanner *s, struct scanned_key *key)
         count_skipped(s, key->name, SKIP_TEXT, true);
         key->state = SOURCE_KEY_DONE;
     }
-    freeReplyObject(reply);
     return !s->details.failed;
 }
 
 static bool read_string(struct scanner *s, struct scanned_key *key)
 {
-    redisReply *reply = pipeline_read(&s->details);
-    bool ok = true;
-    if (reply && reply->type == REDIS_REPLY_STRING && reply->len <= TEXT_BYTES_MAX)
-        ok = emit_string(s, key, redis_reply_bytes(reply));
-    else if (reply && reply->type == REDIS_REPLY_STRING)
-        skip(s, key, SKIP_LONG_TEXT);
-    else if (reply && (reply->type == REDIS_REPLY_NIL || redis_reply_is_error(reply, "WRONGTYPE")))
-        skip(s, key, SKIP_GONE);
-    else
-        ok = pipeline_reject(&s->details, "GET", reply);
-    freeReplyObject(reply);
-    return ok;
+    const redisReply *reply = pipeline_read(&s->details);
+    if (!reply) return false;
+    const bool is_gone = reply->type == REDIS_REPLY_NIL || redis_reply_is_error(reply, "WRONGTYPE");
+    if (!is_gone && reply->type != REDIS_REPLY_STRING) return pipeline_reject(&s->details, "GET", reply);
+    if (!is_gone && reply->len <= TEXT_BYTES_MAX) return emit_string(s, key, redis_reply_bytes(reply));
+    skip(s, key, is_gone ? SKIP_GONE : SKIP_LONG_TEXT);
+    return true;
 }
 
 static bool emit_long_strings(struct scanner *s, const struct key_page *page)
@@ -215,10 +209,9 @@ static bool read_type(struct scanner *s, struct scanned_key *key)
 {
     char name[32], reason[64];
     enum data_type type;
-    redisReply *reply = pipeline_expect(&s->details, "TYPE", REDIS_REPLY_STATUS);
+    const redisReply *reply = pipeline_expect(&s->details, "TYPE", REDIS_REPLY_STATUS);
     if (!reply) return false;
     text_show(redis_reply_bytes(reply), name, sizeof name);
-    freeReplyObject(reply);
     snprintf(reason, sizeof reason, "unsupported type %s", name);
     if (!data_type_parse(bytes_of_text(name), &type) || !data_type_has_members(type))
         skip(s, key, strcmp(name, "none") == 0 || strcmp(name, "string") == 0 ? SKIP_GONE : reason);
@@ -287,7 +280,7 @@ static void queue_reads(struct scanner *s, const struct key_page *page)
  * the server, so that the progress display can count all keys. */
 static bool request_page(struct scanner *s, struct key_page *page)
 {
-    page->reply = pipeline_read(&s->pages);
+    page->reply = pipeline_read_owned(&s->pages);
     if (!redis_reply_is_page(page->reply)) return pipeline_reject(&s->pages, "SCAN", page->reply);
     const redisReply *names = page->reply->element[1];
     page->keys = mem_alloc_zero(names->elements, sizeof *page->keys);
@@ -311,7 +304,7 @@ static bool request_page(struct scanner *s, struct key_page *page)
 /* GETRANGE returns an empty string also for a key that is missing, so GET has to confirm that. */
 static bool read_start(struct scanner *s, struct scanned_key *key)
 {
-    redisReply *reply = pipeline_read(&s->pages);
+    const redisReply *reply = pipeline_read(&s->pages);
     if (reply && reply->type == REDIS_REPLY_STRING) {
         key->state = reply->len > 0 && reply->len <= sizeof key->start ? SOURCE_KEY_SHORT : SOURCE_KEY_LONG;
         key->length = (int64_t)reply->len;
@@ -319,7 +312,6 @@ static bool read_start(struct scanner *s, struct scanned_key *key)
     } else if (!reply || (reply->type != REDIS_REPLY_NIL && !redis_reply_is_error(reply, "WRONGTYPE"))) {
         pipeline_reject(&s->pages, "a read", reply);
     }
-    freeReplyObject(reply);
     return !s->pages.failed;
 }
 
@@ -412,17 +404,14 @@ static bool preserve_access_times(struct pipeline *p)
     pipeline_command(p, "CLIENT", 2);
     pipeline_text(p, "NO-TOUCH");
     pipeline_text(p, "ON");
-    freeReplyObject(pipeline_read(p));
-    return !p->failed;
+    return pipeline_read(p) != NULL;
 }
 
 /* Without arguments, the command reads nothing. */
 static bool probe_getrange(struct scanner *s)
 {
     pipeline_command(&s->pages, "GETRANGE", 0);
-    redisReply *reply = pipeline_read(&s->pages);
-    s->lacks_getrange = !redis_reply_is_error(reply, "ERR wrong number of arguments");
-    freeReplyObject(reply);
+    s->lacks_getrange = !redis_reply_is_error(pipeline_read(&s->pages), "ERR wrong number of arguments");
     return !s->pages.failed;
 }
 

@@ -33,7 +33,7 @@ static bool read_types(const struct type_check *c)
         pipeline_key_command(c->node, "TYPE", 1, key->begin->name);
     }
     for (struct target_key *key = c->keys; key < c->end && !c->node->failed; key++) {
-        redisReply *reply = pipeline_read(c->node);
+        const redisReply *reply = pipeline_read(c->node);
         if (redis_reply_is_error(reply, ""))
             refuse_key(c, key, reply->str);
         else if (!reply || reply->type != REDIS_REPLY_STATUS)
@@ -41,7 +41,6 @@ static bool read_types(const struct type_check *c)
         else if ((key->exists = strcmp(reply->str, "none") != 0) &&
                  !data_type_parse(redis_reply_bytes(reply), &key->type))
             refuse_key(c, key, "the key has a type that this version of quipu does not know");
-        freeReplyObject(reply);
     }
     return !c->node->failed;
 }
@@ -62,7 +61,7 @@ static bool read_forms(const struct type_check *c)
     }
     for (struct target_key *key = c->keys; key < c->end; key++) {
         if (!is_string(key)) continue;
-        redisReply *reply = pipeline_read(c->node);
+        const redisReply *reply = pipeline_read(c->node);
         key->type = DATA_COUNTER; /* a release without GETRANGE has only those */
         if (reply && reply->type == REDIS_REPLY_STRING) {
             const struct value value = value_of_bytes(redis_reply_bytes(reply));
@@ -72,7 +71,6 @@ static bool read_forms(const struct type_check *c)
             key->type = is_hll ? DATA_HYPERLOGLOG : data_type_of_form(value.form);
             key->value = value.integer;
         }
-        freeReplyObject(reply);
     }
     return !c->node->failed;
 }
