@@ -23,8 +23,9 @@ typedef bool client_part(void *context, struct bytes part);
 
 /* The credentials and TLS settings for requests. */
 struct caller {
-    const char *authorization; /* the header's value, or NULL */
-    struct tls_keys *tls;      /* NULL: plaintext; otherwise used to verify the node's certificate */
+    const char *authorization;   /* the header's value, or NULL */
+    struct bytes user, password; /* the same credentials, for AUTH */
+    struct tls_keys *tls;        /* NULL: plaintext; otherwise used to verify the node's certificate */
 };
 
 struct call {

@@ -66,20 +66,23 @@ static enum err read_without_echo(struct buffer *text)
     return err == ERR_OK ? buffer_end(text) : err;
 }
 
-enum err login_set_password(struct options *o, struct bytes user, struct bytes password, struct buffer *field)
+enum err login_set_password(struct options *o, struct bytes user, struct bytes password, struct buffer *secret)
 {
-    struct buffer plain = { 0 };
-    buffer_bytes(&plain, user);
-    buffer_u8(&plain, ':');
-    buffer_bytes(&plain, password);
-    secret_release(field);
-    buffer_text(field, "Basic ");
-    base64_write(field, buffer_view(&plain));
-    buffer_u8(field, '\0');
-    const enum err err = plain.failed ? ERR_NOMEM : buffer_end(field);
-    secret_release(&plain);
-    o->caller.authorization = err == ERR_OK ? (const char *)field->ptr : NULL;
-    return err;
+    const size_t plain_len = user.len + strlen(":") + password.len, encoded_len = (plain_len + 2) / 3 * 4;
+    o->caller = (struct caller){ .tls = o->caller.tls };
+    secret_release(secret);
+    /* The header is encoded from the start of the same buffer, which therefore must not move. */
+    if (!buffer_reserve(secret, plain_len + sizeof "Basic " + encoded_len)) return ERR_NOMEM;
+    buffer_bytes(secret, user);
+    buffer_u8(secret, ':');
+    buffer_bytes(secret, password);
+    buffer_text(secret, "Basic ");
+    base64_write(secret, bytes_of(secret->ptr, plain_len));
+    buffer_u8(secret, '\0');
+    o->caller.user = bytes_of(secret->ptr, user.len);
+    o->caller.password = bytes_of(secret->ptr + user.len + 1, password.len);
+    o->caller.authorization = (const char *)secret->ptr + plain_len;
+    return ERR_OK;
 }
 
 /* Other failures are left for the subcommand's own request to report. */

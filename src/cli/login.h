@@ -11,8 +11,9 @@
 /* Chooses o->node and fills in o->caller from the password file and the TLS files, if any. Release the result with
  * login_release. False after a message. */
 bool login_read(const struct output *out, struct options *o, struct buffer *ret_secret);
-/* Sets o->caller's credentials, which are kept in `field`. ERR_NOMEM. */
-MUST_USE enum err login_set_password(struct options *o, struct bytes user, struct bytes password, struct buffer *field);
+/* Sets o->caller's credentials, which are kept in `secret`. ERR_NOMEM. */
+MUST_USE enum err login_set_password(struct options *o, struct bytes user, struct bytes password,
+                                     struct buffer *secret);
 void login_release(struct options *o, struct buffer *secret);
 
 /* Finds the first line that is neither blank nor a comment. Passwords may start with #, so here a comment needs a blank

@@ -242,7 +242,7 @@ int subcommand_bench(const struct options *o, struct output *out)
 {
     static const char *const titles[] = { "MEMBER", "CAUGHT UP", "LAG P50", "LAG MAX" };
     struct bench b = { .o = o, .out = out };
-    b.load = (struct load_options){ .node = &o->node, .authorization = o->caller.authorization, .context = &b };
+    b.load = (struct load_options){ .node = &o->node, .caller = &o->caller, .context = &b };
     if (!read_words(&b)) return EXIT_USAGE;
     if (o->caller.tls)
         return output_usage_error(out,

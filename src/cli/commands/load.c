@@ -5,9 +5,9 @@
 #include "base/alloc.h"
 #include "base/random.h"
 #include "cli/replies.h"
-#include "http/json.h"
 #include "os/clock.h"
 #include "os/loop.h"
+#include "resp/reply.h"
 
 #include <llhttp.h>
 #include <stdio.h>
@@ -15,7 +15,6 @@
 #include <uv.h>
 
 #define READ_BYTES (64u << 10)
-#define LOGIN_BYTES_MAX 8192u
 #define SILENCE_S 10 /* seconds without any reply before giving up */
 
 struct client {
@@ -81,31 +80,8 @@ static void put_command(struct load *l, struct buffer *out, uint64_t counter)
     }
     buffer_printf(out, "%s /v1/counters/%s%s HTTP/1.1\r\nHost: %s\r\n", o->deletes ? "DELETE" : "POST", name,
                   o->deletes ? "" : "/increment", o->node->text);
-    if (o->authorization) buffer_printf(out, "Authorization: %s\r\n", o->authorization);
+    if (o->caller->authorization) buffer_printf(out, "Authorization: %s\r\n", o->caller->authorization);
     buffer_text(out, o->deletes ? "\r\n" : "Content-Length: 0\r\n\r\n");
-}
-
-/* Converts the HTTP Basic credentials into an AUTH command. */
-static bool put_login(struct client *c)
-{
-    static const char scheme[] = "Basic ";
-    const struct load_options *o = c->load->options;
-    uint8_t plain[LOGIN_BYTES_MAX];
-    size_t len = 0;
-    c->logs_in = o->protocol == LOAD_RESP && o->authorization;
-    if (!c->logs_in) return true;
-    const struct bytes text = bytes_of_text(o->authorization + sizeof scheme - 1);
-    const bool is_read = base64_read(text, plain, sizeof plain, &len) == ERR_OK;
-    const uint8_t *colon = is_read ? memchr(plain, ':', len) : NULL;
-    if (colon) {
-        const size_t name = (size_t)(colon - plain), password = len - name - 1;
-        buffer_printf(&c->request, "*3\r\n$4\r\nAUTH\r\n$%zu\r\n%.*s\r\n$%zu\r\n", name, (int)name, (const char *)plain,
-                      password);
-        buffer_bytes(&c->request, bytes_of(colon + 1, password));
-        buffer_text(&c->request, "\r\n");
-    }
-    secret_wipe(plain, sizeof plain);
-    return colon != NULL;
 }
 
 static void advance(struct client *c);
@@ -134,6 +110,16 @@ static void send_request(struct client *c)
     c->is_writing = true;
     const int err = uv_write(&c->write, (uv_stream_t *)&c->tcp, &rest, 1, on_written);
     if (err) fail(c->load, "cannot send to", loop_strerror(err));
+}
+
+static void send_login(struct client *c)
+{
+    struct reply command = { .out = &c->request };
+    reply_array(&command, 3);
+    reply_bulk(&command, bytes_of_text("AUTH"));
+    reply_bulk(&command, c->load->options->caller->user);
+    reply_bulk(&command, c->load->options->caller->password);
+    send_request(c);
 }
 
 /* Sends the next batch, or retires the client if no work is left. */
@@ -265,10 +251,9 @@ static void start(struct load *l)
     REQUIRE(uv_timer_start(&l->timer, on_tick, 1000, 1000) == 0);
     for (uint32_t i = 0; i < l->opened && !l->has_ended; i++) {
         struct client *c = &l->clients[i];
-        if (!put_login(c))
-            fail(l, "cannot log in to", "the password cannot be sent");
-        else if (c->logs_in)
-            send_request(c);
+        c->logs_in = l->options->protocol == LOAD_RESP && l->options->caller->authorization;
+        if (c->logs_in)
+            send_login(c);
         else
             send_batch(c);
     }

@@ -23,7 +23,7 @@ typedef void load_tick(void *context, const struct load_result *so_far);
 
 struct load_options {
     const struct endpoint *node;
-    const char *authorization; /* as in struct caller */
+    const struct caller *caller; /* without TLS */
     enum load_protocol protocol;
     uint32_t connections, pipeline; /* pipeline: commands per batch */
     uint64_t counters;              /* how many counters are incremented at random; named by LOAD_NAME */

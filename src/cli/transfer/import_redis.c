@@ -99,18 +99,17 @@ static bool read_credentials(struct migration *m)
         output_error(m->out, "%s", error);
         return false;
     }
-    return read_password(m);
+    if (!read_password(m)) return false;
+    m->caller.user = buffer_view(&m->url.user);
+    m->caller.password = buffer_view(&m->url.password);
+    return true;
 }
 
 static struct pipeline_target target_of(const struct migration *m, const struct endpoint *server)
 {
     const char *hint = m->arguments->password_file ? "the file in --source-password-file is empty"
                                                    : "pass --source-password-file FILE or set REDISCLI_AUTH";
-    return (struct pipeline_target){ .server = server,
-                                     .caller = &m->caller,
-                                     .user = buffer_view(&m->url.user),
-                                     .password = buffer_view(&m->url.password),
-                                     .login_hint = hint };
+    return (struct pipeline_target){ .server = server, .caller = &m->caller, .login_hint = hint };
 }
 
 static void add_advice(struct pipeline *p, const char *advice)

@@ -4,7 +4,6 @@
 #include "access/password.h"
 #include "base/alloc.h"
 #include "cli/shard_set.h"
-#include "http/json.h"
 #include "os/clock.h"
 #include "resp/session.h"
 
@@ -14,7 +13,6 @@
 #define REPLY_TIMEOUT_MS 30000
 #define LOADING_POLL_MS 100
 #define IDLE_MS 500
-#define BASIC "Basic "
 #define TCP_ADVICE "use a node or the load balancer's TCP (Redis) port"
 
 struct pipeline_shard {
@@ -281,22 +279,6 @@ static bool log_in(struct pipeline *p, struct bytes user, struct bytes password)
     return !p->failed;
 }
 
-/* Uses the credentials that login.h chose for HTTP. */
-static bool log_in_to_node(struct pipeline *p, const char *authorization)
-{
-    uint8_t plain[4096];
-    size_t len = 0;
-    const bool is_basic =
-        authorization && strncmp(authorization, BASIC, strlen(BASIC)) == 0 &&
-        base64_read(bytes_of_text(authorization + strlen(BASIC)), plain, sizeof plain, &len) == ERR_OK;
-    const uint8_t *colon = is_basic ? memchr(plain, ':', len) : NULL;
-    if (!colon) return pipeline_fail(p, "%s requires a login; pass --user and --password-file", p->server);
-    const size_t user_len = (size_t)(colon - plain);
-    const bool ok = log_in(p, bytes_of(plain, user_len), bytes_of(colon + 1, len - user_len - 1));
-    secret_wipe(plain, len);
-    return ok;
-}
-
 /* hiredis names the first byte of a reply that it cannot parse. Some proxies send no status line. */
 static void advise_tcp_port(struct pipeline *p)
 {
@@ -319,10 +301,14 @@ static bool greet(struct pipeline *p, const struct pipeline_target *target)
         pipeline_reject(p, "the connection", reply);
     freeReplyObject(reply);
     if (p->failed) return false;
-    if (!needs_login && target->user.len == 0) return true;
-    if (!target->login_hint) return log_in_to_node(p, target->caller->authorization);
-    if (target->password.len == 0) return pipeline_fail(p, "%s requires a password; %s", p->server, target->login_hint);
-    return log_in(p, target->user, target->password);
+    const struct caller *c = target->caller;
+    const bool is_node = !target->login_hint;
+    if (!needs_login && (is_node || c->user.len == 0)) return true;
+    if (is_node && !c->authorization)
+        return pipeline_fail(p, "%s requires a login; pass --user and --password-file", p->server);
+    if (!is_node && c->password.len == 0)
+        return pipeline_fail(p, "%s requires a password; %s", p->server, target->login_hint);
+    return log_in(p, c->user, c->password);
 }
 
 static bool open_once(struct pipeline *p, const struct pipeline_target *target)

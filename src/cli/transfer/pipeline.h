@@ -21,8 +21,7 @@ struct service;
 
 struct pipeline_target {
     const struct endpoint *server;
-    const struct caller *caller; /* TLS, and the credentials for a node */
-    struct bytes user, password; /* the credentials for Redis */
+    const struct caller *caller; /* TLS and the credentials */
     uint32_t reply_timeout_ms;   /* 0: 30 s */
     const char *login_hint;      /* how to supply credentials; NULL for a node */
     const struct service *local; /* in place of all the above: data in this process (saved_data.h) */
