@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/ask.h"
 
+#include "cli/nodes.h"
 #include "cli/shard_set.h"
 #include "http/fault.h"
 #include "http/json.h"
@@ -14,6 +15,13 @@ const char *ask_path(struct buffer *path)
 {
     buffer_u8(path, '\0');
     return path->failed ? NULL : (const char *)path->ptr;
+}
+
+void ask_parameter(struct buffer *path, const char *name, const char *value)
+{
+    if (!value) return;
+    buffer_printf(path, "&%s=", name);
+    client_escape(path, bytes_of_text(value));
 }
 
 static json_t *parse(const struct answer *answer)
@@ -101,6 +109,8 @@ static bool show_waiting(void *context, uint32_t waited_s)
 static const char *write_target(const struct question *q, struct buffer *target)
 {
     buffer_text(target, q->path);
+    if (q->parent) client_escape(target, bytes_of_text(q->parent));
+    if (q->parent) buffer_text(target, q->infix);
     if (q->name) client_escape(target, bytes_of_text(q->name));
     if (q->suffix) buffer_text(target, q->suffix);
     const bool has_query = strchr(q->suffix ? q->suffix : q->path, '?') != NULL;
@@ -209,17 +219,27 @@ json_t *ask(const struct options *o, const struct output *out, const struct ques
     return ask_for_status(o, out, *question, 200, &value) ? value : NULL;
 }
 
-json_t *ask_quietly(const struct endpoint *node, const struct caller *caller, const char *path, uint32_t timeout_ms)
+json_t *ask_other_nodes(const struct options *o, const struct output *out, struct question q, const char *id,
+                        struct endpoint *node)
 {
-    struct failure failure;
-    return ask_noting_failure(node, caller, path, timeout_ms, &failure);
+    json_t *response = NULL;
+    q.node = node;
+    for (uint32_t i = 0; !response && i < o->nodes_count; i++) {
+        *node = nodes_at(o, i);
+        if (strcmp(node->text, o->node.text) == 0) continue;
+        output_error(out, "retrying on %s with --id %s", node->text, id);
+        response = ask(o, out, &q);
+    }
+    return response;
 }
 
-json_t *ask_noting_failure(const struct endpoint *node, const struct caller *caller, const char *path,
-                           uint32_t timeout_ms, struct failure *ret_failure)
+json_t *ask_quietly(const struct endpoint *node, const struct caller *caller, const char *path, uint32_t timeout_ms,
+                    struct failure *ret_failure)
 {
     struct answer answer = { 0 };
-    if (client_get(node, caller, path, timeout_ms, &answer, ret_failure) != ERR_OK) return NULL;
+    struct failure ignored;
+    if (client_get(node, caller, path, timeout_ms, &answer, ret_failure ? ret_failure : &ignored) != ERR_OK)
+        return NULL;
     json_t *value = answer.status == 200 ? parse(&answer) : NULL;
     buffer_release(&answer.body);
     return value;

@@ -10,15 +10,16 @@
 #define TYPES_HINT "for other types than integers, pass --types all"
 
 struct question {
-    const struct endpoint *node;    /* NULL: that of the options */
-    const char *method;             /* NULL: GET */
-    const char *path;               /* NULL is reported as a lack of memory; see ask_path */
-    const char *name;               /* appended to the path, percent-encoded; or NULL */
-    const char *suffix;             /* follows the name, and has any query; or NULL */
-    const json_t *body;             /* or NULL */
-    const char *key;                /* if it is in another shard, the request goes there; or NULL */
-    uint32_t db;                    /* added to the query, unless it is 0 */
-    uint32_t timeout_ms;            /* 0: CLIENT_TIMEOUT_MS */
+    const struct endpoint *node; /* NULL: that of the options */
+    const char *method;          /* NULL: GET */
+    const char *path;            /* NULL is reported as a lack of memory; see ask_path */
+    const char *parent, *infix; /* precede a member's name: its key, percent-encoded, and such as "/fields/"; or NULL */
+    const char *name;           /* appended to the path, percent-encoded; or NULL */
+    const char *suffix;         /* follows the name, and has any query; or NULL */
+    const json_t *body;         /* or NULL */
+    const char *key;            /* if it is in another shard, the request goes there; or NULL */
+    uint32_t db;                /* added to the query, unless it is 0 */
+    uint32_t timeout_ms;        /* 0: CLIENT_TIMEOUT_MS */
     const char *indeterminate_hint; /* added to the message if the request may have been applied; or NULL */
     const char *type_hint;          /* added to the message if the key has another type; or NULL */
     bool *missing;                  /* if not NULL, ask sets it on a 404 instead of printing a message */
@@ -36,11 +37,18 @@ struct question {
 /* Terminates the path that was built in the buffer, and returns it. NULL without memory. */
 const char *ask_path(struct buffer *path);
 
+/* Appends "&name=value" to a path, unless the value is NULL. */
+void ask_parameter(struct buffer *path, const char *name, const char *value);
+
 /* Whether the status was 204. False after a message, or after setting a flag of the question. */
 MUST_USE bool ask_done(const struct options *o, const struct output *out, const struct question *question);
 
 /* The body of a 200 response. NULL after a message, or after setting a flag of the question. */
 MUST_USE json_t *ask(const struct options *o, const struct output *out, const struct question *question);
+
+/* After `ask` has failed for a write with this id, tries the other addresses in --node. *node gets the last one. */
+MUST_USE json_t *ask_other_nodes(const struct options *o, const struct output *out, struct question q, const char *id,
+                                 struct endpoint *node);
 
 /* Streams the body of a 200 to question->part until the callback or the node ends it. False after a message. */
 MUST_USE bool ask_streamed(const struct options *o, const struct output *out, const struct question *question);
@@ -51,12 +59,9 @@ MUST_USE bool ask_shards(const struct options *o, const struct output *out, uint
 MUST_USE bool ask_select_shard(const struct options *o, const struct output *out, size_t index,
                                struct options *ret_options);
 
-/* A GET that reports no failure. Returns the body of a 200, or NULL. */
+/* A GET that prints no message. Returns the body of a 200, or NULL. ret_failure may be NULL. */
 MUST_USE json_t *ask_quietly(const struct endpoint *node, const struct caller *caller, const char *path,
-                             uint32_t timeout_ms);
-/* The same, and describes why there was no response. */
-MUST_USE json_t *ask_noting_failure(const struct endpoint *node, const struct caller *caller, const char *path,
-                                    uint32_t timeout_ms, struct failure *ret_failure);
+                             uint32_t timeout_ms, struct failure *ret_failure);
 
 /* Strict accessors: NULL or false if the member is missing or has another type. */
 const char *ask_text(const json_t *object, const char *member);

@@ -5,7 +5,6 @@
 #include "cli/help.h"
 #include "cli/kubernetes.h"
 #include "cli/login.h"
-#include "cli/meters/subcommands.h"
 #include "cli/shard_set.h"
 #include "config/settings.h"
 #include "config/shards_file.h"

@@ -14,6 +14,8 @@ int subcommand_get(const struct options *o, struct output *out);
 int subcommand_incr(const struct options *o, struct output *out);
 int subcommand_set(const struct options *o, struct output *out);
 int subcommand_del(const struct options *o, struct output *out);
+int subcommand_record(const struct options *o, struct output *out);
+int subcommand_usage(const struct options *o, struct output *out);
 int subcommand_budget(const struct options *o, struct output *out);
 int subcommand_drain(const struct options *o, struct output *out);
 int subcommand_explain(const struct options *o, struct output *out);

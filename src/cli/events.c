@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/events.h"
 
-#include "cli/key_shown.h"
 #include "cli/selection.h"
 #include "cli/shard_set.h"
 #include "node/routing.h"
@@ -13,11 +12,9 @@
 /* Data without a name counts as selected, so that the caller reports it. */
 static bool is_selected(const struct events *e, const json_t *data)
 {
-    struct key_shown key = { 0 };
-    const bool is_wanted =
-        !e->selection || !key_shown_read_name(data, &key) || selection_matches(e->selection, key.name);
-    key_shown_release(&key);
-    return is_wanted;
+    uint8_t room[NAME_BYTES_MAX];
+    struct bytes name;
+    return !e->selection || !ask_bytes(data, "name", room, &name) || selection_matches(e->selection, name);
 }
 
 static void take_data(struct events *e, const char *data, size_t len)

@@ -168,12 +168,6 @@ static void warn_of_oddities(const struct output *out, const struct order *order
 
 /* --- The request --- */
 
-static void add_parameter(struct buffer *path, const char *name, struct bytes value)
-{
-    buffer_printf(path, "&%s=", name);
-    client_escape(path, value);
-}
-
 /* As ask_path. */
 static const char *path_of(const struct options *o, const struct order *order, const char *cursor,
                            struct buffer *ret_path)
@@ -184,13 +178,14 @@ static const char *path_of(const struct options *o, const struct order *order, c
     if (step->names == NAMES_SEVERAL || step == &budget_steps[BUDGET_HISTORY])
         buffer_printf(ret_path, "/%s", step->name);
     buffer_printf(ret_path, "?consistency=%s", o->flags.consistency ? o->flags.consistency : "strict");
-    if (!step->writes && o->flags.cap) add_parameter(ret_path, "cap", bytes_of_text(o->flags.cap));
-    if (step->result == RESULT_PAGE) add_parameter(ret_path, "limit=1000&cursor", bytes_of_text(cursor));
+    if (!step->writes) ask_parameter(ret_path, "cap", o->flags.cap);
+    if (step->result == RESULT_PAGE) ask_parameter(ret_path, "limit=1000&cursor", cursor);
     if (step->names == NAMES_NONE) {
         const struct selector s = selection_at(
             &(struct options){ .match = o->flags.match, .words = o->words + 1, .words_count = order->names_count }, 0);
-        add_parameter(ret_path, "prefix", selector_prefix(&s));
-        if (s.pattern) add_parameter(ret_path, "match", bytes_of_text(s.pattern));
+        buffer_text(ret_path, "&prefix=");
+        client_escape(ret_path, selector_prefix(&s));
+        ask_parameter(ret_path, "match", s.pattern);
     }
     return ask_path(ret_path);
 }

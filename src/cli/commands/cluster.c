@@ -120,7 +120,7 @@ static int forget_member(const struct options *o, struct output *out, void *cont
 {
     bool *is_forgotten = context, is_elsewhere = false;
     if (*is_forgotten) return EXIT_OK;
-    json_t *cluster = ask_quietly(&o->node, &o->caller, "/v1/cluster", CLIENT_TIMEOUT_MS);
+    json_t *cluster = ask_quietly(&o->node, &o->caller, "/v1/cluster", CLIENT_TIMEOUT_MS, NULL);
     voters_warn_of_forget(out, cluster, o->words[0]);
     json_decref(cluster);
     const struct question q = { .method = "DELETE",
@@ -150,7 +150,7 @@ static int64_t count_undrained(const struct options *o)
         char path[64];
         int64_t count = 0;
         snprintf(path, sizeof path, "/v1/top?sort=undrained&limit=1&db=%" PRIu32, db);
-        json_t *answer = ask_quietly(&o->node, &o->caller, path, CLIENT_TIMEOUT_MS);
+        json_t *answer = ask_quietly(&o->node, &o->caller, path, CLIENT_TIMEOUT_MS, NULL);
         const bool is_known = ask_integer(answer, "matched", &count);
         json_decref(answer);
         if (!is_known) return UNDRAINED_UNKNOWN;
@@ -192,7 +192,7 @@ static const char *identify_leaver(const struct options *o, const struct output 
         const char *node = ask_text(json_array_get(members, i / 2 % json_array_size(members)), "node");
         struct endpoint asked;
         if (i % 2 == 0 || !node || endpoint_parse(bytes_of_text(node), &asked) != ERR_OK) asked = o->node;
-        json_t *cluster = ask_quietly(&asked, &o->caller, "/v1/cluster", LEAVER_PROBE_MS);
+        json_t *cluster = ask_quietly(&asked, &o->caller, "/v1/cluster", LEAVER_PROBE_MS, NULL);
         const char *leaver = find_leaver(members, json_object_get(cluster, "members"));
         json_decref(cluster);
         if (leaver) return leaver;
@@ -210,7 +210,7 @@ int subcommand_leave(const struct options *o, struct output *out)
                           .indeterminate_hint =
                               "the node may or may not have left; check quipu status on another node" };
     const int64_t undrained = count_undrained(o);
-    json_t *cluster = ask_quietly(&o->node, &o->caller, "/v1/cluster", CLIENT_TIMEOUT_MS);
+    json_t *cluster = ask_quietly(&o->node, &o->caller, "/v1/cluster", CLIENT_TIMEOUT_MS, NULL);
     voters_warn_of_leave(out, cluster);
     int status = EXIT_FAILED;
     if (ask_done(o, out, &q)) {

@@ -5,7 +5,6 @@
 #include "cli/ask.h"
 #include "cli/dispatch.h"
 #include "cli/key_shown.h"
-#include "cli/nodes.h"
 #include "config/spelling.h"
 #include "http/fault.h"
 #include "http/json.h"
@@ -31,17 +30,13 @@ static const char *noun_of(const struct options *o)
     return strcmp(o->subcommand, "del-hash") == 0 ? "hash" : "counter";
 }
 
-/* A GET of the counter, hash or field, with `suffix` after its path. The caller releases *path. */
-static struct question question_about(const struct options *o, const char *name, const char *suffix,
-                                      struct buffer *path)
+/* A GET of the counter, hash or field, with `suffix` after its path. */
+static struct question question_about(const struct options *o, const char *name, const char *suffix)
 {
-    const bool is_counter = strcmp(noun_of(o), "counter") == 0;
-    buffer_text(path, o->types ? "/v1/keys/" : is_counter ? "/v1/counters/" : "/v1/hashes/");
-    if (o->hash) {
-        client_escape(path, bytes_of_text(o->hash));
-        buffer_text(path, o->types ? "/members/" : "/fields/");
-    }
-    return (struct question){ .path = ask_path(path),
+    const char *route = strcmp(noun_of(o), "counter") == 0 ? "/v1/counters/" : "/v1/hashes/";
+    return (struct question){ .path = o->types ? "/v1/keys/" : route,
+                              .parent = o->hash,
+                              .infix = o->types ? "/members/" : "/fields/",
                               .name = name,
                               .suffix = suffix,
                               .key = o->hash ? o->hash : name,
@@ -59,15 +54,13 @@ static void show_missing(const struct options *o, struct output *out, const char
 /* After NOT_INTEGER: selects /v1/keys, if the counter or field holds a decimal. False after a message. */
 static bool switch_to_decimal(struct options *o, const struct output *out, const char *name)
 {
-    struct buffer path = { 0 };
     o->types = DATA_TYPES_ALL;
-    const struct question q = question_about(o, name, "", &path);
+    const struct question q = question_about(o, name, "");
     json_t *key = ask(o, out, &q);
     const char *value = ask_text(key, "value");
     const bool is_decimal = value && value_of_bytes(bytes_of_text(value)).form == VALUE_DECIMAL;
     if (key && !is_decimal) output_error(out, "the value is a string, not a number; " TYPES_HINT);
     json_decref(key);
-    buffer_release(&path);
     return is_decimal;
 }
 
@@ -116,16 +109,14 @@ static int show_read(const struct options *o, struct output *out, const char *na
 /* With a NULL sheet, prints only the value. */
 static int get_one(const struct options *o, struct output *out, const char *name, struct sheet *sheet)
 {
-    struct buffer path = { 0 };
     bool missing = false, not_integer = false;
-    struct question q = question_about(o, name, o->types && !o->hash ? "?limit=1" : "", &path);
+    struct question q = question_about(o, name, o->types && !o->hash ? "?limit=1" : "");
     q.not_integer = o->types ? NULL : &not_integer;
     q.missing = &missing;
     json_t *counter = ask(o, out, &q);
     if (missing) show_missing(o, out, name);
     const int status = counter ? show_read(o, out, name, sheet, counter) : EXIT_FAILED;
     json_decref(counter);
-    buffer_release(&path);
     return not_integer ? NOT_INTEGER : status;
 }
 
@@ -266,18 +257,12 @@ static int incr_with_id(const struct options *o, struct output *out, struct ques
         q.path = "/v1/increments";
         q.name = q.suffix = q.type_hint = NULL;
     }
-    q.node = &asked.node;
     q.body = body;
     q.refused = o->id ? NULL : &refused;
     json_t *response = ask(o, out, &q);
     const bool is_retry = !response;
     q.refused = NULL;
-    for (uint32_t i = 0; !response && !refused && i < o->nodes_count; i++) {
-        asked.node = nodes_at(o, i);
-        if (strcmp(asked.node.text, o->node.text) == 0) continue;
-        output_error(out, "retrying on %s with --id %s", asked.node.text, id_shown);
-        response = ask(o, out, &q);
-    }
+    if (is_retry && !refused) response = ask_other_nodes(o, out, q, id_shown, &asked.node);
     json_decref(body);
     if (!response) return refused ? change_one(o, out, request) : EXIT_FAILED;
     const int status = show_result(&asked, out, response, is_retry);
@@ -289,15 +274,13 @@ static int incr_by(const struct options *o, struct output *out, struct bytes del
 {
     json_t *body = body_of(o, out, "delta", delta, ttl);
     if (!body) return EXIT_FAILED;
-    struct buffer path = { 0 };
-    struct question q = question_about(o, o->words[0], "/increment", &path);
+    struct question q = question_about(o, o->words[0], "/increment");
     q.method = "POST";
     q.body = body;
     q.indeterminate_hint = "the increment may or may not have been applied";
     /* The first id rules out a downgrade, so none is generated unless there is another node to try. */
     const bool has_id = o->id || (o->nodes_count > 1 && !o->hash);
     const int status = has_id ? incr_with_id(o, out, q, body) : change_one(o, out, q);
-    buffer_release(&path);
     json_decref(body);
     return status;
 }
@@ -331,13 +314,11 @@ int subcommand_set(const struct options *given, struct output *out)
     if (!read_ttl(&o, out, o.words[2], &ttl)) return EXIT_USAGE;
     json_t *body = body_of(&o, out, "value", value, ttl);
     if (!body) return EXIT_FAILED;
-    struct buffer path = { 0 };
-    struct question q = question_about(&o, o.words[0], "", &path);
+    struct question q = question_about(&o, o.words[0], "");
     q.method = "PUT";
     q.body = body;
     q.indeterminate_hint = "the value may or may not have been set";
     const int status = change_one(&o, out, q);
-    buffer_release(&path);
     json_decref(body);
     return status;
 }
@@ -345,9 +326,8 @@ int subcommand_set(const struct options *given, struct output *out)
 /* Reads the key by the route that would delete it, which checks its type, the permission and its shard. */
 static bool can_delete(const struct options *o, const struct output *out, const char *name)
 {
-    struct buffer path = { 0 };
     bool passes = false;
-    struct question q = question_about(o, name, strcmp(noun_of(o), "counter") == 0 ? "" : "?limit=1", &path);
+    struct question q = question_about(o, name, strcmp(noun_of(o), "counter") == 0 ? "" : "?limit=1");
     q.missing = q.not_integer = &passes;
     json_t *key = ask(o, out, &q);
     passes |= key != NULL;
@@ -355,7 +335,6 @@ static bool can_delete(const struct options *o, const struct output *out, const 
     text_show(bytes_of_text(name), shown, sizeof shown);
     if (!passes) output_error(out, "cannot delete \"%s\", so nothing was deleted", shown);
     json_decref(key);
-    buffer_release(&path);
     return passes;
 }
 
@@ -370,15 +349,13 @@ int subcommand_del(const struct options *o, struct output *out)
         if (!can_delete(o, out, o->words[i])) return EXIT_FAILED;
     }
     for (int i = 0; i < o->words_count; i++) {
-        struct buffer path = { 0 };
         bool missing = false;
-        struct question q = question_about(o, o->words[i], "", &path);
+        struct question q = question_about(o, o->words[i], "");
         q.method = "DELETE";
         q.missing = &missing;
         q.indeterminate_hint = "the deletion may or may not have been applied";
         if (!ask_done(o, out, &q)) status = EXIT_FAILED;
         if (missing) show_missing(o, out, o->words[i]);
-        buffer_release(&path);
     }
     return status;
 }

@@ -40,8 +40,7 @@ static json_t *ask_page(const struct list *l, bool *ret_missing)
         buffer_text(&path, "&types=");
         data_types_write(&path, o->types);
     }
-    if (l->cursor[0] != '\0') buffer_text(&path, "&cursor=");
-    client_escape(&path, bytes_of_text(l->cursor));
+    if (l->cursor[0] != '\0') ask_parameter(&path, "cursor", l->cursor);
     const struct question q = { .db = o->db,
                                 .key = o->hash,
                                 .path = ask_path(&path),

@@ -150,7 +150,7 @@ static json_t *ask_member(const struct options *o, const json_t *member, struct 
     if (!node || !ask_text_is(member, "state", "alive") || endpoint_parse(bytes_of_text(node), &endpoint) != ERR_OK)
         return NULL;
     struct failure failure;
-    json_t *report = ask_noting_failure(&endpoint, &o->caller, "/v1/cluster", MEMBER_TIMEOUT_MS, &failure);
+    json_t *report = ask_quietly(&endpoint, &o->caller, "/v1/cluster", MEMBER_TIMEOUT_MS, &failure);
     if (failure.is_tls_refusal) *tls_refusal = failure;
     if (ask_text_is(report, "node", node)) return report;
     json_decref(report);

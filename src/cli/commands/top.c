@@ -59,8 +59,7 @@ static void write_path(const struct options *o, const char *sort, struct buffer 
     for (int i = 0; i < selection_count(o); i++) {
         const struct selector s = selection_at(o, i);
         if (s.literal_kind != LITERAL_NONE) put_literal_glob(path, &s);
-        if (s.pattern) buffer_text(path, "&match=");
-        if (s.pattern) client_escape(path, bytes_of_text(s.pattern));
+        ask_parameter(path, "match", s.pattern);
         globs += (s.literal_kind != LITERAL_NONE ? 1u : 0u) + (s.pattern ? 1u : 0u);
     }
     const bool fits = globs <= GLOB_SET_MAX && path->len <= QUERY_BYTES_FILTERED_MAX;

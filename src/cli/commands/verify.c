@@ -70,7 +70,7 @@ static bool show_waiting(void *context, uint32_t waited_s)
 static bool needs_given_address(const struct verify *v, const char *node, const struct endpoint *advertised)
 {
     if (!ask_text_is(v->cluster, "node", node) || strcmp(advertised->text, v->o->node.text) == 0) return false;
-    json_t *report = ask_quietly(advertised, &v->o->caller, "/v1/cluster", PROBE_TIMEOUT_MS);
+    json_t *report = ask_quietly(advertised, &v->o->caller, "/v1/cluster", PROBE_TIMEOUT_MS, NULL);
     const bool is_unreachable = !report || (ask_text(report, "node") && !ask_text_is(report, "node", node));
     json_decref(report);
     return is_unreachable;

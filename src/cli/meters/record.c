@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* record: one event for a meter, or a file of them. With several nodes the event has an id, and is retried on the
  * others. */
-#include "cli/meters/subcommands.h"
+#include "cli/dispatch.h"
 
 #include "cli/ask.h"
 #include "cli/meters/record_file.h"
-#include "cli/nodes.h"
 #include "cli/subcommand.h"
 #include "command/meter/calendar.h"
 #include "command/meter/meters.h"
@@ -14,35 +13,19 @@
 #include <inttypes.h>
 #include <string.h>
 
-static json_t *ask_nodes(const struct options *o, const struct output *out, const char *name, const char *path,
-                         const json_t *body)
+static int send_event(const struct options *o, struct output *out, const char *name, const json_t *body)
 {
-    struct endpoint node = o->node;
-    const struct question q = { .node = &node,
-                                .method = "POST",
-                                .path = path,
+    const struct question q = { .method = "POST",
+                                .path = "/v1/meters/",
+                                .name = name,
+                                .suffix = "/record",
                                 .key = name,
                                 .body = body,
                                 .db = o->db,
                                 .indeterminate_hint = "the event may or may not have been recorded" };
+    struct endpoint node;
     json_t *result = ask(o, out, &q);
-    for (uint32_t i = 0; !result && i < o->nodes_count; i++) {
-        node = nodes_at(o, i);
-        if (strcmp(node.text, o->node.text) == 0) continue;
-        output_error(out, "retrying on %s with --id %s", node.text, ask_text(body, "id"));
-        result = ask(o, out, &q);
-    }
-    return result;
-}
-
-static int send_event(const struct options *o, struct output *out, const char *name, const json_t *body)
-{
-    struct buffer path = { 0 };
-    buffer_text(&path, "/v1/meters/");
-    client_escape(&path, bytes_of_text(name));
-    buffer_text(&path, "/record");
-    json_t *result = ask_nodes(o, out, name, ask_path(&path), body);
-    buffer_release(&path);
+    if (!result) result = ask_other_nodes(o, out, q, ask_text(body, "id"), &node);
     if (!result) return EXIT_FAILED;
     const json_t *replayed = json_object_get(result, "replayed");
     const int status = json_is_boolean(replayed) ? EXIT_OK : ask_report_unexpected(out, &o->node);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* usage: a report of the meters that match a pattern. Nothing is printed before all of it has been read. */
-#include "cli/meters/subcommands.h"
+#include "cli/dispatch.h"
 
 #include "cli/ask.h"
 #include "cli/meters/report.h"
@@ -134,25 +134,18 @@ static bool read_arguments(struct usage_command *u)
 
 /* Reading the report */
 
-static void add_parameter(struct buffer *path, const char *name, const char *value)
-{
-    if (!value) return;
-    buffer_printf(path, "&%s=", name);
-    client_escape(path, bytes_of_text(value));
-}
-
 /* NULL after a message. */
 static json_t *ask_page(const struct usage_command *u, const struct options *o, const char *cursor)
 {
     struct buffer path = { 0 };
     buffer_text(&path, "/v1/meters?limit=1000");
-    add_parameter(&path, "match", u->pattern);
-    add_parameter(&path, "from", u->from);
-    add_parameter(&path, "to", u->to);
-    add_parameter(&path, "step", u->flags->by);
-    add_parameter(&path, "tz", u->flags->zone);
-    add_parameter(&path, "round", u->flags->round);
-    add_parameter(&path, "cursor", cursor);
+    ask_parameter(&path, "match", u->pattern);
+    ask_parameter(&path, "from", u->from);
+    ask_parameter(&path, "to", u->to);
+    ask_parameter(&path, "step", u->flags->by);
+    ask_parameter(&path, "tz", u->flags->zone);
+    ask_parameter(&path, "round", u->flags->round);
+    ask_parameter(&path, "cursor", cursor);
     json_t *page = ask(o, u->out, &(struct question){ .db = o->db, .path = ask_path(&path) });
     buffer_release(&path);
     return page;

@@ -10,7 +10,7 @@
 /* An HTTP proxy need not pass the route. A sharded cluster then refuses the keys of other shards. */
 static bool proxy_shows_shards(const struct options *o)
 {
-    json_t *map = ask_quietly(&o->node, &o->caller, "/v1/shards", PROXY_TIMEOUT_MS);
+    json_t *map = ask_quietly(&o->node, &o->caller, "/v1/shards", PROXY_TIMEOUT_MS, NULL);
     const bool is_sharded = json_array_size(json_object_get(map, "shards")) > 1;
     json_decref(map);
     return is_sharded;
