@@ -59,6 +59,6 @@ void key_shown_release(struct key_shown *key)
 void key_shown_add(const struct key_shown *key, struct sheet *sheet)
 {
     const struct bytes cells[] = { key->name, key->value, bytes_of_text(key->type ? key->type : "") };
-    REQUIRE(sheet->columns <= sizeof cells / sizeof *cells);
-    for (size_t i = 0; i < sheet->columns; i++) sheet_cell(sheet, cells[i], COLOUR_NONE);
+    REQUIRE(sheet_columns(sheet) <= sizeof cells / sizeof *cells);
+    for (size_t i = 0; sheet->titles[i]; i++) sheet_cell(sheet, cells[i], COLOUR_NONE);
 }

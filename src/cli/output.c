@@ -183,11 +183,12 @@ struct cell {
     enum colour colour;
 };
 
-void sheet_init(struct sheet *s, const char *const *titles, size_t columns)
+size_t sheet_columns(const struct sheet *s)
 {
-    REQUIRE(columns <= SHEET_COLUMNS_MAX);
-    *s = (struct sheet){ .titles = titles, .columns = columns };
-    for (size_t i = 0; i < columns; i++) s->widths[i] = strlen(titles[i]);
+    REQUIRE(s->titles[0]);
+    size_t count = 1;
+    while (s->titles[count]) count++;
+    return count;
 }
 
 void sheet_cell(struct sheet *s, struct bytes text, enum colour colour)
@@ -196,7 +197,7 @@ void sheet_cell(struct sheet *s, struct bytes text, enum colour colour)
     buffer_shown(&s->text, text);
     cell.len = s->text.len - cell.at;
     for (size_t i = cell.at; i < s->text.len; i++) cell.width += (s->text.ptr[i] & 0xc0) != 0x80;
-    const size_t column = s->cells.len / sizeof cell % s->columns;
+    const size_t column = s->cells.len / sizeof cell % sheet_columns(s);
     s->widths[column] = greater(s->widths[column], cell.width);
     buffer_bytes(&s->cells, bytes_of(&cell, sizeof cell));
 }
@@ -218,7 +219,7 @@ static void put_cell(const struct sheet *s, struct output *out, size_t column, s
     if (coloured) buffer_text(&out->text, colour_codes[colour]);
     buffer_bytes(&out->text, text);
     if (coloured) buffer_text(&out->text, colour_end);
-    if (column + 1 == s->columns)
+    if (!s->titles[column + 1])
         buffer_u8(&out->text, '\n');
     else if (out->table)
         buffer_printf(&out->text, "%*s", (int)(s->widths[column] - width + COLUMN_GAP), "");
@@ -229,14 +230,15 @@ static void put_cell(const struct sheet *s, struct output *out, size_t column, s
 static void put_rows(struct sheet *s, struct output *out)
 {
     const struct cell *cells = (const void *)s->cells.ptr;
-    const size_t count = s->cells.len / sizeof *cells;
-    REQUIRE(count % s->columns == 0);
-    for (size_t i = 0; out->table && !s->has_printed_titles && i < s->columns; i++)
+    const size_t count = s->cells.len / sizeof *cells, columns = sheet_columns(s);
+    REQUIRE(count % columns == 0);
+    for (size_t i = 0; i < columns; i++) s->widths[i] = greater(s->widths[i], strlen(s->titles[i]));
+    for (size_t i = 0; out->table && !s->has_printed_titles && i < columns; i++)
         put_cell(s, out, i, bytes_of_text(s->titles[i]), strlen(s->titles[i]), COLOUR_STRONG);
     s->has_printed_titles = true;
     for (size_t i = 0; i < count; i++) {
         const struct cell cell = cells[i];
-        put_cell(s, out, i % s->columns, bytes_of(s->text.ptr + cell.at, cell.len), cell.width, cell.colour);
+        put_cell(s, out, i % columns, bytes_of(s->text.ptr + cell.at, cell.len), cell.width, cell.colour);
     }
 }
 

@@ -59,15 +59,14 @@ void output_json_new(struct output *out, json_t *value);
 
 /* Rows of cells; each row has as many as there are titles. With --json, a sheet prints nothing. */
 struct sheet {
-    const char *const *titles;
-    size_t columns;
-    size_t widths[SHEET_COLUMNS_MAX]; /* the widest so far, including rows that are already printed */
+    const char *titles[SHEET_COLUMNS_MAX + 1]; /* up to the first NULL; set these, and zero the rest */
+    size_t widths[SHEET_COLUMNS_MAX];          /* the widest so far, including rows that are already printed */
     bool has_printed_titles;
     struct buffer text;  /* of all cells, escaped */
     struct buffer cells; /* an array of struct cell */
 };
 
-void sheet_init(struct sheet *s, const char *const *titles, size_t columns);
+size_t sheet_columns(const struct sheet *s);
 void sheet_cell(struct sheet *s, struct bytes text, enum colour colour);
 void sheet_printf(struct sheet *s, enum colour colour, const char *format, ...) __attribute__((format(printf, 3, 4)));
 /* Moves the rows so far to out. On a terminal, the titles precede the first of them. */

@@ -188,16 +188,14 @@ static void show_json(struct bench *b)
 
 static void show_table(struct bench *b)
 {
-    static const char *const titles[] = { "LATENCY", "MS" };
     const struct load_result *r = &b->result;
-    struct sheet latency;
+    struct sheet latency = { .titles = { "LATENCY", "MS" } };
     buffer_printf(&b->out->text,
                   "%" PRIu64 " increments in %.1f s: %.0f per second\n%s, %u connection%s, pipeline %u, %" PRIu64
                   " counter%s\n",
                   r->counted, (double)r->took_us / 1e6, per_second(r), b->load.protocol == LOAD_HTTP ? "HTTP" : "RESP",
                   b->load.connections, output_plural(b->load.connections), b->load.pipeline, b->load.counters,
                   output_plural(b->load.counters));
-    sheet_init(&latency, titles, sizeof titles / sizeof *titles);
     for (size_t i = 0; i < sizeof percentiles / sizeof *percentiles; i++) {
         sheet_cell(&latency, bytes_of_text(percentiles[i].name), COLOUR_NONE);
         sheet_printf(&latency, COLOUR_NONE, "%.2f", (double)percentile_us(r, percentiles[i].percent) / 1000);
@@ -240,8 +238,7 @@ static bool select_own_shard(struct bench *b, struct options *ret_shard)
 
 int subcommand_bench(const struct options *o, struct output *out)
 {
-    static const char *const titles[] = { "MEMBER", "CAUGHT UP", "LAG P50", "LAG MAX" };
-    struct bench b = { .o = o, .out = out };
+    struct bench b = { .o = o, .out = out, .members.titles = { "MEMBER", "CAUGHT UP", "LAG P50", "LAG MAX" } };
     b.load = (struct load_options){ .node = &o->node, .caller = &o->caller, .context = &b };
     if (!read_words(&b)) return EXIT_USAGE;
     if (o->caller.tls)
@@ -252,7 +249,6 @@ int subcommand_bench(const struct options *o, struct output *out)
     b.load.tick = show_progress;
     bool ok = run_load(&b, &b.result);
     b.members_json = json_array();
-    sheet_init(&b.members, titles, sizeof titles / sizeof *titles);
     ok = ok && probe_members(&b);
     if (ok && o->json)
         show_json(&b);

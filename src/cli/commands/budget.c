@@ -74,16 +74,6 @@ static bool read_parts(const struct output *out, const char *const *texts, bool 
     return true;
 }
 
-static bool read_format(const struct options *o, const struct output *out, struct order *order)
-{
-    static const char *const formats[] = { [REPORT_TABLE] = "table", [REPORT_CSV] = "csv", [REPORT_JSON] = "json" };
-    const char *format = o->flags.format;
-    for (order->format = o->json ? REPORT_JSON : REPORT_TABLE; order->format <= REPORT_JSON; order->format++) {
-        if (!format || bytes_equal_folded(bytes_of_text(format), formats[order->format])) return true;
-    }
-    return output_refuse(out, "--format", format, o->json ? "json, since --json is given" : "table, csv, json");
-}
-
 static bool read_options(const struct options *o, const struct output *out, struct order *order)
 {
     const struct budget_step *step = order->step;
@@ -98,7 +88,7 @@ static bool read_options(const struct options *o, const struct output *out, stru
         !check_option(out, step, "--limit", o->flags.limits[0], step->has_limits, false) ||
         !check_option(out, step, "--meter", o->flags.meters[0], step->has_meters, false) ||
         !check_option(out, step, "--format", o->flags.format, step->result != RESULT_STATE, false) ||
-        !read_format(o, out, order))
+        !report_read_format(out, o->flags.format, &order->format))
         return false;
     if (caps && count_items(caps) != order->names_count)
         return output_refuse(out, "--cap", caps, "one number for each budget, separated by commas");

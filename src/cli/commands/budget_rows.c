@@ -2,8 +2,6 @@
 #include "cli/commands/budget_rows.h"
 
 #include "cli/ask.h"
-#include "cli/transfer/cell.h"
-#include "os/text.h"
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -29,51 +27,27 @@ static int by_name(const void *a, const void *b)
     return bytes_compare(names[0], names[1]);
 }
 
-/* As in a report of meters, an apostrophe keeps a spreadsheet from evaluating the text or turning 007 into 7. */
-static void put_csv_text(struct output *out, struct bytes text)
-{
-    const bool is_verbatim = !out->table && !cell_is_binary(text);
-    size_t numeric = 0;
-    while (numeric < text.len && text.ptr[numeric] && strchr("0123456789.,:/ eE%+-", text.ptr[numeric])) numeric++;
-    const bool is_number = numeric > 0 && numeric == text.len && !isalpha(text.ptr[0]);
-    buffer_text(&out->text, is_number || cell_is_formula(text) ? "\"'" : "\"");
-    while (text.len > 0) {
-        char shown[TEXT_CHARACTER_BYTES_MAX];
-        const uint8_t *first = text.ptr;
-        const size_t len = text_show_next(&text, shown);
-        if (*first == '"') buffer_u8(&out->text, '"');
-        buffer_bytes(&out->text, is_verbatim ? bytes_of(first, (size_t)(text.ptr - first)) : bytes_of(shown, len));
-    }
-    buffer_u8(&out->text, '"');
-}
-
-/* Without a sheet, as CSV. A table that is piped may go into a spreadsheet too. */
+/* Without a sheet, as CSV. */
 static void put_cell(struct output *out, struct sheet *sheet, const json_t *row, const char *member)
 {
-    uint8_t room[1 + NAME_BYTES_MAX] = { '\'' };
+    uint8_t room[NAME_BYTES_MAX];
     struct bytes text;
-    const bool exists = ask_bytes(row, member, room + 1, &text) && text.len <= NAME_BYTES_MAX;
+    const bool exists = ask_bytes(row, member, room, &text) && text.len <= NAME_BYTES_MAX;
     const bool is_user_text = exists && (strcmp(member, "name") == 0 || strcmp(member, "id") == 0);
-    if (sheet && is_user_text && !out->table && cell_is_formula(text)) {
-        memmove(room + 1, text.ptr, text.len);
-        text = bytes_of(room, text.len + 1);
-    }
-    if (sheet) sheet_cell(sheet, exists ? text : bytes_of_text("-"), COLOUR_NONE);
-    if (!sheet && exists) (is_user_text ? put_csv_text : output_shown)(out, text);
+    if (sheet && is_user_text) report_add_text_cell(sheet, out, text);
+    if (sheet && !is_user_text) sheet_cell(sheet, exists ? text : bytes_of_text("-"), COLOUR_NONE);
+    if (!sheet && exists) (is_user_text ? report_put_csv_text : output_shown)(out, text);
 }
 
 static void put_rows(struct output *out, const json_t **rows, size_t count, const char **members, bool is_csv)
 {
     char capitals[COLUMNS_MAX][16] = { 0 };
-    const char *titles[COLUMNS_MAX];
-    size_t columns = 0;
-    for (; members[columns]; columns++) {
-        for (size_t i = 0; members[columns][i]; i++) capitals[columns][i] = (char)toupper(members[columns][i]);
-        titles[columns] = capitals[columns];
-        if (is_csv) buffer_printf(&out->text, "%s%s", members[columns], members[columns + 1] ? "," : "\r\n");
+    struct sheet sheet = { 0 };
+    for (size_t column = 0; members[column]; column++) {
+        for (size_t i = 0; members[column][i]; i++) capitals[column][i] = (char)toupper(members[column][i]);
+        sheet.titles[column] = capitals[column];
+        if (is_csv) buffer_printf(&out->text, "%s%s", members[column], members[column + 1] ? "," : "\r\n");
     }
-    struct sheet sheet;
-    sheet_init(&sheet, titles, columns);
     for (size_t i = 0; i < count; i++) {
         for (const char **member = members; *member; member++) {
             put_cell(out, is_csv ? NULL : &sheet, rows[i], *member);

@@ -94,10 +94,8 @@ static void put_ttl(struct output *out, const json_t *key)
 
 static void put_parts(struct output *out, const json_t *parts)
 {
-    static const char *const titles[] = { "NODE", "REPLICA", "CONTRIBUTION" };
-    struct sheet sheet;
+    struct sheet sheet = { .titles = { "NODE", "REPLICA", "CONTRIBUTION" } };
     char room[NUMBER_BYTES];
-    sheet_init(&sheet, titles, sizeof titles / sizeof *titles);
     for (size_t i = 0; i < json_array_size(parts); i++) {
         const json_t *part = json_array_get(parts, i);
         const char *node = ask_text(part, "node"), *replica = ask_text(part, "replica");

@@ -122,14 +122,12 @@ static int get_one(const struct options *o, struct output *out, const char *name
 
 int subcommand_get(const struct options *o, struct output *out)
 {
-    static const char *const titles[] = { "NAME", "VALUE", "TYPE" };
     for (int i = 0; i < o->words_count; i++) {
         if (!name_is_valid(out, o->words[i])) return EXIT_USAGE;
     }
     bool is_single = o->words_count == 1;
     int status = EXIT_OK;
-    struct sheet sheet;
-    sheet_init(&sheet, titles, o->types && !o->hash ? 3 : 2);
+    struct sheet sheet = { .titles = { "NAME", "VALUE", o->types && !o->hash ? "TYPE" : NULL } };
     for (int i = 0; i < o->words_count; i++) {
         struct options own = *o;
         int one = get_one(&own, out, o->words[i], is_single ? NULL : &sheet);

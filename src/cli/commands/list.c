@@ -82,14 +82,14 @@ static bool take_cursor(struct list *l, const json_t *page)
 static bool put_page(struct list *l, const json_t *page)
 {
     const struct options *o = l->options;
-    static const char *const titles[] = { "NAME", "VALUE", "TYPE" }, *const hash_titles[] = { "NAME", "FIELDS" };
     const char *member = l->lists_hashes ? "hashes" : o->hash ? "fields" : "counters";
     if (o->types) member = o->hash ? "members" : "keys";
     l->has_skipped |= json_object_get(page, "skipped") != NULL;
     const json_t *counters = json_object_get(page, member);
     if (!json_is_array(counters) || !take_cursor(l, page)) return false;
-    const size_t columns = o->types && !o->hash ? 3 : ask_text_is(page, "type", "set") ? 1 : 2;
-    if (l->count == 0) sheet_init(&l->sheet, l->lists_hashes ? hash_titles : titles, columns);
+    const char *value_title = l->lists_hashes ? "FIELDS" : ask_text_is(page, "type", "set") ? NULL : "VALUE";
+    if (l->count == 0)
+        l->sheet = (struct sheet){ .titles = { "NAME", value_title, o->types && !o->hash ? "TYPE" : NULL } };
     for (size_t i = 0; i < json_array_size(counters); i++) {
         if (!put_key(l, json_array_get(counters, i))) return false;
     }

@@ -350,12 +350,12 @@ static bool all_are_alive(const json_t *members)
 
 static int show_status(const struct options *o, struct output *out, const json_t *cluster, const json_t *reports)
 {
-    static const char *const titles[] = { "NODE", "STATE",   "ADDRESS",  "RTT",   "HEARD",
-                                          "LAG",  "VERSION", "COUNTERS", "MEMORY" };
-    static const char *const terminal_titles[] = { "NODE", "STATE", "CONTACT", "LAG", "VERSION", "KEYS", "MEMORY" };
-    static const char *const voter_titles[] = {
-        "NODE", "STATE", "VOTER", "CONTACT", "LAG", "VERSION", "KEYS", "MEMORY"
-    };
+    static const struct sheet piped = { .titles = { "NODE", "STATE", "ADDRESS", "RTT", "HEARD", "LAG", "VERSION",
+                                                    "COUNTERS", "MEMORY" } };
+    static const struct sheet terminal = { .titles = { "NODE", "STATE", "CONTACT", "LAG", "VERSION", "KEYS",
+                                                       "MEMORY" } };
+    static const struct sheet with_voters = { .titles = { "NODE", "STATE", "VOTER", "CONTACT", "LAG", "VERSION", "KEYS",
+                                                          "MEMORY" } };
     const char *self = ask_text(cluster, "node"), *name = ask_text(cluster, "cluster");
     const char *replica = ask_text(cluster, "replica");
     const json_t *members = json_object_get(cluster, "members"), *member = NULL;
@@ -369,13 +369,7 @@ static int show_status(const struct options *o, struct output *out, const json_t
     bool shows_voters = false;
     for (size_t i = 0; out->table && i < json_array_size(members); i++)
         shows_voters |= voters_include(json_array_get(members, i));
-    struct sheet sheet;
-    if (shows_voters)
-        sheet_init(&sheet, voter_titles, sizeof voter_titles / sizeof *voter_titles);
-    else if (out->table)
-        sheet_init(&sheet, terminal_titles, sizeof terminal_titles / sizeof *terminal_titles);
-    else
-        sheet_init(&sheet, titles, sizeof titles / sizeof *titles);
+    struct sheet sheet = shows_voters ? with_voters : out->table ? terminal : piped;
     for (size_t i = 0; i < json_array_size(members); i++) {
         member = json_array_get(members, i);
         const bool is_self = ask_text_is(member, "node", self);

@@ -194,12 +194,10 @@ static void row_put(const struct row *row, struct sheet *sheet)
 
 static void put_rows(const struct top *t)
 {
-    static const char *const titles[] = { "NAME", "VALUE", "CHANGE/S", "REQUESTS", "REJECTED", "TYPE" };
     const json_t *keys = json_object_get(t->latest, "keys");
     json_t *rows = json_array();
-    struct sheet sheet;
+    struct sheet sheet = { .titles = { "NAME", "VALUE", "CHANGE/S", "REQUESTS", "REJECTED", "TYPE" } };
     struct row row;
-    sheet_init(&sheet, titles, sizeof titles / sizeof *titles);
     for (size_t i = 0, left = top_rows_wanted(t->out); i < json_array_size(keys) && left > 0; i++) {
         if (!row_read(t, json_array_get(keys, i), &row)) continue;
         left--;

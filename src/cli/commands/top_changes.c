@@ -131,10 +131,8 @@ static void put_heading(struct top *t)
 
 static void put_rows(struct top *t, uint32_t lines, double seconds)
 {
-    static const char *const titles[] = { "NAME", "VALUE", "PER SECOND" };
     json_t *rows = json_array();
-    struct sheet sheet;
-    sheet_init(&sheet, titles, sizeof titles / sizeof *titles);
+    struct sheet sheet = { .titles = { "NAME", "VALUE", "PER SECOND" } };
     for (uint32_t i = 0; i < lines; i++) {
         const struct row *row = &t->rows[i];
         sheet_printf(&sheet, COLOUR_NONE, "%s", row->name);

@@ -145,16 +145,14 @@ static int show_verdict(struct verify *v)
 static int verify_members(const struct options *o, struct output *out, void *context)
 {
     (void)context;
-    static const char *const titles[] = { "NODE", "DIGEST", "COUNTERS" };
     int status = EXIT_FAILED;
     json_t *cluster = ask(o, out, &(struct question){ .path = "/v1/cluster" });
     const json_t *members = json_object_get(cluster, "members");
-    struct verify v = { .o = o, .out = out, .cluster = cluster };
+    struct verify v = { .o = o, .out = out, .cluster = cluster, .sheet.titles = { "NODE", "DIGEST", "COUNTERS" } };
     if (cluster && (!json_is_array(members) || json_array_size(members) > MEMBERS_COUNT_MAX)) {
         status = ask_report_unexpected(out, &o->node);
     } else if (cluster) {
         v.members = json_array();
-        sheet_init(&v.sheet, titles, sizeof titles / sizeof *titles);
         ask_all(&v, members);
         status = show_verdict(&v);
         if (status_warn(out, cluster) && o->check) status = EXIT_FAILED;

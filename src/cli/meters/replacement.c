@@ -344,12 +344,10 @@ static int by_name(const void *a, const void *b)
 
 static void print_differences(const struct replacement *r)
 {
-    static const char *const titles[] = { "NAME", "OLD", "NEW", "DIFFERENCE" };
     static const char *const members[] = { "old", "new", "difference" };
     struct buffer *json = r->out->json ? &r->out->text : NULL;
-    struct sheet sheet;
+    struct sheet sheet = { .titles = { "NAME", "OLD", "NEW", "DIFFERENCE" } };
     uint32_t count = 0;
-    sheet_init(&sheet, titles, 4);
     qsort(r->sums->items, r->sums->count, sizeof *r->sums->items, by_name);
     if (json) buffer_printf(json, "{\"dry_run\":%s,\"meters\":[", r->flags->dry_run ? "true" : "false");
     for (const struct summed_meter *m = r->sums->items; m < r->sums->items + r->sums->count; m++) {

@@ -6,17 +6,28 @@
 #include "cli/transfer/row_writer.h"
 #include "command/meter/calendar.h"
 #include "command/meter/meters.h"
+#include "config/spelling.h"
 #include "os/text.h"
 
 #include <stdlib.h>
 #include <string.h>
 
+#define FORMATS "table, csv, json" /* in the order of enum report_format */
 #define FLUSH_BYTES (64u << 10)
 
 struct listed_meter {
     size_t at;         /* in report.text */
     struct bytes name; /* its `ptr` is set once all have been added */
 };
+
+bool report_read_format(const struct output *out, const char *name, enum report_format *ret_format)
+{
+    const int format = name ? spelling_find(bytes_of_text(name), FORMATS) : out->json ? REPORT_JSON : REPORT_TABLE;
+    if (out->json && format != REPORT_JSON) return output_refuse(out, "--format", name, "json, since --json is given");
+    if (format < 0) return output_refuse(out, "--format", name, FORMATS);
+    *ret_format = (enum report_format)format;
+    return true;
+}
 
 void report_release(struct report *r)
 {
@@ -89,28 +100,24 @@ static bool looks_like_number(struct bytes name)
     return name.len > 0 && name.ptr[0] != 'e' && name.ptr[0] != 'E';
 }
 
-/* An apostrophe keeps a spreadsheet from evaluating the name. */
-static struct bytes guard_name(struct bytes name, bool guards_numbers, uint8_t room[NAME_BYTES_MAX + 1])
+void report_put_csv_text(struct output *out, struct bytes text)
 {
-    if (!cell_is_formula(name) && !(guards_numbers && looks_like_number(name))) return name;
-    room[0] = '\'';
-    memcpy(room + 1, name.ptr, name.len);
-    return bytes_of(room, name.len + 1);
+    const bool is_verbatim = !out->table && !cell_is_binary(text);
+    buffer_text(&out->text, looks_like_number(text) || cell_is_formula(text) ? "\"'" : "\"");
+    while (text.len > 0) {
+        char shown[TEXT_CHARACTER_BYTES_MAX];
+        const uint8_t *first = text.ptr;
+        const size_t len = text_show_next(&text, shown);
+        if (*first == '"') buffer_u8(&out->text, '"');
+        buffer_bytes(&out->text, is_verbatim ? bytes_of(first, (size_t)(text.ptr - first)) : bytes_of(shown, len));
+    }
+    buffer_u8(&out->text, '"');
 }
 
-static void write_csv_row(struct buffer *out, const struct report_row *row, bool is_terminal)
+static void write_csv_row(struct output *out, const struct report_row *row)
 {
-    uint8_t room[NAME_BYTES_MAX + 1];
-    const bool is_text = !is_terminal && !cell_is_binary(row->name);
-    buffer_u8(out, '"');
-    for (struct bytes rest = guard_name(row->name, true, room); rest.len > 0;) {
-        char shown[TEXT_CHARACTER_BYTES_MAX];
-        const uint8_t *first = rest.ptr;
-        const size_t len = text_show_next(&rest, shown);
-        if (*first == '"') buffer_u8(out, '"');
-        buffer_bytes(out, is_text ? bytes_of(first, (size_t)(rest.ptr - first)) : bytes_of(shown, len));
-    }
-    buffer_printf(out, "\",%s%s%s\r\n", row->start ? row->start : "", row->start ? "," : "", row->amount);
+    report_put_csv_text(out, row->name);
+    buffer_printf(&out->text, ",%s%s%s\r\n", row->start ? row->start : "", row->start ? "," : "", row->amount);
 }
 
 static void write_json_row(struct buffer *out, const struct report_row *row, bool is_first, bool is_complete)
@@ -123,10 +130,17 @@ static void write_json_row(struct buffer *out, const struct report_row *row, boo
 }
 
 /* Without a terminal, the table is tab-separated and may go into a spreadsheet too. */
-static void add_table_row(struct sheet *sheet, const struct report_row *row, bool is_terminal)
+void report_add_text_cell(struct sheet *sheet, const struct output *out, struct bytes text)
 {
-    uint8_t room[NAME_BYTES_MAX + 1];
-    sheet_cell(sheet, is_terminal ? row->name : guard_name(row->name, false, room), COLOUR_NONE);
+    uint8_t room[1 + NAME_BYTES_MAX];
+    room[0] = '\'';
+    memcpy(room + 1, text.ptr, text.len);
+    sheet_cell(sheet, !out->table && cell_is_formula(text) ? bytes_of(room, 1 + text.len) : text, COLOUR_NONE);
+}
+
+static void add_table_row(struct sheet *sheet, const struct output *out, const struct report_row *row)
+{
+    report_add_text_cell(sheet, out, row->name);
     if (row->start) sheet_cell(sheet, bytes_of_text(row->start), COLOUR_NONE);
     sheet_cell(sheet, bytes_of_text(row->amount), COLOUR_NONE);
 }
@@ -146,8 +160,8 @@ static void print_meter(const struct report *r, const struct listed_meter *meter
                                            ? calendar_format(starts[i], time_zone_offset_s(r->zone, starts[i]))
                                            : (struct time_text){ "" };
         row.start = r->has_periods ? start.text : NULL;
-        if (r->format == REPORT_TABLE) add_table_row(sheet, &row, out->table);
-        if (r->format == REPORT_CSV) write_csv_row(&out->text, &row, out->table);
+        if (r->format == REPORT_TABLE) add_table_row(sheet, out, &row);
+        if (r->format == REPORT_CSV) write_csv_row(out, &row);
         if (r->format == REPORT_JSON)
             write_json_row(&out->text, &row, i == 0 && (void *)meter == r->meters.ptr, is_complete);
         row.amount += strlen(row.amount) + 1;
@@ -156,14 +170,13 @@ static void print_meter(const struct report *r, const struct listed_meter *meter
 
 bool report_print(struct report *r, bool is_complete, struct output *out)
 {
-    const char *const titles[] = { "NAME", r->has_periods ? "START" : "AMOUNT", "AMOUNT" };
     struct listed_meter *meters = (void *)r->meters.ptr;
     const size_t count = r->meters.len / sizeof *meters;
     for (size_t i = 0; i < count; i++) meters[i].name.ptr = r->text.ptr + meters[i].at;
     if (count > 0) qsort(meters, count, sizeof *meters, by_name);
-    struct sheet sheet;
+    struct sheet sheet = { .titles = { "NAME", r->has_periods ? "START" : "AMOUNT",
+                                       r->has_periods ? "AMOUNT" : NULL } };
     bool is_written = true;
-    sheet_init(&sheet, titles, r->has_periods ? 3 : 2);
     if (r->format == REPORT_CSV) buffer_text(&out->text, r->has_periods ? "name,start,amount\r\n" : "name,amount\r\n");
     if (r->format == REPORT_JSON) buffer_u8(&out->text, '[');
     for (size_t i = 0; i < count && is_written; i++) {

@@ -102,16 +102,11 @@ static bool read_range(struct usage_command *u)
 
 static bool read_layout(struct usage_command *u)
 {
-    static const char *const formats[] = { [REPORT_TABLE] = "table", [REPORT_CSV] = "csv", [REPORT_JSON] = "json" };
-    const char *format = u->flags->format ? u->flags->format : u->o->json ? "json" : "table";
     enum usage_step step = 0;
     while (u->flags->by && step < STEP_NONE && strcmp(u->flags->by, usage_step_name(step)) != 0) step++;
     if (step == STEP_NONE) return output_refuse(u->out, "--by", u->flags->by, "minute, hour, day, month");
     u->report.has_periods = u->flags->by != NULL;
-    for (u->report.format = u->o->json ? REPORT_JSON : 0; u->report.format <= REPORT_JSON; u->report.format++) {
-        if (bytes_equal_folded(bytes_of_text(format), formats[u->report.format])) return true;
-    }
-    return output_refuse(u->out, "--format", format, u->o->json ? "json, since --json is given" : "table, csv, json");
+    return report_read_format(u->out, u->flags->format, &u->report.format);
 }
 
 static bool read_arguments(struct usage_command *u)

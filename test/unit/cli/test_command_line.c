@@ -171,8 +171,7 @@ static void expect_text(struct output *out, const char *expected)
 
 static void fill_sheet(struct sheet *sheet)
 {
-    static const char *const titles[] = { "NAME", "N", "STATE" };
-    sheet_init(sheet, titles, 3);
+    *sheet = (struct sheet){ .titles = { "NAME", "N", "STATE" } };
     sheet_cell(sheet, bytes_of_text("\xc3\xbc"), COLOUR_NONE); /* one column wide, two bytes */
     sheet_printf(sheet, COLOUR_NONE, "%d", 12345);
     sheet_cell(sheet, bytes_of_text("up"), COLOUR_GOOD);
@@ -207,10 +206,8 @@ static void test_a_terminal_gets_columns(void **state)
 static void test_colour_is_around_the_text_and_not_the_padding(void **state)
 {
     (void)state;
-    static const char *const titles[] = { "S", "T" };
     struct output out = { .subcommand = "status", .table = true, .colour = true };
-    struct sheet sheet;
-    sheet_init(&sheet, titles, 2);
+    struct sheet sheet = { .titles = { "S", "T" } };
     sheet_cell(&sheet, bytes_of_text("up"), COLOUR_GOOD);
     sheet_cell(&sheet, bytes_of_text("x"), COLOUR_NONE);
     sheet_end(&sheet, &out);
