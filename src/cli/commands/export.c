@@ -116,15 +116,13 @@ static bool export_saved(void *context, const struct service *service)
 
 int subcommand_export(const struct options *o, struct output *out)
 {
-    struct transfer_arguments arguments;
-    if (!transfer_arguments_parse(o, out, &arguments)) return EXIT_USAGE;
-    struct exporter e = { out,
-                          .layout = { arguments.format == FILE_DETECT ? FILE_JSONL : arguments.format, o->types != 0 },
-                          .options = o };
+    struct input file = { .format = FILE_JSONL };
+    if (!arguments_read_layout(&o->flags, out, &file)) return EXIT_USAGE;
+    struct exporter e = { out, .layout = { file.format, o->types != 0 }, .options = o };
     struct scanner s = { .consume = write_row,
                          .omit = omit_key,
                          .context = &e,
-                         .match = arguments.match,
+                         .match = o->flags.match,
                          .types = o->types,
                          .reads_absolute = true,
                          .is_quipu = true,

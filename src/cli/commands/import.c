@@ -4,8 +4,11 @@
  * With --merge, the whole input is checked first, and its meters are then written from memory. */
 #include "cli/commands/saving.h"
 #include "cli/dispatch.h"
+#include "cli/subcommand.h"
+#include "cli/transfer/arguments.h"
 #include "cli/transfer/import_redis.h"
 #include "cli/transfer/loader.h"
+#include "cli/transfer/redis_url.h"
 #include "cli/transfer/row_history.h"
 #include "cli/transfer/row_reader.h"
 #include "command/glob.h"
@@ -22,7 +25,9 @@
 
 struct import {
     const struct options *options;
-    struct transfer_arguments arguments;
+    const struct option_flags *flags;
+    bool sets;         /* also with --types, since most types cannot be added to */
+    int64_t tag_parts; /* --tag-budgets; 0: not given */
     struct output *out;
     const char *name;
     int fd;
@@ -32,7 +37,7 @@ struct import {
     bool loads, writes; /* this pass feeds the loader; the loader is not in a dry run */
     uint32_t databases; /* a bit for each that the file names */
     uint64_t rows, expired, zeros, unselected;
-    struct input input;
+    struct input initial, input; /* at the start of each pass, and during it */
     struct row_history history;
     struct file_meters meters;
     struct budget_set budgets;
@@ -50,21 +55,20 @@ static void warn(void *context, uint64_t line, const char *text)
 
 static bool finds_budgets(const struct import *import)
 {
-    return import->arguments.tag_parts > 0 && !import->untagged.is_complete;
+    return import->tag_parts > 0 && !import->untagged.is_complete;
 }
 
 static bool take_row(void *context, const struct row *parsed)
 {
     struct import *import = context;
     struct row row = *parsed;
-    const bool matches =
-        !import->arguments.match || glob_match_exactly(bytes_of_text(import->arguments.match), row.name);
+    const bool matches = !import->flags->match || glob_match_exactly(bytes_of_text(import->flags->match), row.name);
     const bool is_selected = matches && (!import->options->types || data_types_have(import->options->types, row.type));
     if (finds_budgets(import)) {
         if (matches) budget_set_add(&import->untagged, &row, true);
         return true;
     }
-    if (!budget_set_tag(&import->untagged, (uint64_t)import->arguments.tag_parts, &import->input, &row, import->tagged))
+    if (!budget_set_tag(&import->untagged, (uint64_t)import->tag_parts, &import->input, &row, import->tagged))
         return false;
     if (!is_selected) {
         if (import->options->has_db) row.db = import->options->db;
@@ -72,7 +76,7 @@ static bool take_row(void *context, const struct row *parsed)
         import->unselected += matches;
         return true;
     }
-    if (import->input.is_list && row.value == 0 && !import->arguments.sets) { /* as in release 0.2.0 */
+    if (import->input.is_list && row.value == 0 && !import->sets) { /* as in release 0.2.0 */
         import->zeros++;
         return true;
     }
@@ -85,10 +89,9 @@ static bool take_row(void *context, const struct row *parsed)
         import->expired++;
         return true;
     }
-    const bool may_conflict =
-        import->arguments.sets || import->arguments.is_dry_run; /* the node refuses a wrong increment */
+    const bool may_conflict = import->sets || import->flags->dry_run; /* the node refuses a wrong increment */
     if (may_conflict && !import->is_validated && !row_history_add(&import->history, &import->input, &row)) return false;
-    import->rows += !(import->options->flags.merge && row_has_ids(&row)); /* a merge counts only buckets */
+    import->rows += !(import->flags->merge && row_has_ids(&row)); /* a merge counts only buckets */
     import->needs_resp |= !loader_is_plain(&import->loader, &row);
     return !import->loads || loader_add(&import->loader, &row);
 }
@@ -126,14 +129,10 @@ static bool feed(struct import *import, struct row_reader *reader)
 static bool read_pass(struct import *import)
 {
     struct row_reader reader;
-    import->input = (struct input){ .consume = take_row,
-                                    .warn = import->is_validated || finds_budgets(import) ? NULL : warn,
-                                    .context = import,
-                                    .format = import->arguments.format,
-                                    .skip = import->arguments.skip,
-                                    .reads_all_types = import->options->types != 0 };
+    import->input = import->initial;
+    import->input.warn = import->is_validated || finds_budgets(import) ? NULL : warn;
     import->rows = import->expired = import->zeros = import->unselected = 0;
-    row_reader_init(&reader, &import->input, import->arguments.encoding);
+    row_reader_init(&reader, &import->input, import->flags->encoding);
     const bool ok = feed(import, &reader);
     row_reader_release(&reader);
     row_history_release(&import->history);
@@ -149,7 +148,7 @@ static struct loader loader_of(struct import *import, enum loader_mode mode)
     return (struct loader){ .options = import->options,
                             .out = import->out,
                             .mode = mode,
-                            .sets = import->arguments.sets,
+                            .sets = import->sets,
                             .budgets = &import->budgets,
                             .file_meters = import->is_validated ? NULL : &import->meters };
 }
@@ -212,10 +211,10 @@ static bool import_file(struct import *import)
     const off_t start = S_ISREG(about.st_mode) ? lseek(import->fd, 0, SEEK_CUR) : -1;
     if (start >= 0 && about.st_size > start) import->size = (uint64_t)(about.st_size - start);
     if (finds_budgets(import) && !find_budgets(import, start)) return false;
-    if (import->arguments.is_dry_run) return check_pass(import, LOADER_DRY_RUN);
-    if (import->options->flags.merge) return merge_meters(import);
+    if (import->flags->dry_run) return check_pass(import, LOADER_DRY_RUN);
+    if (import->flags->merge) return merge_meters(import);
     if (start >= 0) {
-        if (!(import->arguments.sets ? check_pass(import, LOADER_VALIDATE) : read_pass(import))) return false;
+        if (!(import->sets ? check_pass(import, LOADER_VALIDATE) : read_pass(import))) return false;
         if (import->rows == 0) return true;
         if (lseek(import->fd, start, SEEK_SET) < 0) return fail_io(import);
         import->is_validated = true;
@@ -231,7 +230,7 @@ static bool import_file(struct import *import)
 static void report(const struct import *import)
 {
     struct buffer *text = &import->out->text;
-    const char *action = import->arguments.sets && !import->options->flags.merge ? "set" : "added";
+    const char *action = import->sets && !import->flags->merge ? "set" : "added";
     const uint64_t overwritten = import->history.overwritten, replays = import->loader.replays;
     if (import->out->json) {
         buffer_printf(text, "{\"%s\":%" PRIu64, action, import->rows);
@@ -240,10 +239,10 @@ static void report(const struct import *import)
         if (import->unselected > 0) buffer_printf(text, ",\"other_types\":%" PRIu64, import->unselected);
         if (overwritten > 0) buffer_printf(text, ",\"overwritten\":%" PRIu64, overwritten);
         if (replays > 0) buffer_printf(text, ",\"already_added\":%" PRIu64, replays);
-        buffer_text(text, import->arguments.is_dry_run ? ",\"dry_run\":true}\n" : "}\n");
+        buffer_text(text, import->flags->dry_run ? ",\"dry_run\":true}\n" : "}\n");
     } else {
-        const char *verb = import->arguments.is_dry_run ? "would be" : import->rows == 1 ? "was" : "were";
-        const char *unit = !import->options->flags.merge ? "" : import->rows == 1 ? "bucket " : "buckets ";
+        const char *verb = import->flags->dry_run ? "would be" : import->rows == 1 ? "was" : "were";
+        const char *unit = !import->flags->merge ? "" : import->rows == 1 ? "bucket " : "buckets ";
         buffer_printf(text, "%" PRIu64 " %s%s %s\n", import->rows, unit, verb, action);
         if (replays > 0) buffer_printf(text, "buckets that an earlier run had already added: %" PRIu64 "\n", replays);
         if (import->zeros > 0)
@@ -251,7 +250,7 @@ static void report(const struct import *import)
         if (import->expired > 0) buffer_printf(text, "skipped %" PRIu64 ": already expired\n", import->expired);
         if (import->unselected > 0)
             buffer_printf(text, "skipped %" PRIu64 ": %s\n", import->unselected,
-                          import->options->flags.merge ? "--merge imports only meters" : "not among --types");
+                          import->flags->merge ? "--merge imports only meters" : "not among --types");
         if (overwritten > 0) buffer_printf(text, "overwritten by a later row: %" PRIu64 "\n", overwritten);
     }
 }
@@ -271,25 +270,38 @@ static bool check_merge_options(const struct options *o, const struct output *ou
     return false;
 }
 
+/* False after a message. */
+static bool read_options(struct import *import, bool is_redis)
+{
+    const char *misplaced = options_find_given(import->options, is_redis ? NEEDS_FILE : NEEDS_URL);
+    const char *parts = import->flags->tag_budgets;
+    if (misplaced) output_error(import->out, "%s does not apply to %s", misplaced, is_redis ? "a Redis URL" : "a file");
+    if (parts && (bytes_to_int64(bytes_of_text(parts), &import->tag_parts) != ERR_OK || import->tag_parts < 1))
+        return output_refuse(import->out, "--tag-budgets", parts, "a number of parts, at least 1");
+    return !misplaced && arguments_read_layout(import->flags, import->out, &import->initial);
+}
+
 int subcommand_import(const struct options *o, struct output *out)
 {
     struct options implied = *o;
     if (o->flags.merge) implied.types = 1U << DATA_METER;
     if (!check_merge_options(o, out)) return EXIT_USAGE;
     o = &implied;
-    struct import import = { .options = o, .out = out, .limit = UINT64_MAX };
-    if (!transfer_arguments_parse(o, out, &import.arguments)) return EXIT_USAGE;
-    if (import.arguments.is_redis) return import_redis(o, &import.arguments, out);
-    const bool is_stdin = !import.arguments.source || strcmp(import.arguments.source, "-") == 0;
-    import.name = is_stdin ? "standard input" : import.arguments.source;
+    struct import import = { o, &o->flags, .sets = o->flags.set || o->types, .out = out, .limit = UINT64_MAX };
+    import.initial = (struct input){ .consume = take_row, .context = &import, .reads_all_types = o->types != 0 };
+    const bool is_redis = o->words[0] && redis_url_detect(o->words[0]);
+    if (!read_options(&import, is_redis)) return EXIT_USAGE;
+    if (is_redis) return import_redis(o, out);
+    const bool is_stdin = !o->words[0] || strcmp(o->words[0], "-") == 0;
+    import.name = is_stdin ? "standard input" : o->words[0];
     import.fd = is_stdin ? STDIN_FILENO : open(import.name, O_RDONLY | O_CLOEXEC);
     if (import.fd < 0 && strstr(import.name, "://")) { /* not quoted, since it may contain a password */
         output_error(out, "the URL must start with redis:// or rediss://");
         return EXIT_FAILED;
     }
     import.loader = loader_of(&import, LOADER_WRITE);
-    import.history = (struct row_history){ .seed = entropy_u64(), .sets = import.arguments.sets };
-    import.budgets.is_partial = import.arguments.skip > 0 || (o->types & BUDGET_TYPES) != BUDGET_TYPES;
+    import.history = (struct row_history){ .seed = entropy_u64(), .sets = import.sets };
+    import.budgets.is_partial = import.initial.skip > 0 || (o->types & BUDGET_TYPES) != BUDGET_TYPES;
     const bool ok = import_file(&import);
     budget_set_release(&import.budgets);
     budget_set_release(&import.untagged);

@@ -22,6 +22,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define DATE_ORDERS "dmy, mdy, ymd" /* as in enum date_order */
 #define CHUNK_BYTES (64u << 10)
 #define HOLD_MS_MAX 250 /* for rows from a slow pipe */
 #define FAILURE_TIMEOUT_MS 60000
@@ -54,16 +55,12 @@ static bool read_time_option(const struct recording *r, const char *option, cons
 
 static bool read_time_options(struct recording *r)
 {
-    static const char *const orders[] = {
-        [DATE_ORDER_DMY] = "dmy", [DATE_ORDER_MDY] = "mdy", [DATE_ORDER_YMD] = "ymd"
-    };
     const struct option_flags *a = r->arguments;
     struct time_rules *rules = &r->reader.times;
     char detail[METER_DETAIL_BYTES];
-    for (enum date_order order = DATE_ORDER_DMY; a->date_order && order <= DATE_ORDER_YMD; order++)
-        if (bytes_equal_folded(bytes_of_text(a->date_order), orders[order])) rules->order = order;
-    if (a->date_order && rules->order == DATE_ORDER_UNKNOWN)
-        return output_refuse(r->out, "--date-order", a->date_order, "dmy, mdy, ymd");
+    const int order = a->date_order ? spelling_find(bytes_of_text(a->date_order), DATE_ORDERS) : 0;
+    if (order < 0) return output_refuse(r->out, "--date-order", a->date_order, DATE_ORDERS);
+    if (a->date_order) rules->order = (enum date_order)(DATE_ORDER_DMY + order);
     if (a->zone && time_zone_load(bytes_of_text(a->zone), zone_file_read, &r->zone_file, &r->zone, detail) != ERR_OK)
         return output_refuse(r->out, "--tz", a->zone,
                              "UTC, an offset such as +02:00, or a name in this machine's tzdata such as Europe/Berlin");
@@ -105,11 +102,8 @@ static bool read_amount_options(struct recording *r)
 static bool read_options(struct recording *r)
 {
     const struct option_flags *a = r->arguments;
-    struct transfer_arguments layout = { 0 };
     int64_t timeout_ms = 0;
-    if (!transfer_arguments_read_layout(r->out, a->format, a->skip, &layout)) return false;
-    r->reader.input.format = layout.format;
-    r->reader.input.skip = layout.skip;
+    if (!arguments_read_layout(a, r->out, &r->reader.input)) return false;
     r->reader.input.is_growing = a->growing;
     r->reader.input.must_be_whole = a->replace;
     if (a->source && (a->source[0] == '\0' || strlen(a->source) > EVENT_SOURCE_BYTES_MAX))

@@ -27,7 +27,7 @@
 #define SINGLE_SHARD_ADVICE "to copy one primary at a time, pass --single-shard"
 
 struct migration {
-    const struct transfer_arguments *arguments;
+    const struct option_flags *flags;
     struct output *out;
     struct redis_url url;
     struct caller caller;
@@ -69,7 +69,7 @@ static void warn(struct migration *m, const char *format, ...)
 
 static bool read_password(struct migration *m)
 {
-    const char *path = m->arguments->password_file, *variable = getenv("REDISCLI_AUTH");
+    const char *path = m->flags->source_password_file, *variable = getenv("REDISCLI_AUTH");
     struct buffer text = { 0 };
     struct line line;
     if (!path && variable && m->url.password.len == 0) buffer_text(&m->url.password, variable);
@@ -91,7 +91,7 @@ static bool read_password(struct migration *m)
 static bool read_credentials(struct migration *m)
 {
     char error[TLS_KEYS_ERROR_BYTES];
-    const char *ca = m->arguments->tls_ca;
+    const char *ca = m->flags->source_tls_ca;
     const struct tls_files files = {
         .cert = "", .key = "", .ca = ca ? ca : "", .trusts_system = true, .ca_option = "--source-tls-ca"
     };
@@ -107,8 +107,8 @@ static bool read_credentials(struct migration *m)
 
 static struct pipeline_target target_of(const struct migration *m, const struct endpoint *server)
 {
-    const char *hint = m->arguments->password_file ? "the file in --source-password-file is empty"
-                                                   : "pass --source-password-file FILE or set REDISCLI_AUTH";
+    const char *hint = m->flags->source_password_file ? "the file in --source-password-file is empty"
+                                                      : "pass --source-password-file FILE or set REDISCLI_AUTH";
     return (struct pipeline_target){ .server = server, .caller = &m->caller, .login_hint = hint };
 }
 
@@ -130,7 +130,7 @@ static bool open_server(struct migration *m, const struct endpoint *server)
         add_advice(p, "it is a primary of the Redis Cluster; " SINGLE_SHARD_ADVICE);
     else if (p->needs_http && !m->caller.tls)
         add_advice(p, "if the server requires TLS, write rediss://");
-    else if (strstr(p->failure.text, "TLS handshake") && strstr(p->failure.text, "issuer") && !m->arguments->tls_ca)
+    else if (strstr(p->failure.text, "TLS handshake") && strstr(p->failure.text, "issuer") && !m->flags->source_tls_ca)
         add_advice(p, "for a private CA, use --source-tls-ca");
     return false;
 }
@@ -155,9 +155,9 @@ static bool find_servers(struct migration *m)
     struct redis_status status = { 0 };
     const bool ok = open_server(m, seed.server) && redis_status_read(&status, p);
     m->scanner.is_quipu = m->scanner.reads_receipts = status.is_quipu;
-    if (ok && status.is_sharded && !m->arguments->is_single_shard) return find_shards(m);
-    if (!ok || !status.is_cluster || m->arguments->is_single_shard) return ok;
-    redis_cluster_init(&m->cluster, m->arguments->match);
+    if (ok && status.is_sharded && !m->flags->single_shard) return find_shards(m);
+    if (!ok || !status.is_cluster || m->flags->single_shard) return ok;
+    redis_cluster_init(&m->cluster, m->flags->match);
     if (!redis_cluster_discover(&m->cluster, p, &seed)) {
         add_advice(p, SINGLE_SHARD_ADVICE);
         return false;
@@ -327,13 +327,13 @@ static void report_json(const struct migration *m, struct buffer *text)
     write_changed_keys(text, "rounded", &s->rounded);
     text->failed |= m->warnings.failed;
     if (m->warnings.len > 0) buffer_printf(text, ",\"warnings\":[%.*s]", (int)m->warnings.len, m->warnings.ptr);
-    buffer_text(text, m->arguments->is_dry_run ? ",\"dry_run\":true}\n" : "}\n");
+    buffer_text(text, m->flags->dry_run ? ",\"dry_run\":true}\n" : "}\n");
 }
 
 static void report_text(const struct migration *m, struct buffer *text)
 {
     const struct scanner *s = &m->scanner;
-    const bool is_dry_run = m->arguments->is_dry_run;
+    const bool is_dry_run = m->flags->dry_run;
     uint64_t total = 0;
     for (enum data_type type = 0; type < DATA_TYPES_COUNT; type++) total += s->keys[type];
     buffer_printf(text, "%s %" PRIu64 " (counters: %" PRIu64 ", hashes: %" PRIu64, is_dry_run ? "would copy" : "copied",
@@ -363,7 +363,7 @@ static void report_text(const struct migration *m, struct buffer *text)
 
 static bool migrate(struct migration *m)
 {
-    const bool is_dry_run = m->arguments->is_dry_run;
+    const bool is_dry_run = m->flags->dry_run;
     const bool starts = inspect_source(m) && loader_open(&m->loader) && loader_require_resp(&m->loader);
     if (m->loader.is_offline) warn(m, LOADER_OFFLINE_WARNING ": %.400s", m->loader.node.failure.text);
     interruptions_defer();
@@ -382,10 +382,10 @@ static bool migrate(struct migration *m)
     return ok;
 }
 
-int import_redis(const struct options *o, const struct transfer_arguments *arguments, struct output *out)
+int import_redis(const struct options *o, struct output *out)
 {
     struct migration m = {
-        .arguments = arguments,
+        .flags = &o->flags,
         .out = out,
         .source.shards = &m.shards,
         .budgets.is_partial = (o->types & BUDGET_TYPES) != BUDGET_TYPES,
@@ -393,18 +393,18 @@ int import_redis(const struct options *o, const struct transfer_arguments *argum
                      .after_page = flush_if_due,
                      .omit = omit_key,
                      .context = &m,
-                     .match = arguments->match,
+                     .match = o->flags.match,
                      .types = o->types,
                      .rounds_floats = !data_types_have(o->types, DATA_STRING),
                      .progress = { .action = "scanned", .unit = "keys", .began_ms = clock_ms() } },
         .loader = { .options = o,
                     .out = out,
-                    .mode = arguments->is_dry_run ? LOADER_DRY_RUN : LOADER_WRITE,
+                    .mode = o->flags.dry_run ? LOADER_DRY_RUN : LOADER_WRITE,
                     .sets = true,
                     .budgets = &m.budgets },
     };
     int status = EXIT_USAGE;
-    const char *reason = redis_url_parse(arguments->source, &m.url);
+    const char *reason = redis_url_parse(o->words[0], &m.url);
     m.target_db = o->has_db ? o->db : m.url.db;
     if (reason)
         output_error(out, "invalid URL: %s; allowed: redis[s]://[[user]:password@]host[:port][/db]", reason);

@@ -3,9 +3,10 @@
 #ifndef QUIPU_CLI_TRANSFER_IMPORT_REDIS_H
 #define QUIPU_CLI_TRANSFER_IMPORT_REDIS_H
 
-#include "cli/transfer/arguments.h"
+#include "cli/options.h"
+#include "cli/output.h"
 
 /* Returns the exit status. */
-int import_redis(const struct options *o, const struct transfer_arguments *arguments, struct output *out);
+int import_redis(const struct options *o, struct output *out);
 
 #endif
