@@ -128,8 +128,7 @@ static bool call_node(const struct options *o, const struct output *out, const s
     if (!q->path || !write_target(q, &path) || (q->body && !body)) {
         buffer_release(&path);
         free(body);
-        output_error(out, "%s", err_text(ERR_NOMEM));
-        return false;
+        return output_error(out, "%s", err_text(ERR_NOMEM));
     }
     struct call call = { .node = q->node,
                          .caller = &o->caller,
@@ -153,8 +152,7 @@ static bool call_node(const struct options *o, const struct output *out, const s
     free(body);
     if (err == ERR_OK) return true;
     bool unsure = failure.maybe_done && q->indeterminate_hint;
-    output_error(out, "%s%s%s", failure.text, unsure ? "; " : "", unsure ? q->indeterminate_hint : "");
-    return false;
+    return output_error(out, "%s%s%s", failure.text, unsure ? "; " : "", unsure ? q->indeterminate_hint : "");
 }
 
 bool ask_shards(const struct options *o, const struct output *out, uint32_t timeout_ms)
@@ -176,9 +174,7 @@ bool ask_shards(const struct options *o, const struct output *out, uint32_t time
 bool ask_select_shard(const struct options *o, const struct output *out, size_t index, struct options *ret_options)
 {
     struct failure failure;
-    const bool is_selected = shard_select(o, index, ret_options, &failure);
-    if (!is_selected) output_error(out, "%s", failure.text);
-    return is_selected;
+    return shard_select(o, index, ret_options, &failure) || output_error(out, "%s", failure.text);
 }
 
 /* The shards are looked up only after a redirect, which saves an unsharded cluster a request. A redirected request has
@@ -289,8 +285,7 @@ bool name_is_valid(const struct output *out, const char *name)
 {
     const size_t len = strlen(name);
     if (len >= 1 && len <= NAME_BYTES_MAX) return true;
-    output_error(out, "the name is %zu bytes long; allowed: 1 to %u", len, (unsigned)NAME_BYTES_MAX);
-    return false;
+    return output_error(out, "the name is %zu bytes long; allowed: 1 to %u", len, (unsigned)NAME_BYTES_MAX);
 }
 
 int ask_report_unexpected(const struct output *out, const struct endpoint *node)

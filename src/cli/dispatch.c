@@ -284,18 +284,14 @@ static bool check_usage(const struct subcommand *subcommand, const struct option
 {
     const char *misplaced = misplaced_option(subcommand, o);
     const bool has_few = o->words_count < subcommand->words_min;
-    if (misplaced)
-        output_error(out, "%s does not apply to %s", misplaced, subcommand->name);
-    else if (o->nodes_count > 1 && subcommand->traits & NEEDS_ONE_NODE)
-        output_error(out, "%s acts on one particular node; give --node a single address", subcommand->name);
-    else if (o->match && o->words_count > 0)
-        output_error(out, "give either --match or arguments, not both");
-    else if (has_few || o->words_count > subcommand->words_max)
-        output_error(out, "%s; usage: quipu %s%s%s", has_few ? "missing argument" : "too many arguments",
-                     subcommand->name, subcommand->arguments[0] ? " " : "", subcommand->arguments);
-    else
-        return true;
-    return false;
+    if (misplaced) return output_error(out, "%s does not apply to %s", misplaced, subcommand->name);
+    if (o->nodes_count > 1 && subcommand->traits & NEEDS_ONE_NODE)
+        return output_error(out, "%s acts on one particular node; give --node a single address", subcommand->name);
+    if (o->match && o->words_count > 0) return output_error(out, "give either --match or arguments, not both");
+    if (has_few || o->words_count > subcommand->words_max)
+        return output_error(out, "%s; usage: quipu %s%s%s", has_few ? "missing argument" : "too many arguments",
+                            subcommand->name, subcommand->arguments[0] ? " " : "", subcommand->arguments);
+    return true;
 }
 
 /* export --from. It must not probe for a node, or ask for a password. */

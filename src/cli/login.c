@@ -145,10 +145,7 @@ static bool read_password(const struct output *out, struct options *o, struct bu
 bool login_read(const struct output *out, struct options *o, struct buffer *ret_secret)
 {
     char error[TLS_KEYS_ERROR_BYTES];
-    if (o->tls && tls_keys_read(&o->tls_files, &o->caller.tls, error) != ERR_OK) {
-        output_error(out, "%s", error);
-        return false;
-    }
+    if (o->tls && tls_keys_read(&o->tls_files, &o->caller.tls, error) != ERR_OK) return output_error(out, "%s", error);
     return nodes_choose(o, out) && read_password(out, o, ret_secret);
 }
 

@@ -33,10 +33,8 @@ bool nodes_choose(struct options *o, const struct output *out)
 {
     struct failure failure = { 0 };
     uint32_t index = 0;
-    if (o->nodes_count > 1 && !nodes_probe(o, &index, &failure)) {
-        output_error(out, "none of the %u nodes responds; %s", o->nodes_count, failure.text);
-        return false;
-    }
+    if (o->nodes_count > 1 && !nodes_probe(o, &index, &failure))
+        return output_error(out, "none of the %u nodes responds; %s", o->nodes_count, failure.text);
     o->node = nodes_at(o, index);
     return true;
 }

@@ -103,12 +103,13 @@ __attribute__((format(printf, 2, 0))) static void write_message(const struct out
     buffer_release(&line);
 }
 
-void output_error(const struct output *out, const char *format, ...)
+bool output_error(const struct output *out, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
     write_message(out, format, args);
     va_end(args);
+    return false;
 }
 
 int output_usage_error(const struct output *out, const char *format, ...)
@@ -122,14 +123,12 @@ int output_usage_error(const struct output *out, const char *format, ...)
 
 bool output_file_error(const struct output *out, const char *path, const char *reason)
 {
-    output_error(out, "%s: %s", path, reason);
-    return false;
+    return output_error(out, "%s: %s", path, reason);
 }
 
 bool output_refuse(const struct output *out, const char *what, const char *value, const char *allowed)
 {
-    output_error(out, "%s: \"%s\" is invalid; allowed: %s", what, text_brief(value).text, allowed);
-    return false;
+    return output_error(out, "%s: \"%s\" is invalid; allowed: %s", what, text_brief(value).text, allowed);
 }
 
 static void buffer_shown(struct buffer *b, struct bytes text)

@@ -30,8 +30,8 @@ MUST_USE bool output_end(struct output *out);
 /* Writes all of text. ERR_IO with errno. */
 MUST_USE enum err output_write(int fd, struct bytes text);
 
-/* One line on standard error: "quipu get: ...". */
-void output_error(const struct output *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* One line on standard error: "quipu get: ...". Always false. */
+bool output_error(const struct output *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* The same, and returns EXIT_USAGE. */
 int output_usage_error(const struct output *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Reports "path: reason". Always false. */

@@ -114,8 +114,7 @@ static bool write_archive(const struct options *o, struct output *out, struct ar
     if (!spans_shards(o)) return true;
     archive->bytes += sizeof end;
     if (output_write(archive->fd, bytes_of(end, sizeof end)) == ERR_OK) return true;
-    output_error(out, "cannot write the backup: %s", strerror(errno));
-    return false;
+    return output_error(out, "cannot write the backup: %s", strerror(errno));
 }
 
 static int save(const struct options *o, struct output *out, const char *name)

@@ -90,8 +90,7 @@ static bool run_load(struct bench *b, struct load_result *ret_result)
     struct failure failure;
     enum err err = load_run(&b->load, ret_result, &failure);
     output_progress(NULL);
-    if (err != ERR_OK) output_error(b->out, "%s", err == ERR_IO ? failure.text : err_text(err));
-    return err == ERR_OK;
+    return err == ERR_OK || output_error(b->out, "%s", err == ERR_IO ? failure.text : err_text(err));
 }
 
 /* Replication lag */
@@ -123,8 +122,7 @@ static bool probe(struct bench *b, const struct endpoint *member, uint64_t *ret_
         *ret_us = clock_us() - began;
         if (value >= wanted) return true;
     } while (*ret_us < LAG_MS_MAX * 1000);
-    output_error(b->out, "%s has not caught up within %u s", member->text, LAG_MS_MAX / 1000);
-    return false;
+    return output_error(b->out, "%s has not caught up within %u s", member->text, LAG_MS_MAX / 1000);
 }
 
 static bool probe_member(struct bench *b, const char *node)

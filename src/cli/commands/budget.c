@@ -112,12 +112,10 @@ static bool read_operands(const struct options *o, const struct output *out, str
             order->arguments[i] = order->names[--order->names_count];
     }
     const int names_max = step->names == NAMES_SEVERAL ? o->words_count : !is_list || !o->flags.match;
-    if (order->names_count < !is_list || order->names_count > names_max) {
-        output_error(out, "usage: quipu budget %s %s%s%s", step->name, names[step->names],
-                     budget_step_takes(step, ARGUMENT_AMOUNT) ? " AMOUNT" : "",
-                     budget_step_takes(step, ARGUMENT_ALLOWANCE) ? " ALLOWANCE PERIOD" : "");
-        return false;
-    }
+    if (order->names_count < !is_list || order->names_count > names_max)
+        return output_error(out, "usage: quipu budget %s %s%s%s", step->name, names[step->names],
+                            budget_step_takes(step, ARGUMENT_AMOUNT) ? " AMOUNT" : "",
+                            budget_step_takes(step, ARGUMENT_ALLOWANCE) ? " ALLOWANCE PERIOD" : "");
     for (int i = 0; i < order->names_count && !is_list; i++) {
         if (!name_is_valid(out, order->names[i])) return false;
     }

@@ -153,9 +153,8 @@ static bool read_amount(struct options *o, const struct output *out, const char 
         o->types = DATA_TYPES_ALL;
         return true;
     }
-    output_error(out, "N: \"%s\" is invalid; allowed: a signed 64-bit integer, or a decimal such as 0.25%s",
-                 text_brief(word).text, advice);
-    return false;
+    return output_error(out, "N: \"%s\" is invalid; allowed: a signed 64-bit integer, or a decimal such as 0.25%s",
+                        text_brief(word).text, advice);
 }
 
 /* The request body for an amount that read_amount has accepted. NULL after a message. */
@@ -185,15 +184,12 @@ static bool read_ttl(const struct options *o, const struct output *out, const ch
     const char *text = o->ttl ? o->ttl : word;
     *ret_ttl = (struct ttl_option){ .is_given = text != NULL };
     if (!text) return true;
-    if (o->ttl && word)
-        output_error(out, "give either --ttl or the TTL argument, not both");
-    else if (o->ttl && bytes_to_int64(bytes_of_text(text), &ret_ttl->ms) == ERR_OK)
-        output_error(out, "--ttl: \"%s\" needs a unit, as in 60s or 500ms", text_brief(text).text);
-    else if (spelling_duration(bytes_of_text(text), &ret_ttl->ms) != ERR_OK)
+    if (o->ttl && word) return output_error(out, "give either --ttl or the TTL argument, not both");
+    if (o->ttl && bytes_to_int64(bytes_of_text(text), &ret_ttl->ms) == ERR_OK)
+        return output_error(out, "--ttl: \"%s\" needs a unit, as in 60s or 500ms", text_brief(text).text);
+    if (spelling_duration(bytes_of_text(text), &ret_ttl->ms) != ERR_OK)
         return output_refuse(out, o->ttl ? "--ttl" : "TTL", text, "a duration such as 500ms, 60s or 7d");
-    else
-        return true;
-    return false;
+    return true;
 }
 
 /* Sends a write, and shows the new value. */

@@ -40,8 +40,7 @@ struct request {
 /* Always false. */
 static bool fail(const struct output *out, const char *path, enum err err)
 {
-    output_error(out, "users file %s: %s", path, err == ERR_IO ? strerror(errno) : err_text(err));
-    return false;
+    return output_error(out, "users file %s: %s", path, err == ERR_IO ? strerror(errno) : err_text(err));
 }
 
 /* Parses the text as a node would. NULL after a message. */
@@ -93,10 +92,8 @@ static bool add_user(const struct request *r, const struct output *out, struct b
 {
     const size_t before = text->len;
     struct bytes fields;
-    if (find_user(buffer_view(text), r->name, &fields)) {
-        output_error(out, "%s is already defined in %s; add --replace to give it a new token", r->name, r->path);
-        return false;
-    }
+    if (find_user(buffer_view(text), r->name, &fields))
+        return output_error(out, "%s is already defined in %s; add --replace to give it a new token", r->name, r->path);
     if (before > 0 && text->ptr[before - 1] != '\n') buffer_u8(text, '\n');
     buffer_printf(text, "%s %s %s %s\n", r->name, r->role, r->prefixes ? r->prefixes : "*", r->hash);
     if (!is_valid(out, r->path, text)) return false;

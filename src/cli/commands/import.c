@@ -99,9 +99,8 @@ static bool take_row(void *context, const struct row *parsed)
 static bool fail_io(const struct import *import)
 {
     const bool may_be_address = errno == ENOENT && strchr(import->name, ':');
-    output_error(import->out, "%s: %s%s", import->name, strerror(errno),
-                 may_be_address ? "; to copy from Redis, write redis://HOST:PORT" : "");
-    return false;
+    return output_error(import->out, "%s: %s%s", import->name, strerror(errno),
+                        may_be_address ? "; to copy from Redis, write redis://HOST:PORT" : "");
 }
 
 static bool feed(struct import *import, struct row_reader *reader)
@@ -174,10 +173,8 @@ static bool merge_row(void *loader, const struct row *row)
 static bool merge_meters(struct import *import)
 {
     if (!check_pass(import, LOADER_VALIDATE)) return false;
-    if (import->loader.is_offline) {
-        output_error(import->out, "cannot connect to %s; nothing was imported", import->options->node.text);
-        return false;
-    }
+    if (import->loader.is_offline)
+        return output_error(import->out, "cannot connect to %s; nothing was imported", import->options->node.text);
     import->is_validated = true;
     import->loader = loader_of(import, LOADER_WRITE);
     bool ok = loader_open(&import->loader);
@@ -196,10 +193,9 @@ static bool merge_meters(struct import *import)
 /* NAME:spent may precede the rows that show NAME to be a budget. */
 static bool find_budgets(struct import *import, off_t start)
 {
-    if (start < 0 || import->budgets.is_partial) {
-        output_error(import->out, "--tag-budgets needs whole budgets: a regular file, --types all and no --skip");
-        return false;
-    }
+    if (start < 0 || import->budgets.is_partial)
+        return output_error(import->out,
+                            "--tag-budgets needs whole budgets: a regular file, --types all and no --skip");
     import->untagged.is_complete = read_pass(import);
     return import->untagged.is_complete && (lseek(import->fd, start, SEEK_SET) >= 0 || fail_io(import));
 }
@@ -258,16 +254,13 @@ static void report(const struct import *import)
 /* False after a message. */
 static bool check_merge_options(const struct options *o, const struct output *out)
 {
-    if (o->flags.allow_overlap && !o->flags.merge)
-        output_error(out, "--allow-overlap needs --merge");
-    else if (o->flags.merge && (o->flags.set || o->flags.skip))
-        output_error(out, "%s does not apply with --merge; to resume, repeat the merge",
-                     o->flags.set ? "--set" : "--skip");
-    else if (o->flags.merge && o->types && !data_types_have(o->types, DATA_METER))
-        output_error(out, "--merge imports only meters, but --types excludes them");
-    else
-        return true;
-    return false;
+    if (o->flags.allow_overlap && !o->flags.merge) return output_error(out, "--allow-overlap needs --merge");
+    if (o->flags.merge && (o->flags.set || o->flags.skip))
+        return output_error(out, "%s does not apply with --merge; to resume, repeat the merge",
+                            o->flags.set ? "--set" : "--skip");
+    if (o->flags.merge && o->types && !data_types_have(o->types, DATA_METER))
+        return output_error(out, "--merge imports only meters, but --types excludes them");
+    return true;
 }
 
 /* False after a message. */

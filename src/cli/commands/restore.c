@@ -161,8 +161,7 @@ static bool find_backup(struct restore_state *r)
         if (!skip_file(r, &file)) return false;
     }
     if (!ranges[0]) return !r->shard || fail(r, "not a backup of several shards; omit SHARD");
-    output_error(r->out, "%s: the backup has the shards %s; name one of them after DIR", r->archive, ranges);
-    return false;
+    return output_error(r->out, "%s: the backup has the shards %s; name one of them after DIR", r->archive, ranges);
 }
 
 static bool restore_files(struct restore_state *r)
@@ -229,8 +228,7 @@ static bool is_free(const struct output *out, const char *path, bool *ret_exists
     const struct dirent *item;
     *ret_exists = directory || errno != ENOENT;
     *ret_is_locked = false;
-    if (!directory && *ret_exists) output_error(out, "%s: %s", path, strerror(errno));
-    if (!directory) return !*ret_exists;
+    if (!directory) return !*ret_exists || output_file_error(out, path, strerror(errno));
     bool is_free = true;
     while (is_free && (item = readdir(directory))) {
         const bool is_lock = strcmp(item->d_name, LOCK_NAME) == 0;

@@ -202,8 +202,7 @@ static bool may_retry_failure(struct event_sender *s, struct retry *retry)
                      s->node.failure.text);
     }
     if (clock_ms() - retry->failure_ms < s->failure_timeout_ms) return true;
-    output_error(s->report->out, "giving up: %s", s->node.failure.text);
-    return false;
+    return output_error(s->report->out, "giving up: %s", s->node.failure.text);
 }
 
 static bool may_await_room(struct event_sender *s, struct retry *retry, size_t due)
@@ -214,8 +213,7 @@ static bool may_await_room(struct event_sender *s, struct retry *retry, size_t d
     if (!s->has_waited_for_room) output_error(s->report->out, "waiting for room on %s: %s", s->full_node, s->no_room);
     s->has_waited_for_room = true;
     if (clock_ms() - retry->progress_ms < s->room_timeout_ms) return true;
-    output_error(s->report->out, "giving up: %s still has no room: %s", s->full_node, s->no_room);
-    return false;
+    return output_error(s->report->out, "giving up: %s still has no room: %s", s->full_node, s->no_room);
 }
 
 static bool await_outcomes(struct event_sender *s)

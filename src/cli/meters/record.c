@@ -40,10 +40,8 @@ static bool are_valid(const struct options *o, const struct output *out, const c
 {
     decimal number;
     struct parsed_time time;
-    if (!name) {
-        output_error(out, "missing argument; usage: quipu record NAME [AMOUNT], or quipu record --file FILE");
-        return false;
-    }
+    if (!name)
+        return output_error(out, "missing argument; usage: quipu record NAME [AMOUNT], or quipu record --file FILE");
     if (!key_name_is_valid(bytes_of_text(name))) return output_refuse(out, "NAME", name, "1 to 1024 bytes");
     if (decimal_parse(bytes_of_text(amount), &number) != ERR_OK)
         return output_refuse(out, "AMOUNT", amount, AMOUNT_ALLOWED);
@@ -69,19 +67,12 @@ static int record_one(const struct options *o, struct output *out, const char *c
 
 int subcommand_record(const struct options *o, struct output *out)
 {
-    if (o->flags.file && (o->words_count > 0 || o->id)) {
-        output_error(out, "--file takes no NAME, AMOUNT or --id; they come from the file's columns");
-        return EXIT_USAGE;
-    }
-    if (o->flags.replace && o->flags.growing) {
-        output_error(out, "--replace needs a finished file, so it takes no --growing");
-        return EXIT_USAGE;
-    }
+    if (o->flags.file && (o->words_count > 0 || o->id))
+        return output_usage_error(out, "--file takes no NAME, AMOUNT or --id; they come from the file's columns");
+    if (o->flags.replace && o->flags.growing)
+        return output_usage_error(out, "--replace needs a finished file, so it takes no --growing");
     const char *misplaced = options_find_given(o, !o->flags.file ? NEEDS_FILE : !o->flags.replace ? NEEDS_REPLACE : 0);
-    if (misplaced) {
-        output_error(out, "%s needs %s", misplaced, o->flags.file ? "--replace" : "--file");
-        return EXIT_USAGE;
-    }
+    if (misplaced) return output_usage_error(out, "%s needs %s", misplaced, o->flags.file ? "--replace" : "--file");
     if (o->flags.file) return record_file(o, out);
     const char *const words[] = { o->words[0], o->words_count > 1 ? o->words[1] : "1" };
     return record_one(o, out, words, o->flags.at);

@@ -164,8 +164,7 @@ static void conclude_row(void *context, const struct event_row *row, enum event_
 
 static bool fail_io(const struct recording *r)
 {
-    output_error(r->out, "%s: %s", r->report.file, strerror(errno));
-    return false;
+    return output_error(r->out, "%s: %s", r->report.file, strerror(errno));
 }
 
 /* Rows do not wait long for a full batch, since a pipe may deliver the next ones much later. */
@@ -263,8 +262,7 @@ static bool replace(struct recording *r, bool is_read)
     if (in->error[0])
         output_error(r->out, "%s, %s %" PRIu64 ": %s", r->report.file, row_unit(in->has_items), in->line, in->error);
     if (is_read && r->report.counts[EVENT_REFUSED] == 0) return replacement_run(&r->replacement);
-    output_error(r->out, "nothing was recorded, because --replace needs every row of the file");
-    return false;
+    return output_error(r->out, "nothing was recorded, because --replace needs every row of the file");
 }
 
 static bool load(struct recording *r)

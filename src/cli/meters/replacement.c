@@ -45,10 +45,8 @@ bool replacement_read_range(struct replacement *r)
     const uint64_t now_ms = clock_wall_us() / 1000;
     char from[32], to[32], detail[METER_DETAIL_BYTES];
     struct usage_range range;
-    if (!f->from == !f->month || (f->to && !f->from)) {
-        output_error(r->out, "--replace needs one range: --month, or --from with an optional --to");
-        return false;
-    }
+    if (!f->from == !f->month || (f->to && !f->from))
+        return output_error(r->out, "--replace needs one range: --month, or --from with an optional --to");
     if (f->match && f->match[0] == '\0') return output_refuse(r->out, "--match", "", "a pattern such as 'usage:*'");
     snprintf(to, sizeof to, "%" PRIu64, now_ms - now_ms % MINUTE_MS);
     if (f->month && !usage_read_month(r->out, f->month, from, to)) return false;
@@ -77,9 +75,8 @@ bool replacement_add(struct replacement *r, const struct event_row *row)
     r->rows += is_inside;
     if (!is_inside && r->rows_outside++ == 0) r->first_line_outside = row->line;
     if (m && m->magnitude <= DECIMAL_MAX) return true;
-    output_error(r->out, "%.*s: %s", (int)row->name.len, (const char *)row->name.ptr,
-                 m ? "the sum of its amounts does not fit a signed 64-bit integer" : err_text(ERR_NOMEM));
-    return false;
+    return output_error(r->out, "%.*s: %s", (int)row->name.len, (const char *)row->name.ptr,
+                        m ? "the sum of its amounts does not fit a signed 64-bit integer" : err_text(ERR_NOMEM));
 }
 
 /* Reading the node. A step stops at a failure of the pipeline or at an incomplete sum, and resumes when it is called
@@ -262,10 +259,7 @@ static bool record_differences(struct replacement *r)
         const struct bytes old_sum = sum_format(d->old_sum, &room);
         size_t len = (size_t)snprintf(id, sizeof id, "replace:%" PRIu64 ":%.*s:", d->start_ms, (int)old_sum.len,
                                       (const char *)old_sum.ptr);
-        if (!row_table_reserve(&r->attempts, 1)) {
-            output_error(r->out, "%s", err_text(ERR_NOMEM));
-            return false;
-        }
+        if (!row_table_reserve(&r->attempts, 1)) return output_error(r->out, "%s", err_text(ERR_NOMEM));
         struct row_entry *attempts = row_table_add(&r->attempts, row_table_hash(bytes_of(id, len), d->meter));
         len += (size_t)snprintf(id + len, sizeof id - len, "%" PRIu32, ++attempts->value);
         const struct event_row row = { .name = buffer_view(&r->sums->items[d->meter].name),
@@ -327,11 +321,11 @@ static bool write_meters(struct replacement *r)
     while (r->differences.len > 0 && r->round++ < ROUNDS_MAX)
         if (!record_differences(r) || !retry_step(r, read_differences)) return false;
     if (r->differences.len == 0) return retry_step(r, remember_ids);
-    output_error(r->out,
-                 "the sums still differ after %u attempts; stop other clients that record in the range, or delete the "
-                 "meters if they have been replaced back and forth that often",
-                 ROUNDS_MAX);
-    return false;
+    return output_error(
+        r->out,
+        "the sums still differ after %u attempts; stop other clients that record in the range, or delete the "
+        "meters if they have been replaced back and forth that often",
+        ROUNDS_MAX);
 }
 
 /* The result */
@@ -391,15 +385,11 @@ static bool check_rows(const struct replacement *r)
 bool replacement_run(struct replacement *r)
 {
     select_meters(r, 0);
-    if (!check_rows(r) || !retry_step(r, read_differences) || !warn_of_absent(r)) {
-        output_error(r->out, "nothing was recorded");
-        return false;
-    }
+    if (!check_rows(r) || !retry_step(r, read_differences) || !warn_of_absent(r))
+        return output_error(r->out, "nothing was recorded");
     warn_of_other_parts(r);
-    if (!r->flags->dry_run && !write_meters(r)) {
-        output_error(r->out, "the meters may be partly replaced; run the same command again");
-        return false;
-    }
+    if (!r->flags->dry_run && !write_meters(r))
+        return output_error(r->out, "the meters may be partly replaced; run the same command again");
     print_differences(r);
     return true;
 }

@@ -86,10 +86,8 @@ static void widen_last_to_days(struct usage_command *u, int64_t local_ms)
 static bool read_range(struct usage_command *u)
 {
     struct parsed_time time;
-    if (!!u->from + !!u->flags->month + !!u->flags->last != 1 || (u->to && !u->from)) {
-        output_error(u->out, "give one range: --from with an optional --to, --month or --last");
-        return false;
-    }
+    if (!!u->from + !!u->flags->month + !!u->flags->last != 1 || (u->to && !u->from))
+        return output_error(u->out, "give one range: --from with an optional --to, --month or --last");
     if (u->from && !calendar_parse(bytes_of_text(u->from), &time))
         return output_refuse(u->out, "--from", u->from, TIME_ALLOWED);
     if (u->to && !calendar_parse(bytes_of_text(u->to), &time))
@@ -111,10 +109,8 @@ static bool read_layout(struct usage_command *u)
 
 static bool read_arguments(struct usage_command *u)
 {
-    if (u->o->words_count > 1) {
-        output_error(u->out, "too many arguments; quote a pattern so that the shell leaves it alone");
-        return false;
-    }
+    if (u->o->words_count > 1)
+        return output_error(u->out, "too many arguments; quote a pattern so that the shell leaves it alone");
     if (u->o->words_count == 1) u->pattern = u->o->words[0];
     u->from = u->flags->from;
     u->to = u->flags->to;

@@ -75,10 +75,8 @@ static bool read_password(struct migration *m)
     if (!path && variable && m->url.password.len == 0) buffer_text(&m->url.password, variable);
     if (!path) return true;
     const enum err err = file_read_whole(path, PASSWORD_FILE_BYTES_MAX, &text);
-    if (err != ERR_OK) {
-        output_error(m->out, "password file %s: %s", path, err == ERR_IO ? strerror(errno) : err_text(err));
-        return false;
-    }
+    if (err != ERR_OK)
+        return output_error(m->out, "password file %s: %s", path, err == ERR_IO ? strerror(errno) : err_text(err));
     const bool is_utf16 = lines_are_utf16(buffer_view(&text));
     if (is_utf16) output_error(m->out, "password file %s: %s", path, LINES_UTF16_ERROR);
     (void)login_find_password(buffer_view(&text), &line); /* a lone comment is taken as the password */
@@ -95,10 +93,8 @@ static bool read_credentials(struct migration *m)
     const struct tls_files files = {
         .cert = "", .key = "", .ca = ca ? ca : "", .trusts_system = true, .ca_option = "--source-tls-ca"
     };
-    if ((m->url.uses_tls || ca) && tls_keys_read(&files, &m->caller.tls, error) != ERR_OK) {
-        output_error(m->out, "%s", error);
-        return false;
-    }
+    if ((m->url.uses_tls || ca) && tls_keys_read(&files, &m->caller.tls, error) != ERR_OK)
+        return output_error(m->out, "%s", error);
     if (!read_password(m)) return false;
     m->caller.user = buffer_view(&m->url.user);
     m->caller.password = buffer_view(&m->url.password);

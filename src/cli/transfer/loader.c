@@ -30,8 +30,7 @@ static bool has_expiry(const struct row *row)
 
 static bool report_failure(const struct loader *l)
 {
-    output_error(l->out, "%s", l->node.failure.text);
-    return false;
+    return output_error(l->out, "%s", l->node.failure.text);
 }
 
 /* Refused rows */
@@ -393,10 +392,7 @@ static bool allocate(struct row_batch *batch)
 
 bool loader_open(struct loader *l)
 {
-    if (!allocate(&l->filling) || !allocate(&l->sent)) {
-        output_error(l->out, "%s", err_text(ERR_NOMEM));
-        return false;
-    }
+    if (!allocate(&l->filling) || !allocate(&l->sent)) return output_error(l->out, "%s", err_text(ERR_NOMEM));
     l->overlap.node = &l->node;
     l->overlap.merges = l->meters.merges = l->options->flags.merge;
     l->overlap.allows_overlap = l->options->flags.allow_overlap;

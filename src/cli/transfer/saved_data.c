@@ -13,12 +13,6 @@ struct source {
     void *context;
 };
 
-static bool fail(const struct source *s, const char *reason)
-{
-    output_error(s->out, "%s: %s", s->path, reason);
-    return false;
-}
-
 static uint64_t wall_us(void *server)
 {
     (void)server;
@@ -46,7 +40,8 @@ static bool serve(const struct source *s, struct node *node, struct stats *stats
                                .meter_retention_ms = { UINT64_MAX, UINT64_MAX, UINT64_MAX },
                                .stats = stats };
     if (resp_shared_new(&service.resp) == ERR_OK) service.command_stats = command_stats_new(&service.resp->stats);
-    const bool ok = service.command_stats ? s->reader(s->context, &service) : fail(s, err_text(ERR_NOMEM));
+    const bool ok = service.command_stats ? s->reader(s->context, &service)
+                                          : output_file_error(s->out, s->path, err_text(ERR_NOMEM));
     resp_shared_free(service.resp);
     return ok;
 }
