@@ -6,21 +6,16 @@
 
 #include <inttypes.h>
 
-static bool read_bytes(const json_t *text, const char *base64, struct buffer *room, struct bytes *ret_bytes)
+/* Like ask_bytes, but a value can be longer than a name. */
+static bool read_value(const json_t *text, const char *base64, struct key_shown *key)
 {
     if (json_is_string(text)) {
-        *ret_bytes = bytes_of(json_string_value(text), json_string_length(text));
+        key->value = bytes_of(json_string_value(text), json_string_length(text));
         return true;
     }
-    uint8_t *decoded = base64 ? buffer_reserve(room, strlen(base64) + 1) : NULL;
-    if (!decoded || base64_read(bytes_of_text(base64), decoded, strlen(base64), &room->len) != ERR_OK) return false;
-    *ret_bytes = buffer_view(room);
-    return true;
-}
-
-bool key_shown_read_name(const json_t *object, struct key_shown *key)
-{
-    return read_bytes(json_object_get(object, "name"), ask_text(object, "name_base64"), &key->name_room, &key->name);
+    uint8_t *decoded = base64 ? buffer_reserve(&key->value_room, strlen(base64) + 1) : NULL;
+    key->value.ptr = decoded;
+    return decoded && base64_read(bytes_of_text(base64), decoded, strlen(base64), &key->value.len) == ERR_OK;
 }
 
 bool key_shown_read(const json_t *object, struct key_shown *key)
@@ -29,8 +24,8 @@ bool key_shown_read(const json_t *object, struct key_shown *key)
     const char *base64 = ask_text(object, "value_base64");
     int64_t length;
     key->type = ask_text(object, "type");
-    if (!key_shown_read_name(object, key)) return false;
-    if (value || base64) return read_bytes(value, base64, &key->value_room, &key->value);
+    if (!ask_bytes(object, "name", key->name_room, &key->name)) return false;
+    if (value || base64) return read_value(value, base64, key);
     if (ask_integer(object, "length", &length))
         buffer_printf(&key->value_room, "(%" PRId64 " %s%s)", length,
                       key->type && strcmp(key->type, "string") != 0 ? "member" : "byte",
@@ -47,12 +42,11 @@ bool key_shown_read_integer(const json_t *object, const char *member, struct key
     if (!ask_integer(object, member, &value)) return false;
     buffer_decimal(&key->value_room, value);
     key->value = buffer_view(&key->value_room);
-    return !key->value_room.failed && key_shown_read_name(object, key);
+    return !key->value_room.failed && ask_bytes(object, "name", key->name_room, &key->name);
 }
 
 void key_shown_release(struct key_shown *key)
 {
-    buffer_release(&key->name_room);
     buffer_release(&key->value_room);
 }
 

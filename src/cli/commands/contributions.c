@@ -8,15 +8,11 @@
 
 #include <inttypes.h>
 
-#define NUMBER_BYTES 24
-
 /* A member that is an integer, or a number in a string. NULL for any other. */
-static const char *number_text(const json_t *object, const char *member, char room[NUMBER_BYTES])
+static const char *number_text(const json_t *object, const char *member, char room[INT128_TEXT_BYTES])
 {
     int64_t value;
-    if (!ask_integer(object, member, &value)) return ask_text(object, member);
-    snprintf(room, NUMBER_BYTES, "%" PRId64, value);
-    return room;
+    return ask_integer(object, member, &value) ? int128_text(value, room) : ask_text(object, member);
 }
 
 /* A node drains only its own counts, so the redirect is not followed. */
@@ -47,7 +43,7 @@ int subcommand_drain(const struct options *o, struct output *out)
     if (is_moved) report_other_shard(o, out);
     if (!answer) return EXIT_FAILED;
     int64_t drained = 0;
-    char room[NUMBER_BYTES];
+    char room[INT128_TEXT_BYTES];
     const char *remainder = number_text(answer, "remainder", room);
     const int status = ask_integer(answer, "drained", &drained) ? EXIT_OK : ask_report_unexpected(out, &o->node);
     if (status == EXIT_OK && o->json) output_json(out, answer);
@@ -69,7 +65,7 @@ int subcommand_drain(const struct options *o, struct output *out)
 
 static void put_line(struct output *out, const char *label, const json_t *key, const char *member)
 {
-    char room[NUMBER_BYTES];
+    char room[INT128_TEXT_BYTES];
     const json_t *text = json_object_get(key, member);
     const char *value = number_text(key, member, room);
     if (!value) return;
@@ -95,7 +91,7 @@ static void put_ttl(struct output *out, const json_t *key)
 static void put_parts(struct output *out, const json_t *parts)
 {
     struct sheet sheet = { .titles = { "NODE", "REPLICA", "CONTRIBUTION" } };
-    char room[NUMBER_BYTES];
+    char room[INT128_TEXT_BYTES];
     for (size_t i = 0; i < json_array_size(parts); i++) {
         const json_t *part = json_array_get(parts, i);
         const char *node = ask_text(part, "node"), *replica = ask_text(part, "replica");

@@ -70,9 +70,9 @@ static int show_value(const struct options *o, struct output *out, struct sheet 
     struct key_shown key = { 0 };
     char digits[INT128_TEXT_BYTES];
     int64_t value = 0;
-    const bool is_valid = o->types
-                              ? key_shown_read(object, &key)
-                              : ask_integer(object, "value", &value) && (!sheet || key_shown_read_name(object, &key));
+    const bool is_valid = o->types ? key_shown_read(object, &key)
+                                   : ask_integer(object, "value", &value) &&
+                                         (!sheet || ask_bytes(object, "name", key.name_room, &key.name));
     if (!o->types) key.value = bytes_of_text(int128_text(value, digits));
     if (is_valid && o->json) {
         output_json(out, object);

@@ -21,14 +21,6 @@
 #define NAME_SHOWN_BYTES (4 * NAME_BYTES_MAX + 8)
 #define VALUE_SHOWN_BYTES 36
 
-struct row {
-    char name[NAME_SHOWN_BYTES], value[VALUE_SHOWN_BYTES];
-    const char *type;
-    int64_t whole; /* a number's integer part, otherwise the length; released clients expect an integer */
-    double per_second;
-    int64_t requests, rejections;
-};
-
 struct top {
     const struct options *options;
     struct output *out;
@@ -155,41 +147,37 @@ static double change_of(const struct top *t, const json_t *key)
 }
 
 /* False if the arguments do not select the key. */
-static bool row_read(const struct top *t, const json_t *key, struct row *row)
+static bool put_row(const struct top *t, const json_t *key, struct sheet *sheet, json_t *rows)
 {
     uint8_t room[NAME_BYTES_MAX];
-    struct bytes name, value;
-    (void)ask_bytes(key, "name", room, &name); /* empty if it is missing, like the value */
-    if (!selection_matches(t->options, name)) return false;
-    text_show(name, row->name, sizeof row->name);
-    (void)ask_bytes(key, "value", room, &value);
-    text_show(value, row->value, sizeof row->value);
-    row->type = ask_text(key, "type") ? ask_text(key, "type") : "none";
-    row->whole = is_number(key) ? strtoll(row->value, NULL, 10) : json_integer_value(json_object_get(key, "length"));
-    if (!row->value[0]) snprintf(row->value, sizeof row->value, "%" PRId64, row->whole);
-    row->per_second = change_of(t, key) / t->seconds;
-    row->requests = json_integer_value(json_object_get(key, "requests"));
-    row->rejections = json_integer_value(json_object_get(key, "rejections"));
+    char name[NAME_SHOWN_BYTES], value[VALUE_SHOWN_BYTES];
+    struct bytes text;
+    (void)ask_bytes(key, "name", room, &text); /* empty if it is missing, like the value */
+    if (!selection_matches(t->options, text)) return false;
+    text_show(text, name, sizeof name);
+    (void)ask_bytes(key, "value", room, &text);
+    text_show(text, value, sizeof value);
+    /* A number's integer part, otherwise the length; released clients expect an integer. */
+    const json_int_t whole =
+        is_number(key) ? strtoll(value, NULL, 10) : json_integer_value(json_object_get(key, "length"));
+    if (!value[0]) snprintf(value, sizeof value, "%lld", whole);
+    const char *type = ask_text(key, "type") ? ask_text(key, "type") : "none";
+    const double per_second = change_of(t, key) / t->seconds;
+    const json_int_t requests = json_integer_value(json_object_get(key, "requests"));
+    const json_int_t rejections = json_integer_value(json_object_get(key, "rejections"));
+
+    const bool has_value = strcmp(type, "meter") != 0 && strcmp(type, "budget") != 0 && strcmp(type, "none") != 0;
+    sheet_cell(sheet, bytes_of_text(name), COLOUR_NONE);
+    sheet_cell(sheet, bytes_of_text(has_value ? value : "-"), COLOUR_STRONG);
+    sheet_printf(sheet, COLOUR_NONE, "%+.0f", per_second);
+    sheet_printf(sheet, COLOUR_NONE, "%lld", requests);
+    sheet_printf(sheet, rejections > 0 ? COLOUR_BAD : COLOUR_NONE, "%lld", rejections);
+    sheet_cell(sheet, bytes_of_text(type), COLOUR_NONE);
+    json_t *row = json_pack("{s:s,s:I,s:I,s:I,s:I,s:s,s:s}", "name", name, "value", whole, "per_second",
+                            (json_int_t)top_saturate(per_second), "requests", requests, "rejections", rejections,
+                            "type", type, "value_string", value);
+    if (json_array_append_new(rows, row) != 0) t->out->text.failed = true;
     return true;
-}
-
-static json_t *row_json(const struct row *row)
-{
-    return json_pack("{s:s,s:I,s:I,s:I,s:I,s:s,s:s}", "name", row->name, "value", (json_int_t)row->whole, "per_second",
-                     (json_int_t)top_saturate(row->per_second), "requests", (json_int_t)row->requests, "rejections",
-                     (json_int_t)row->rejections, "type", row->type, "value_string", row->value);
-}
-
-static void row_put(const struct row *row, struct sheet *sheet)
-{
-    sheet_cell(sheet, bytes_of_text(row->name), COLOUR_NONE);
-    const bool has_value =
-        strcmp(row->type, "meter") != 0 && strcmp(row->type, "budget") != 0 && strcmp(row->type, "none") != 0;
-    sheet_cell(sheet, bytes_of_text(has_value ? row->value : "-"), COLOUR_STRONG);
-    sheet_printf(sheet, COLOUR_NONE, "%+.0f", row->per_second);
-    sheet_printf(sheet, COLOUR_NONE, "%" PRId64, row->requests);
-    sheet_printf(sheet, row->rejections > 0 ? COLOUR_BAD : COLOUR_NONE, "%" PRId64, row->rejections);
-    sheet_cell(sheet, bytes_of_text(row->type), COLOUR_NONE);
 }
 
 static void put_rows(const struct top *t)
@@ -197,12 +185,8 @@ static void put_rows(const struct top *t)
     const json_t *keys = json_object_get(t->latest, "keys");
     json_t *rows = json_array();
     struct sheet sheet = { .titles = { "NAME", "VALUE", "CHANGE/S", "REQUESTS", "REJECTED", "TYPE" } };
-    struct row row;
     for (size_t i = 0, left = top_rows_wanted(t->out); i < json_array_size(keys) && left > 0; i++) {
-        if (!row_read(t, json_array_get(keys, i), &row)) continue;
-        left--;
-        row_put(&row, &sheet);
-        if (json_array_append_new(rows, row_json(&row)) != 0) t->out->text.failed = true;
+        if (put_row(t, json_array_get(keys, i), &sheet, rows)) left--;
     }
     if (t->out->json) output_json(t->out, rows);
     sheet_end(&sheet, t->out);
