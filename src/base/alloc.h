@@ -17,6 +17,8 @@ MUST_USE void *mem_resize(void *memory, size_t bytes);
 /* Makes an array with room for *cap items hold `needed`, by doubling. `array` is the address of its pointer.
  * ERR_NOMEM: nothing has changed. */
 MUST_USE enum err mem_reserve(void *array, uint32_t *cap, uint64_t needed, size_t item_bytes);
+/* The same, but grows the array to exactly `needed` items, and zeroes the new ones. */
+MUST_USE enum err mem_extend(void *array, uint32_t *count, uint64_t needed, size_t item_bytes);
 void mem_free(void *memory); /* NULL is fine */
 
 /* Tests only: fails the nth allocation from now (1 is the next), once; 0 disables this. Not thread-safe. */

@@ -18,13 +18,7 @@ struct digest_entry digest_lookup(const struct digest *d, uint32_t replica)
 static enum err digest_cover(struct digest *d, uint32_t count)
 {
     if (count <= d->count) return ERR_OK;
-    if (count < 2 * d->count) count = 2 * d->count;
-    struct digest_entry *entries = mem_resize(d->entries, count * sizeof *entries);
-    if (!entries) return ERR_NOMEM;
-    memset(entries + d->count, 0, (count - d->count) * sizeof *entries);
-    d->entries = entries;
-    d->count = count;
-    return ERR_OK;
+    return mem_extend(&d->entries, &d->count, greater(count, 2 * (uint64_t)d->count), sizeof *d->entries);
 }
 
 enum err digest_note_horizon(struct digest *d, uint32_t replica, uint64_t gc_horizon)

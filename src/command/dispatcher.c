@@ -234,11 +234,8 @@ static enum err changes_coalesce(struct dispatcher *d)
 {
     uint32_t cap = 64, kept = 0;
     while (cap < 2 * d->count) cap *= 2;
-    uint32_t *slots = cap > d->slots_cap ? mem_resize(d->slots, cap * sizeof *slots) : d->slots;
-    if (!slots) return ERR_NOMEM;
-    d->slots = slots;
-    if (cap > d->slots_cap) d->slots_cap = cap;
-    memset(slots, 0, cap * sizeof *slots);
+    if (mem_reserve(&d->slots, &d->slots_cap, cap, sizeof *d->slots) != ERR_OK) return ERR_NOMEM;
+    uint32_t *slots = memset(d->slots, 0, cap * sizeof *slots);
     for (uint32_t i = d->count; i > 0; i--) { /* newest first */
         const struct pending_change *one = &d->changes[i - 1];
         uint32_t at = one->record.hash & (cap - 1);

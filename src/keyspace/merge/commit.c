@@ -41,14 +41,8 @@ void batch_release(struct batch *b)
 static bool batch_reserve(struct batch *b, uint32_t count)
 {
     if (count <= b->cap - b->count) return true;
-    uint64_t cap = b->cap > 0 ? b->cap : BATCH_ITEMS_MIN;
-    while (cap < (uint64_t)b->count + count) cap *= 2;
-    if (cap > UINT32_MAX) return false;
-    struct batch_item *items = mem_resize(b->items, cap * sizeof *items);
-    if (!items) return false;
-    b->items = items;
-    b->cap = (uint32_t)cap;
-    return true;
+    const uint64_t needed = greater((uint64_t)b->count + count, BATCH_ITEMS_MIN);
+    return mem_reserve(&b->items, &b->cap, needed, sizeof *b->items) == ERR_OK;
 }
 
 /* Unlike buffer_reserve, a failure leaves the buffer usable, so that the commit can be retried. */

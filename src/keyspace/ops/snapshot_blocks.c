@@ -38,12 +38,7 @@ static enum err slots_grow(struct snapshot_blocks *builder, uint32_t count)
 {
     if (count <= builder->slots_count) return ERR_OK;
     uint32_t grown_count = 2 * builder->slots_count > count ? 2 * builder->slots_count : count;
-    struct slot **grown = mem_resize(builder->slots, grown_count * sizeof *grown);
-    if (!grown) return ERR_NOMEM;
-    for (uint32_t i = builder->slots_count; i < grown_count; i++) grown[i] = NULL;
-    builder->slots = grown;
-    builder->slots_count = grown_count;
-    return ERR_OK;
+    return mem_extend(&builder->slots, &builder->slots_count, grown_count, sizeof(struct slot *));
 }
 
 enum err snapshot_blocks_new(struct keyspace *keyspace, const struct replicas *replicas, uint32_t block_bytes,

@@ -7,15 +7,10 @@ uint32_t handle_alloc(struct handle_table *t, size_t bytes)
 {
     void *item = mem_alloc(bytes);
     if (!item) return 0;
-    if (t->first_free == 0 && t->used + 1 >= t->cap) {
-        const uint32_t cap = t->cap > 0 ? 2 * t->cap : 16;
-        union handle_slot *slots = cap > t->cap ? mem_resize(t->slots, cap * sizeof *slots) : NULL;
-        if (!slots) {
-            mem_free(item);
-            return 0;
-        }
-        t->slots = slots;
-        t->cap = cap;
+    const uint64_t needed = t->cap > 0 ? (uint64_t)t->used + 2 : 16; /* slot 0 is unused */
+    if (t->first_free == 0 && mem_reserve(&t->slots, &t->cap, needed, sizeof *t->slots) != ERR_OK) {
+        mem_free(item);
+        return 0;
     }
     const uint32_t handle = t->first_free > 0 ? t->first_free : ++t->used;
     if (t->first_free > 0) t->first_free = t->slots[handle].next_free;
@@ -58,13 +53,8 @@ static uint32_t push(struct chain_table *t, uint32_t item)
 
 static enum err split_bucket(struct chain_table *t)
 {
-    if (t->used == t->cap) {
-        const uint32_t cap = t->cap > 0 ? 2 * t->cap : 1;
-        uint32_t *buckets = cap > t->cap ? mem_resize(t->buckets, cap * sizeof *buckets) : NULL;
-        if (!buckets) return ERR_NOMEM;
-        t->buckets = buckets;
-        t->cap = cap;
-    }
+    /* Doubling from 1 keeps the capacity a power of two. */
+    if (mem_reserve(&t->buckets, &t->cap, (uint64_t)t->used + 1, sizeof *t->buckets) != ERR_OK) return ERR_NOMEM;
     uint32_t *source = &t->buckets[t->used - t->cap / 2];
     t->buckets[t->used++] = 0;
     uint32_t item = *source;

@@ -27,12 +27,9 @@ static size_t bytes_of_index(const struct score_index *index)
 /* NULL without memory. */
 static struct score_index *score_index_create(struct key_index *x, const struct collection *coll)
 {
-    if (coll->number > x->score_indexes_cap) {
-        struct score_index **score_indexes = mem_resize(x->score_indexes, x->cap * sizeof(struct score_index *));
-        if (!score_indexes) return NULL;
-        x->score_indexes = score_indexes;
-        while (x->score_indexes_cap < x->cap) score_indexes[x->score_indexes_cap++] = NULL;
-    }
+    if (coll->number > x->score_indexes_cap &&
+        mem_extend(&x->score_indexes, &x->score_indexes_cap, x->cap, sizeof(struct score_index *)) != ERR_OK)
+        return NULL;
     struct score_index *index = mem_alloc_zero(1, sizeof *index);
     if (index) x->heap_bytes += bytes_of_index(index);
     return x->score_indexes[coll->number - 1] = index;

@@ -31,16 +31,6 @@ static uint32_t group_index(uint32_t cell)
     return cell / ARENA_GROUP_CELLS;
 }
 
-static enum err groups_grow(struct arena *a, uint32_t cap)
-{
-    struct arena_group *groups = mem_resize(a->groups, cap * sizeof *groups);
-    if (!groups) return ERR_NOMEM;
-    memset(groups + a->groups_cap, 0, (cap - a->groups_cap) * sizeof *groups);
-    a->groups = groups;
-    a->groups_cap = cap;
-    return ERR_OK;
-}
-
 static void page_set_unused(struct arena *a, uint32_t page)
 {
     a->pages[page] = (struct arena_page){ .next = a->unused };
@@ -74,7 +64,8 @@ static enum err group_add_page(struct arena *a, struct arena_group *g, size_t le
 enum err arena_alloc(struct arena *a, uint32_t cell, size_t len, arena_ref *ret_ref)
 {
     const uint32_t index = group_index(cell);
-    if (index >= a->groups_cap && groups_grow(a, 2 * index + 1) != ERR_OK) return ERR_NOMEM;
+    if (index >= a->groups_cap && mem_extend(&a->groups, &a->groups_cap, 2 * index + 1, sizeof *a->groups) != ERR_OK)
+        return ERR_NOMEM;
     struct arena_group *g = &a->groups[index];
     if (len > g->room && len <= SHORT_BYTES_MAX) {
         if (group_add_page(a, g, ARENA_PAGE_BYTES, &g->end) != ERR_OK) return ERR_NOMEM;

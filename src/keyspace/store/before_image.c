@@ -133,12 +133,7 @@ static enum err before_images_grow(struct before_images *store, uint32_t cell)
 {
     uint32_t count = 1;
     while (count <= cell / BUCKET_CELLS) count *= 2;
-    struct before_image_bucket *buckets = mem_resize(store->buckets, count * sizeof *buckets);
-    if (!buckets) return ERR_NOMEM;
-    memset(buckets + store->bucket_count, 0, (count - store->bucket_count) * sizeof *buckets);
-    store->buckets = buckets;
-    store->bucket_count = count;
-    return ERR_OK;
+    return mem_extend(&store->buckets, &store->bucket_count, count, sizeof *store->buckets);
 }
 
 enum err before_images_reserve(struct before_images *store, uint32_t cell, uint32_t more)

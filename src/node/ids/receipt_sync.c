@@ -146,16 +146,6 @@ void receipt_sync_greet(struct node *n, struct peer_link *l)
     if (n->receipts->logs_count > 0) receipt_sync_report(n, l);
 }
 
-static enum err grow_cursors(struct receipt_link *link, uint32_t count)
-{
-    if (count <= link->cursors_count) return ERR_OK;
-    uint64_t *cursors = mem_resize(link->cursors, count * sizeof *cursors);
-    if (!cursors) return ERR_NOMEM;
-    while (link->cursors_count < count) cursors[link->cursors_count++] = 0;
-    link->cursors = cursors;
-    return ERR_OK;
-}
-
 static bool is_linked(const struct node *n, uint64_t incarnation_id)
 {
     FOR_EACH_PEER (n, l) {
@@ -169,7 +159,7 @@ bool receipt_sync_send(struct node *n, struct peer_link *l, uint64_t needed)
 {
     struct receipts *r = n->receipts;
     if (r->logs_count == 0 || l->stage != LINK_ESTABLISHED || !l->digest.received_full) return true;
-    node_fail(n, grow_cursors(&l->receipts, r->logs_count));
+    node_fail(n, mem_extend(&l->receipts.cursors, &l->receipts.cursors_count, r->logs_count, sizeof(uint64_t)));
     for (uint32_t i = 0; i < r->logs_count && !n->failed; i++) {
         const struct receipt_log *log = r->logs[i];
         uint64_t *cursor = &l->receipts.cursors[i];
@@ -191,7 +181,7 @@ bool receipt_sync_send(struct node *n, struct peer_link *l, uint64_t needed)
 
 static enum err raise_cursor(struct receipt_link *link, struct batch_extent has)
 {
-    const enum err err = grow_cursors(link, has.log->number + 1);
+    const enum err err = mem_extend(&link->cursors, &link->cursors_count, has.log->number + 1, sizeof(uint64_t));
     if (err == ERR_OK && has.end > link->cursors[has.log->number]) link->cursors[has.log->number] = has.end;
     return err;
 }

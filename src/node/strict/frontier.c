@@ -6,13 +6,9 @@
 
 static bool extend(struct node *n, struct frontier *f, uint32_t count)
 {
-    if (count <= f->count) return true;
-    struct position *positions = mem_resize(f->positions, count * sizeof *positions);
-    n->failed |= !positions;
-    if (!positions) return false;
-    memset(positions + f->count, 0, (count - f->count) * sizeof *positions);
-    *f = (struct frontier){ positions, count };
-    return true;
+    const bool has_room = mem_extend(&f->positions, &f->count, count, sizeof *f->positions) == ERR_OK;
+    n->failed |= !has_room;
+    return has_room;
 }
 
 static struct position position_here(const struct node *n, uint32_t replica)

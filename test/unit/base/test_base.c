@@ -744,6 +744,23 @@ static void test_threads_under_a_lock_lose_nothing(void **state)
     assert_int_equal(atomic_load(&shared.lock.held), 0);
 }
 
+static void test_extending_an_array_zeroes_only_the_new_items(void **state)
+{
+    (void)state;
+    uint32_t *items = NULL, count = 0;
+    assert_int_equal(mem_extend(&items, &count, 2, sizeof *items), ERR_OK);
+    items[1] = 7;
+    mem_fail_at(1);
+    assert_int_equal(mem_extend(&items, &count, 3, sizeof *items), ERR_NOMEM);
+    mem_fail_at(0);
+    assert_int_equal(mem_extend(&items, &count, 1, sizeof *items), ERR_OK);
+    assert_int_equal(count, 2);
+    assert_int_equal(mem_extend(&items, &count, 3, sizeof *items), ERR_OK);
+    assert_int_equal(count, 3);
+    assert_true(items[0] == 0 && items[1] == 7 && items[2] == 0);
+    mem_free(items);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -782,6 +799,7 @@ int main(void)
         cmocka_unit_test(test_a_number_of_128_bits_has_all_its_digits),
         cmocka_unit_test(test_non_canonical_decimal_is_invalid),
         cmocka_unit_test(test_number_outside_64_bits_is_out_of_range),
+        cmocka_unit_test(test_extending_an_array_zeroes_only_the_new_items),
         cmocka_unit_test(test_random_is_xoshiro256),
         cmocka_unit_test(test_same_seed_gives_the_same_draws),
         cmocka_unit_test(test_draws_below_a_bound_are_uniform),
