@@ -13,9 +13,7 @@ static bool is_blank(uint8_t c)
 bool lines_next(struct bytes *rest, struct line *ret_line)
 {
     if (rest->len == 0) return false;
-    const uint8_t *end = memchr(rest->ptr, '\n', rest->len);
-    struct bytes text = bytes_of(rest->ptr, end ? (size_t)(end - rest->ptr) : rest->len);
-    *rest = bytes_after(*rest, end ? text.len + 1 : text.len);
+    struct bytes text = bytes_take_until(rest, '\n');
     if (text.len > 0 && text.ptr[text.len - 1] == '\r') text.len--;
     ret_line->verbatim = text;
     while (bytes_starts_with(text, UTF8_BOM)) text = bytes_after(text, strlen(UTF8_BOM));

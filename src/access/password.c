@@ -36,21 +36,16 @@ bool secret_is_equal(struct bytes a, struct bytes b)
 static bool part_take(struct bytes *text, struct bytes *ret_part)
 {
     static const char digits[] = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+    *ret_part = bytes_take_until(text, '$');
     size_t len = 0;
-    while (len < text->len && memchr(digits, text->ptr[len], sizeof digits - 1)) len++;
-    if (len == 0 || (len < text->len && text->ptr[len] != '$')) return false;
-    *ret_part = bytes_of(text->ptr, len);
-    const size_t taken = len < text->len ? len + 1 : len;
-    *text = bytes_of(text->ptr + taken, text->len - taken);
-    return true;
+    while (len < ret_part->len && memchr(digits, ret_part->ptr[len], sizeof digits - 1)) len++;
+    return len > 0 && len == ret_part->len;
 }
 
 bool password_is_hash(struct bytes text)
 {
-    const size_t method = sizeof METHOD - 1;
     struct bytes parameters, salt, digest;
-    if (text.len < method || text.len >= PASSWORD_HASH_BYTES || memcmp(text.ptr, METHOD, method) != 0) return false;
-    text = bytes_of(text.ptr + method, text.len - method);
+    if (text.len >= PASSWORD_HASH_BYTES || !bytes_take_prefix(&text, METHOD)) return false;
     return part_take(&text, &parameters) && part_take(&text, &salt) && part_take(&text, &digest) && text.len == 0 &&
            digest.len == DIGEST_CHARACTERS;
 }

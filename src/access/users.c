@@ -149,11 +149,7 @@ static const char *read_line(const struct users *u, struct account *account)
 
 static bool contains(struct bytes text, const char *part)
 {
-    const size_t len = strlen(part);
-    for (size_t at = 0; at + len <= text.len; at++) {
-        if (memcmp(text.ptr + at, part, len) == 0) return true;
-    }
-    return false;
+    return bytes_find(text, part) < text.len;
 }
 
 /* Returns a warning if the user is valid but probably not what was meant, or else NULL. */

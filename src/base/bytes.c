@@ -300,6 +300,44 @@ enum err bytes_to_int64(struct bytes text, int64_t *ret_value)
     return ERR_OK;
 }
 
+bool bytes_take_prefix(struct bytes *text, const char *prefix)
+{
+    const bool has_prefix = bytes_starts_with(*text, prefix);
+    if (has_prefix) *text = bytes_after(*text, strlen(prefix));
+    return has_prefix;
+}
+
+bool bytes_take_prefix_folded(struct bytes *text, const char *lower)
+{
+    const size_t len = strlen(lower);
+    const bool has_prefix = text->len >= len && bytes_equal_folded(bytes_of(text->ptr, len), lower);
+    if (has_prefix) *text = bytes_after(*text, len);
+    return has_prefix;
+}
+
+struct bytes bytes_trim(struct bytes text)
+{
+    while (text.len > 0 && (text.ptr[0] == ' ' || text.ptr[0] == '\t')) text = bytes_of(text.ptr + 1, text.len - 1);
+    while (text.len > 0 && (text.ptr[text.len - 1] == ' ' || text.ptr[text.len - 1] == '\t')) text.len--;
+    return text;
+}
+
+struct bytes bytes_take_until(struct bytes *text, uint8_t separator)
+{
+    size_t len = 0;
+    while (len < text->len && text->ptr[len] != separator) len++;
+    const struct bytes front = bytes_of(text->ptr, len);
+    if (text->len > 0) *text = bytes_after(*text, len < text->len ? len + 1 : len);
+    return front;
+}
+
+size_t bytes_find(struct bytes text, const char *part)
+{
+    size_t at = 0;
+    while (at < text.len && !bytes_starts_with(bytes_after(text, at), part)) at++;
+    return at;
+}
+
 int hex_digit_value(uint8_t byte)
 {
     if (byte >= '0' && byte <= '9') return byte - '0';

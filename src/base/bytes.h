@@ -71,6 +71,15 @@ static inline bool bytes_take_byte(struct bytes *text, uint8_t byte)
 }
 /* Compares ignoring ASCII case; `lower` must be in lower case. */
 bool bytes_equal_folded(struct bytes text, const char *lower);
+/* These consume the prefix if the text starts with it. */
+bool bytes_take_prefix(struct bytes *text, const char *prefix);
+bool bytes_take_prefix_folded(struct bytes *text, const char *lower);
+/* Without spaces and tabs at both ends. */
+struct bytes bytes_trim(struct bytes text);
+/* Removes the text up to and including the separator, or all of it, and returns it without the separator. */
+struct bytes bytes_take_until(struct bytes *text, uint8_t separator);
+/* The offset of the first occurrence of `part`, or text.len. */
+size_t bytes_find(struct bytes text, const char *part);
 
 /* The value of a hex digit in either case, or -1. */
 int hex_digit_value(uint8_t byte);

@@ -18,12 +18,9 @@ struct bucket_text bucket_text_of(struct bucket bucket)
 bool bucket_text_parse(struct bytes text, struct bucket *ret_bucket)
 {
     for (enum resolution r = 0; r < RESOLUTIONS; r++) {
-        const size_t len = strlen(prefixes[r]);
         struct parsed_time time;
-        if (text.len < len || !bytes_equal_folded(bytes_of(text.ptr, len), prefixes[r])) continue;
-        if (!calendar_parse(bytes_of(text.ptr + len, text.len - len), &time) ||
-            (uint64_t)time.ms % resolution_ms(r) != 0)
-            return false;
+        if (!bytes_take_prefix_folded(&text, prefixes[r])) continue;
+        if (!calendar_parse(text, &time) || (uint64_t)time.ms % resolution_ms(r) != 0) return false;
         *ret_bucket = bucket_at(r, (uint64_t)time.ms);
         return true;
     }
@@ -34,9 +31,7 @@ static const char hex_digits[] = "0123456789abcdef";
 
 bool ids_field_parse(struct bytes field, struct bucket *ret_period)
 {
-    const size_t len = strlen(IDS_PREFIX);
-    return field.len > len && bytes_equal_folded(bytes_of(field.ptr, len), IDS_PREFIX) &&
-           bucket_text_parse(bytes_of(field.ptr + len, field.len - len), ret_period);
+    return bytes_take_prefix_folded(&field, IDS_PREFIX) && bucket_text_parse(field, ret_period);
 }
 
 bool ids_text_parse(struct bytes text, struct id_import *import)

@@ -11,7 +11,7 @@ static struct bytes without_comment(struct bytes text)
     for (size_t i = 1; i < text.len; i++) {
         if (text.ptr[i] == '#' && isblank(text.ptr[i - 1])) text.len = i;
     }
-    return spelling_trim(text);
+    return bytes_trim(text);
 }
 
 /* Whether an unquoted value has a comment or terminator of another format: "a ; b", "a; b", "a;" or "a // b". */
@@ -30,7 +30,7 @@ static bool has_foreign_comment(struct bytes value)
 static const char *read_value(struct config_reader *r, struct bytes text)
 {
     r->value = without_comment(text);
-    text = spelling_trim(text);
+    text = bytes_trim(text);
     if (text.len >= 3 && memcmp(text.ptr, "\xe2\x80", 2) == 0) return "use straight quotes, not typographic ones";
     if (text.len == 0 || (text.ptr[0] != '"' && text.ptr[0] != '\''))
         return has_foreign_comment(r->value) ? LINES_COMMENT_ERROR "; remove that part, or quote the value to keep it"
@@ -50,7 +50,7 @@ static const char *read_line(struct config_reader *r, struct bytes text)
     size_t len = 0;
     while (len < text.len && !strchr(" \t=:", text.ptr[len])) len++;
     r->name = bytes_of(text.ptr, len);
-    const struct bytes rest = bytes_after(text, len), next = spelling_trim(rest);
+    const struct bytes rest = bytes_after(text, len), next = bytes_trim(rest);
     /* After a blank, a colon may begin the value: "listen :8000". */
     const bool is_colon =
         next.len > 0 && next.ptr[0] == ':' && (next.ptr == rest.ptr || next.len == 1 || isblank(next.ptr[1]));

@@ -24,32 +24,9 @@ static struct bytes take_while(struct bytes *text, int (*matches)(int))
     return take(text, len);
 }
 
-static bool take_prefix(struct bytes *text, const char *prefix)
-{
-    const size_t len = strlen(prefix);
-    if (text->len < len || !bytes_equal_folded(bytes_of(text->ptr, len), prefix)) return false;
-    take(text, len);
-    return true;
-}
-
-static struct bytes take_until(struct bytes *text, char separator)
-{
-    const uint8_t *end = memchr(text->ptr, separator, text->len);
-    const struct bytes taken = take(text, end ? (size_t)(end - text->ptr) : text->len);
-    if (end) take(text, 1);
-    return taken;
-}
-
-struct bytes spelling_trim(struct bytes text)
-{
-    take_while(&text, isblank);
-    while (text.len > 0 && isblank(text.ptr[text.len - 1])) text.len--;
-    return text;
-}
-
 struct bytes spelling_next_item(struct bytes *list)
 {
-    return spelling_trim(take_until(list, ','));
+    return bytes_trim(bytes_take_until(list, ','));
 }
 
 int spelling_find(struct bytes text, const char *names)
@@ -103,7 +80,7 @@ static const struct unit time_units[] = {
 static enum err add_quantity(struct bytes *text, const struct unit *unit, int64_t *sum)
 {
     const struct bytes whole = take_while(text, isdigit);
-    const struct bytes fraction = take_prefix(text, ".") ? take_while(text, isdigit) : bytes_of_text("");
+    const struct bytes fraction = bytes_take_byte(text, '.') ? take_while(text, isdigit) : bytes_of_text("");
     take_while(text, isblank);
     const struct bytes name = take_while(text, isalpha);
     take_while(text, isblank);
@@ -149,7 +126,7 @@ static const struct scheme {
 static const struct scheme *take_scheme(struct bytes *text)
 {
     for (size_t i = 0; i < sizeof schemes / sizeof *schemes; i++) {
-        if (take_prefix(text, schemes[i].prefix)) return &schemes[i];
+        if (bytes_take_prefix_folded(text, schemes[i].prefix)) return &schemes[i];
     }
     return NULL;
 }
@@ -157,7 +134,7 @@ static const struct scheme *take_scheme(struct bytes *text)
 enum err spelling_address(struct bytes text, uint16_t default_port, struct typed_address *ret_address)
 {
     const struct scheme *scheme = take_scheme(&text);
-    const struct bytes authority = scheme ? take_until(&text, '/') : take(&text, text.len);
+    const struct bytes authority = scheme ? bytes_take_until(&text, '/') : take(&text, text.len);
     int64_t db = 0;
     if (scheme && text.len > 0 && (!scheme->has_db || bytes_to_int64(text, &db) != ERR_OK)) return ERR_INVALID;
     if (db < 0 || db >= DATABASES || authority.len >= ADDRESS_BYTES_MAX) return ERR_INVALID;

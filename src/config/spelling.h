@@ -28,8 +28,6 @@ MUST_USE enum err spelling_address(struct bytes text, uint16_t default_port, str
 /* As text_show, but hides the credentials of a URL. */
 void spelling_show(const char *text, char *ret_shown, size_t cap);
 
-/* Without surrounding spaces and tabs. */
-struct bytes spelling_trim(struct bytes text);
 /* Removes the first item from a comma-separated list, and returns it trimmed. */
 struct bytes spelling_next_item(struct bytes *list);
 

@@ -167,22 +167,6 @@ enum fault head_scan(struct head_scan *h, struct bytes input, bool *ret_end)
 
 /* Field values */
 
-struct bytes bytes_trim(struct bytes text)
-{
-    while (text.len > 0 && (text.ptr[0] == ' ' || text.ptr[0] == '\t')) text = bytes_of(text.ptr + 1, text.len - 1);
-    while (text.len > 0 && (text.ptr[text.len - 1] == ' ' || text.ptr[text.len - 1] == '\t')) text.len--;
-    return text;
-}
-
-struct bytes bytes_take_until(struct bytes *text, uint8_t separator)
-{
-    size_t len = 0;
-    while (len < text->len && text->ptr[len] != separator) len++;
-    const struct bytes front = bytes_of(text->ptr, len);
-    if (text->len > 0) *text = bytes_after(*text, len < text->len ? len + 1 : len);
-    return front;
-}
-
 /* The length of the name before the port, or 0 if there is none. Stricter than RFC 3986: no escapes, and no comma or
  * semicolon, which would look like a list. */
 static size_t host_name_len(struct bytes host)

@@ -35,9 +35,5 @@ enum fault head_scan(struct head_scan *h, struct bytes input, bool *ret_end);
 
 /* A host name, IPv4 address or IPv6 address in brackets, with or without a port. No user, no path, not empty. */
 bool host_is_valid(struct bytes host);
-/* Without spaces and tabs at both ends. */
-struct bytes bytes_trim(struct bytes text);
-/* Removes the text up to and including the separator, or all of it, and returns it without the separator. */
-struct bytes bytes_take_until(struct bytes *text, uint8_t separator);
 
 #endif

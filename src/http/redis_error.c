@@ -6,13 +6,6 @@
 
 #define ERROR_BYTES_MAX (64u << 10) /* the rest is cut off, because this text is not converted in slices */
 
-static bool take_prefix(struct bytes *text, const char *prefix)
-{
-    const bool has_prefix = bytes_starts_with(*text, prefix);
-    if (has_prefix) *text = bytes_after(*text, strlen(prefix));
-    return has_prefix;
-}
-
 static enum fault fault_of_error(struct bytes error)
 {
     const struct {
@@ -27,7 +20,8 @@ static enum fault fault_of_error(struct bytes error)
         { err_text(ERR_FENCED), FAULT_FENCED }, { err_text(ERR_SKEWED), FAULT_SKEWED },
         { "MISCONF ", FAULT_DISK_FULL },        { "OOM ", FAULT_MEMORY },
     };
-    if (!take_prefix(&error, "ERR ")) (void)take_prefix(&error, "EXECABORT Transaction discarded because of: ");
+    if (!bytes_take_prefix(&error, "ERR "))
+        (void)bytes_take_prefix(&error, "EXECABORT Transaction discarded because of: ");
     for (size_t i = 0; i < sizeof faults / sizeof faults[0]; i++) {
         if (bytes_starts_with(error, faults[i].start)) return faults[i].fault;
     }
@@ -38,7 +32,7 @@ static enum fault fault_of_error(struct bytes error)
 static bool moved_parse(struct bytes error, uint16_t *ret_slot, struct bytes *ret_node)
 {
     int64_t slot;
-    if (!take_prefix(&error, "MOVED ") || !memchr(error.ptr, ' ', error.len)) return false;
+    if (!bytes_take_prefix(&error, "MOVED ") || !memchr(error.ptr, ' ', error.len)) return false;
     if (bytes_to_int64(bytes_take_until(&error, ' '), &slot) != ERR_OK || slot < 0 || slot >= ROUTING_SLOTS)
         return false;
     *ret_slot = (uint16_t)slot;

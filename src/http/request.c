@@ -65,9 +65,8 @@ static enum fault take_coding(struct request *r, struct bytes value)
 static bool parameters_are_utf8(struct bytes parameters)
 {
     while (parameters.len > 0) {
-        const struct bytes one = bytes_trim(bytes_take_until(&parameters, ';'));
-        if (one.len < 8 || !bytes_equal_folded(bytes_of(one.ptr, 8), "charset=")) continue;
-        struct bytes set = bytes_of(one.ptr + 8, one.len - 8);
+        struct bytes set = bytes_trim(bytes_take_until(&parameters, ';'));
+        if (!bytes_take_prefix_folded(&set, "charset=")) continue;
         if (!bytes_equal_folded(set, "utf-8") && !bytes_equal_folded(set, "\"utf-8\"")) return false;
     }
     return true;
@@ -143,10 +142,7 @@ static enum fault take_if_none_match(struct request *r, struct bytes value)
 /* Our tags contain no inner quotes, so a substring match is always a whole list item. */
 bool request_has_tag(const struct request *r, const char *tag)
 {
-    const size_t len = strlen(tag);
-    for (size_t at = 0; at + len <= r->tags_len; at++) {
-        if (memcmp(r->tags + at, tag, len) == 0) return true;
-    }
+    if (bytes_find(bytes_of(r->tags, r->tags_len), tag) < r->tags_len) return true;
     return r->tags_len == 1 && r->tags[0] == '*';
 }
 
@@ -362,17 +358,11 @@ static enum fault fault_of_parser(struct request *r, llhttp_errno_t error)
 /* Reduces an absolute-form target, "http://host/path", to its path. Servers must accept that form. */
 static bool target_to_origin(struct bytes *target)
 {
-    static const char *const schemes[] = { "http://", "https://" };
-    for (size_t i = 0; i < 2; i++) {
-        size_t len = strlen(schemes[i]);
-        if (target->len < len || !bytes_equal_folded(bytes_of(target->ptr, len), schemes[i])) continue;
-        struct bytes host = bytes_of(target->ptr + len, target->len - len);
-        size_t end = 0;
-        while (end < host.len && host.ptr[end] != '/' && host.ptr[end] != '?') end++;
-        *target = bytes_of(host.ptr + end, host.len - end);
-        return host_is_valid(bytes_of(host.ptr, end));
-    }
-    return false;
+    if (!bytes_take_prefix_folded(target, "http://") && !bytes_take_prefix_folded(target, "https://")) return false;
+    struct bytes host = bytes_of(target->ptr, 0);
+    while (host.len < target->len && host.ptr[host.len] != '/' && host.ptr[host.len] != '?') host.len++;
+    *target = bytes_after(*target, host.len);
+    return host_is_valid(host);
 }
 
 /* Splits the target into path and query. */

@@ -41,8 +41,7 @@ static bool is_address(struct bytes host)
 
 static struct bytes without_port(struct bytes host)
 {
-    const uint8_t *colon = host.len > 0 && host.ptr[0] != '[' ? memchr(host.ptr, ':', host.len) : NULL;
-    return colon ? bytes_of(host.ptr, (size_t)(colon - host.ptr)) : host;
+    return bytes_starts_with(host, "[") ? host : bytes_take_until(&host, ':');
 }
 
 /* Removes the trailing dot of a fully qualified name. */
@@ -70,9 +69,8 @@ static bool host_is_known(const struct site *site, struct bytes host)
 /* The part after "://", or empty. */
 static struct bytes host_of(struct bytes origin)
 {
-    size_t at = 0;
-    while (at + 3 <= origin.len && memcmp(origin.ptr + at, "://", 3) != 0) at++;
-    return at > 0 && at + 3 <= origin.len ? bytes_of(origin.ptr + at + 3, origin.len - at - 3) : bytes_of(NULL, 0);
+    const size_t at = bytes_find(origin, "://");
+    return at > 0 && at < origin.len ? bytes_after(origin, at + 3) : bytes_of(NULL, 0);
 }
 
 struct caller site_caller(const struct site *site, struct bytes host, struct bytes origin)

@@ -14,8 +14,7 @@
 
 static inline struct bytes cluster_id_name(struct bytes id)
 {
-    const uint8_t *end = id.len > 0 ? memchr(id.ptr, CLUSTER_ID_SEPARATOR, id.len) : NULL;
-    return end ? bytes_of(id.ptr, (size_t)(end - id.ptr)) : id;
+    return bytes_take_until(&id, CLUSTER_ID_SEPARATOR);
 }
 
 /* "FIRST-LAST". */

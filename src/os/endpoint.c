@@ -25,12 +25,10 @@ static bool host_is_name_or_ipv4(const char *host)
     if (inet_pton(AF_INET, host, &address) == 1) return true;
     struct bytes rest = bytes_of_text(host), label = { 0 };
     if (rest.len > 1 && rest.ptr[rest.len - 1] == '.') rest.len--; /* a fully qualified name */
-    for (bool last = false; !last;) {
-        const uint8_t *dot = rest.len > 0 ? memchr(rest.ptr, '.', rest.len) : NULL;
-        last = !dot;
-        label = bytes_of(rest.ptr, dot ? (size_t)(dot - rest.ptr) : rest.len);
+    if (rest.len == 0 || rest.ptr[rest.len - 1] == '.') return false;
+    while (rest.len > 0) {
+        label = bytes_take_until(&rest, '.');
         if (!label_is_valid(label)) return false;
-        if (dot) rest = bytes_of(dot + 1, rest.len - label.len - 1);
     }
     return !isdigit(label.ptr[0]);
 }

@@ -762,11 +762,9 @@ const struct command *command_find_child(const struct command *container, struct
 
 const struct command *command_find_full(struct bytes name)
 {
-    const uint8_t *bar = name.len > 0 ? memchr(name.ptr, '|', name.len) : NULL;
-    if (!bar) return command_find(name);
-    size_t len = (size_t)(bar - name.ptr);
-    const struct command *parent = command_find(bytes_of(name.ptr, len));
-    return parent ? command_find_child(parent, bytes_of(bar + 1, name.len - len - 1)) : NULL;
+    if (bytes_find(name, "|") == name.len) return command_find(name);
+    const struct command *parent = command_find(bytes_take_until(&name, '|'));
+    return parent ? command_find_child(parent, name) : NULL;
 }
 
 /* The container of a subcommand; NULL for a top-level command. */

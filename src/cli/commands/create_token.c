@@ -73,7 +73,7 @@ static struct bytes take_field(struct bytes *line)
     size_t len = 0;
     while (len < line->len && line->ptr[len] != ' ' && line->ptr[len] != '\t') len++;
     const struct bytes field = bytes_of(line->ptr, len);
-    *line = spelling_trim(bytes_of(line->ptr + len, line->len - len));
+    *line = bytes_trim(bytes_of(line->ptr + len, line->len - len));
     return field;
 }
 
@@ -121,7 +121,7 @@ static void rewrite_user(const struct request *r, struct bytes text, const struc
     struct bytes hash = take_field(&rest);
     while (rest.len > 0 && !bytes_equal(hash, bytes_of_text(user->hash))) hash = take_field(&rest);
     splice_field(result, &at, role, r->role);
-    splice_field(result, &at, spelling_trim(bytes_of(prefixes, (size_t)(hash.ptr - prefixes))), r->prefixes);
+    splice_field(result, &at, bytes_trim(bytes_of(prefixes, (size_t)(hash.ptr - prefixes))), r->prefixes);
     splice_field(result, &at, hash, r->hash);
     buffer_bytes(result, bytes_of(at, (size_t)(text.ptr + text.len - at)));
 }

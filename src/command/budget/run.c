@@ -37,10 +37,8 @@ lock_set parts_locks(const struct command_context *c, struct bytes name, enum bu
 
 struct bytes request_key_id(struct bytes request)
 {
-    for (struct bytes rest = request; rest.len > 0; rest = bytes_after(rest, 1)) {
-        if (bytes_starts_with(rest, REQUEST_INFIX)) return bytes_after(rest, sizeof REQUEST_INFIX - 1);
-    }
-    return request;
+    const size_t at = bytes_find(request, REQUEST_INFIX);
+    return at < request.len ? bytes_after(request, at + strlen(REQUEST_INFIX)) : request;
 }
 
 /* Two first budgets may use one id. The braces that an import adds to a name do not change the hash. */

@@ -3,11 +3,7 @@
 
 struct bytes word_take(struct bytes *text)
 {
-    if (text->len == 0) return *text;
-    const uint8_t *space = memchr(text->ptr, ' ', text->len);
-    const struct bytes word = bytes_of(text->ptr, space ? (size_t)(space - text->ptr) : text->len);
-    *text = bytes_after(*text, word.len + (space != NULL));
-    return word;
+    return bytes_take_until(text, ' ');
 }
 
 bool word_take_amount(struct bytes *text, decimal *ret_amount)
