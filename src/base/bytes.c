@@ -12,11 +12,7 @@
 
 void id128_hex(const struct id128 *id, char ret_text[33])
 {
-    static const char digits[] = "0123456789abcdef";
-    for (size_t i = 0; i < sizeof id->bytes; i++) {
-        ret_text[2 * i] = digits[id->bytes[i] >> 4];
-        ret_text[2 * i + 1] = digits[id->bytes[i] & 15];
-    }
+    hex_write(bytes_of(id->bytes, sizeof id->bytes), ret_text);
     ret_text[2 * sizeof id->bytes] = '\0';
 }
 
@@ -338,9 +334,41 @@ size_t bytes_find(struct bytes text, const char *part)
     return at;
 }
 
-int hex_digit_value(uint8_t byte)
+size_t utf8_decode(struct bytes text, uint32_t *ret_point)
 {
-    if (byte >= '0' && byte <= '9') return byte - '0';
-    const uint8_t lower = byte | 0x20;
-    return lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
+    static const uint32_t smallest[] = { 0, 0, 0x80, 0x800, 0x10000 };
+    if (text.len == 0) return 0;
+    uint8_t first = text.ptr[0];
+    size_t len = first < 0x80 ? 1 : first < 0xc0 ? 0 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : first < 0xf8 ? 4 : 0;
+    if (len == 0 || len > text.len) return 0;
+    uint32_t point = len == 1 ? first : first & (0x7fU >> len);
+    for (size_t i = 1; i < len; i++) {
+        if ((text.ptr[i] & 0xc0) != 0x80) return 0;
+        point = point << 6 | (text.ptr[i] & 0x3f);
+    }
+    if (point < smallest[len] || point > 0x10ffff) return 0;
+    if (point >= 0xd800 && point < 0xe000) return 0;
+    *ret_point = point;
+    return len;
+}
+
+int hex_value(const uint8_t *digits, size_t count)
+{
+    int value = 0;
+    for (size_t i = 0; i < count; i++) {
+        const bool is_decimal = digits[i] >= '0' && digits[i] <= '9';
+        const int letter = digits[i] | 0x20;
+        if (!is_decimal && (letter < 'a' || letter > 'f')) return -1;
+        value = 16 * value + (is_decimal ? digits[i] - '0' : letter - 'a' + 10);
+    }
+    return value;
+}
+
+void hex_write(struct bytes bytes, char *ret_digits)
+{
+    static const char digits[] = "0123456789abcdef";
+    for (size_t i = 0; i < bytes.len; i++) {
+        ret_digits[2 * i] = digits[bytes.ptr[i] >> 4];
+        ret_digits[2 * i + 1] = digits[bytes.ptr[i] & 15];
+    }
 }

@@ -81,8 +81,13 @@ struct bytes bytes_take_until(struct bytes *text, uint8_t separator);
 /* The offset of the first occurrence of `part`, or text.len. */
 size_t bytes_find(struct bytes text, const char *part);
 
-/* The value of a hex digit in either case, or -1. */
-int hex_digit_value(uint8_t byte);
+/* Decodes the first character and returns its length. 0: it is overlong, a surrogate, over U+10FFFF, or truncated. */
+size_t utf8_decode(struct bytes text, uint32_t *ret_point);
+
+/* The value of up to 7 hex digits in either case, or -1. */
+int hex_value(const uint8_t *digits, size_t count);
+/* Writes two lower-case digits for each byte, without a NUL. */
+void hex_write(struct bytes bytes, char *ret_digits);
 
 /* Formats a 128-bit integer in decimal, and returns the start of the number within text. */
 #define INT128_TEXT_BYTES 41

@@ -139,10 +139,8 @@ static int decode_byte(struct reader *r, bool plus_is_space)
     uint8_t byte = reader_u8(r);
     if (byte == '+' && plus_is_space) return ' ';
     if (byte != '%') return byte;
-    struct bytes digits = reader_bytes(r, 2);
-    if (digits.len != 2) return -1;
-    int high = hex_digit_value(digits.ptr[0]), low = hex_digit_value(digits.ptr[1]);
-    return high < 0 || low < 0 ? -1 : high * 16 + low;
+    const uint8_t *digits = reader_take(r, 2);
+    return digits ? hex_value(digits, 2) : -1;
 }
 
 bool exchange_decode(struct exchange *x, struct bytes encoded, bool plus_is_space, struct name *ret_name)

@@ -264,20 +264,11 @@ void json_quote_reals(struct bytes json, struct buffer *out)
 
 /* Strings */
 
-/* The length of the first character, or 0 if it is invalid: overlong, a surrogate, over U+10FFFF, or truncated. */
+/* The length of the first character, or 0 if it is invalid. ASCII needs no call. */
 static size_t utf8_step(struct bytes text)
 {
-    uint8_t first = text.ptr[0];
-    if (first < 0x80) return 1;
-    size_t len = first >= 0xf0 ? 4 : first >= 0xe0 ? 3 : 2;
-    if (first < 0xc2 || first > 0xf4 || text.len < len) return 0;
-    for (size_t i = 1; i < len; i++) {
-        if ((text.ptr[i] & 0xc0) != 0x80) return 0;
-    }
-    uint8_t second = text.ptr[1];
-    bool bad = (first == 0xe0 && second < 0xa0) || (first == 0xed && second > 0x9f) ||
-               (first == 0xf0 && second < 0x90) || (first == 0xf4 && second > 0x8f);
-    return bad ? 0 : len;
+    uint32_t point;
+    return text.ptr[0] < 0x80 ? 1 : utf8_decode(text, &point);
 }
 
 bool utf8_is_valid(struct bytes text)
@@ -397,13 +388,7 @@ static bool take_word(struct reader *r, const char *word)
 /* The UTF-16 code unit of the \u escape at the reader, or -1. */
 static int32_t peek_unit(const struct reader *r)
 {
-    int32_t unit = 0;
-    if (reader_left(r) < 6 || r->ptr[0] != '\\' || r->ptr[1] != 'u') return -1;
-    for (size_t i = 2; i < 6; i++) {
-        if (hex_digit_value(r->ptr[i]) < 0) return -1;
-        unit = unit << 4 | hex_digit_value(r->ptr[i]);
-    }
-    return unit;
+    return reader_left(r) >= 6 && r->ptr[0] == '\\' && r->ptr[1] == 'u' ? hex_value(r->ptr + 2, 4) : -1;
 }
 
 /* Half a surrogate pair is encoded like a character, which makes the text invalid UTF-8. */

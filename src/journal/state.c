@@ -5,6 +5,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 void name_of(const char *prefix, uint64_t number, char ret_name[STORAGE_NAME_MAX])
 {
@@ -16,13 +17,8 @@ bool name_number(const char *name, const char *prefix, uint64_t *ret_number)
 {
     size_t len = strlen(prefix);
     if (strncmp(name, prefix, len) != 0 || strlen(name) != len + 16) return false;
-    uint64_t number = 0;
-    for (const char *at = name + len; *at; at++) {
-        bool decimal = *at >= '0' && *at <= '9';
-        if (!decimal && (*at < 'a' || *at > 'f')) return false;
-        number = number << 4 | (uint64_t)(decimal ? *at - '0' : *at - 'a' + 10);
-    }
-    *ret_number = number;
+    if (strspn(name + len, "0123456789abcdef") != 16) return false;
+    *ret_number = strtoull(name + len, NULL, 16);
     return true;
 }
 

@@ -6,25 +6,6 @@
 
 #define WORD_BYTES_MAX 40
 
-/* Decodes the first code point and returns its length; 0 for invalid or overlong UTF-8. */
-static size_t utf8_take(struct bytes text, uint32_t *ret_point)
-{
-    static const uint32_t smallest[] = { 0, 0, 0x80, 0x800, 0x10000 };
-    if (text.len == 0) return 0;
-    uint8_t first = text.ptr[0];
-    size_t len = first < 0x80 ? 1 : first < 0xc0 ? 0 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : first < 0xf8 ? 4 : 0;
-    if (len == 0 || len > text.len) return 0;
-    uint32_t point = len == 1 ? first : first & (0x7fU >> len);
-    for (size_t i = 1; i < len; i++) {
-        if ((text.ptr[i] & 0xc0) != 0x80) return 0;
-        point = point << 6 | (text.ptr[i] & 0x3f);
-    }
-    if (point < smallest[len] || point > 0x10ffff) return 0;
-    if (point >= 0xd800 && point < 0xe000) return 0;
-    *ret_point = point;
-    return len;
-}
-
 size_t text_shown_bytes(struct bytes text)
 {
     static const struct {
@@ -35,7 +16,7 @@ size_t text_shown_bytes(struct bytes text)
         { 0xe0000, 0xe007f }, /* tags: invisible */
     };
     uint32_t point = 0;
-    size_t len = utf8_take(text, &point);
+    size_t len = utf8_decode(text, &point);
     for (size_t i = 0; i < sizeof hidden / sizeof *hidden; i++) {
         if (point >= hidden[i].first && point <= hidden[i].last) return 0;
     }
@@ -99,12 +80,10 @@ enum err text_fail(char ret_error[TEXT_ERROR_BYTES], const char *format, ...)
 /* Consumes the escape sequence after a backslash and returns its byte; -1 if it is invalid. */
 static int escaped_take(struct bytes *rest)
 {
-    const bool is_backslash = rest->len >= 1 && rest->ptr[0] == '\\', is_hex = rest->len >= 3 && rest->ptr[0] == 'x';
-    const int high = is_hex ? hex_digit_value(rest->ptr[1]) : -1, low = is_hex ? hex_digit_value(rest->ptr[2]) : -1;
-    if (!is_backslash && (high < 0 || low < 0)) return -1;
-    const size_t taken = is_backslash ? 1 : 3;
-    *rest = bytes_of(rest->ptr + taken, rest->len - taken);
-    return is_backslash ? '\\' : high * 16 + low;
+    if (bytes_take_byte(rest, '\\')) return '\\';
+    const int byte = rest->len >= 3 && rest->ptr[0] == 'x' ? hex_value(rest->ptr + 1, 2) : -1;
+    if (byte >= 0) *rest = bytes_after(*rest, 3);
+    return byte;
 }
 
 bool text_read_shown(struct bytes shown, uint8_t *ret_text, size_t cap, size_t *ret_len)

@@ -187,35 +187,20 @@ static enum parsed parse_array(struct parser *p, struct bytes input, struct pars
 
 /* --- Inline commands: words separated by whitespace, with shell-style quotes --- */
 
-static uint8_t unescape(uint8_t c)
-{
-    switch (c) {
-    case 'n':
-        return '\n';
-    case 'r':
-        return '\r';
-    case 't':
-        return '\t';
-    case 'b':
-        return '\b';
-    case 'a':
-        return '\a';
-    default:
-        return c;
-    }
-}
-
 /* Reads one possibly escaped byte inside double quotes. The next byte must exist and not be the closing quote. */
 static uint8_t read_quoted(struct reader *r)
 {
     uint8_t c = reader_u8(r);
     if (c != '\\' || reader_left(r) == 0) return c;
-    bool is_hex =
-        reader_left(r) >= 3 && r->ptr[0] == 'x' && hex_digit_value(r->ptr[1]) >= 0 && hex_digit_value(r->ptr[2]) >= 0;
-    if (!is_hex) return unescape(reader_u8(r));
-    uint8_t value = (uint8_t)(hex_digit_value(r->ptr[1]) * 16 + hex_digit_value(r->ptr[2]));
-    r->ptr += 3;
-    return value;
+    c = reader_u8(r);
+    const int value = c == 'x' && reader_left(r) >= 2 ? hex_value(r->ptr, 2) : -1;
+    if (value >= 0) {
+        r->ptr += 2;
+        return (uint8_t)value;
+    }
+    static const char letters[] = "nrtba", meanings[] = "\n\r\t\b\a";
+    const char *letter = memchr(letters, c, sizeof letters - 1);
+    return letter ? (uint8_t)meanings[letter - letters] : c;
 }
 
 /* After an opening quote: copies up to the closing one, which must end the word. */

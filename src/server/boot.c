@@ -170,10 +170,7 @@ static void find_restore_marker(void *node, const char *name, uint64_t bytes)
     if (strncmp(name, FILES_RESTORED, strlen(FILES_RESTORED)) != 0) return;
     const char *at = name + strlen(FILES_RESTORED);
     if (strspn(at, "0123456789abcdef") != 2 * sizeof replica || at[2 * sizeof replica] != '-') return;
-    for (size_t i = 0; i < sizeof replica; i++, at += 2) {
-        const char digits[] = { at[0], at[1], '\0' };
-        replica.bytes[i] = (uint8_t)strtoul(digits, NULL, 16);
-    }
+    for (size_t i = 0; i < sizeof replica; i++, at += 2) replica.bytes[i] = (uint8_t)hex_value((const uint8_t *)at, 2);
     node_was_restored(node, &replica, strtoull(at + 1, NULL, 10));
 }
 

@@ -4,7 +4,6 @@
 #include "command/budget/usage.h"
 
 #include <gnutls/crypto.h>
-#include <stdio.h>
 
 #define ENDED_FIELD_BYTES 16u /* the step's initial, and 90 bits of the id's hash */
 #define ENDING_STEPS RECORDED_RESERVE
@@ -71,7 +70,7 @@ static struct digest digest_of(const struct record *q, uint32_t count)
     uint8_t sha1[20] = { 0 };
     struct digest digest = { 0 };
     if (run_note(q->run, buffer_end(keys))) REQUIRE(gnutls_hash_fast(GNUTLS_DIG_SHA1, keys->ptr, keys->len, sha1) == 0);
-    for (size_t i = 0; i < DIGEST_BYTES; i++) digest.text[i] = "0123456789abcdef"[sha1[i / 2] >> (i % 2 ? 0 : 4) & 15];
+    hex_write(bytes_of(sha1, DIGEST_BYTES / 2), digest.text);
     return digest;
 }
 
@@ -109,8 +108,7 @@ static int take_escape(struct reader *r)
     const char *known = letter ? strchr(letters, letter) : NULL;
     if (known) return bytes[known - letters];
     const uint8_t *hex = letter == 'u' ? reader_take(r, 4) : NULL;
-    if (!hex || hex[0] != '0' || hex[1] != '0' || hex_digit_value(hex[2]) < 0 || hex_digit_value(hex[3]) < 0) return -1;
-    return hex_digit_value(hex[2]) * 16 + hex_digit_value(hex[3]);
+    return hex && hex[0] == '0' && hex[1] == '0' ? hex_value(hex + 2, 2) : -1;
 }
 
 /* Names need not be UTF-8, which JSON libraries demand. */

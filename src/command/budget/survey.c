@@ -156,9 +156,9 @@ static bool name_parse_hex(struct bytes hex, struct budget_name *ret_name)
 {
     if (hex.len % 2 != 0 || hex.len / 2 > sizeof ret_name->bytes) return false;
     for (size_t i = 0; i < hex.len; i += 2) {
-        const int high = hex_digit_value(hex.ptr[i]), low = hex_digit_value(hex.ptr[i + 1]);
-        if (high < 0 || low < 0) return false;
-        ret_name->bytes[ret_name->len++] = (uint8_t)(high * 16 + low);
+        const int byte = hex_value(hex.ptr + i, 2);
+        if (byte < 0) return false;
+        ret_name->bytes[ret_name->len++] = (uint8_t)byte;
     }
     return true;
 }

@@ -5,14 +5,10 @@
 
 struct script_id script_id_of(struct bytes source)
 {
-    static const char digits[] = "0123456789abcdef";
     uint8_t digest[SCRIPT_ID_BYTES / 2];
     REQUIRE(gnutls_hash_fast(GNUTLS_DIG_SHA1, source.ptr, source.len, digest) == 0);
     struct script_id id;
-    for (size_t i = 0; i < sizeof digest; i++) {
-        id.hex[2 * i] = digits[digest[i] >> 4];
-        id.hex[2 * i + 1] = digits[digest[i] & 15];
-    }
+    hex_write(bytes_of(digest, sizeof digest), id.hex);
     return id;
 }
 

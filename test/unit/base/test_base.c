@@ -761,6 +761,17 @@ static void test_extending_an_array_zeroes_only_the_new_items(void **state)
     mem_free(items);
 }
 
+static void test_only_hex_digits_have_a_value(void **state)
+{
+    (void)state;
+    for (int byte = 0; byte < 256; byte++) {
+        const uint8_t text[] = { '1', (uint8_t)byte, 0 };
+        char *end;
+        const long value = strtol((const char *)text, &end, 16);
+        assert_int_equal(hex_value(text, 2), end == (const char *)text + 2 ? value : -1);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -800,6 +811,7 @@ int main(void)
         cmocka_unit_test(test_non_canonical_decimal_is_invalid),
         cmocka_unit_test(test_number_outside_64_bits_is_out_of_range),
         cmocka_unit_test(test_extending_an_array_zeroes_only_the_new_items),
+        cmocka_unit_test(test_only_hex_digits_have_a_value),
         cmocka_unit_test(test_random_is_xoshiro256),
         cmocka_unit_test(test_same_seed_gives_the_same_draws),
         cmocka_unit_test(test_draws_below_a_bound_are_uniform),
