@@ -14,9 +14,9 @@ struct pending_change {
 struct dispatcher {
     struct dispatcher_options options;
     struct feed *feed;
-    struct listener *listeners, *notified; /* notified: yet to be woken */
-    uint32_t all_count;                    /* listeners with matches_all, as of the start of the round */
-    struct interest **interests;           /* hash table; the capacity is a power of two */
+    LIST_HEAD(, listener) listeners, notified; /* notified: yet to be woken */
+    uint32_t all_count;                        /* listeners with matches_all, as of the start of the round */
+    struct interest **interests;               /* hash table; the capacity is a power of two */
     uint32_t interests_count, interests_cap;
     uint64_t position;     /* the last change that a round has read */
     uint64_t round_ms;     /* when the last round ended */
@@ -43,7 +43,7 @@ enum err dispatcher_new(const struct dispatcher_options *options, struct dispatc
 void dispatcher_free(struct dispatcher *d)
 {
     if (!d) return;
-    REQUIRE(!d->listeners && d->interests_count == 0);
+    REQUIRE(LIST_EMPTY(&d->listeners) && d->interests_count == 0);
     mem_free(d->interests);
     mem_free(d->changes);
     mem_free(d->slots);
@@ -57,36 +57,24 @@ enum err dispatcher_listen(struct dispatcher *d, struct listener *l, uint64_t af
     REQUIRE(!l->is_listening);
     enum err err = feed_start(d->feed);
     if (err != ERR_OK) return err;
-    if (!d->listeners) { /* skip the changes made while there was no listener */
+    if (LIST_EMPTY(&d->listeners)) { /* skip the changes made while there was no listener */
         d->at = d->count = 0;
         d->position = feed_last(d->feed);
     }
     l->from = after;
     l->is_listening = l->is_new = true;
     l->is_notified = false;
-    l->next = d->listeners;
-    l->prev = &d->listeners;
-    if (l->next) l->next->prev = &l->next;
-    d->listeners = l;
+    LIST_INSERT_HEAD(&d->listeners, l, entry);
     d->has_new = true;
     return ERR_OK;
 }
 
-static void notified_remove(struct dispatcher *d, struct listener *l)
-{
-    struct listener **at = &d->notified;
-    while (*at != l) at = &(*at)->next_notified;
-    *at = l->next_notified;
-    l->is_notified = false;
-}
-
-void dispatcher_unlisten(struct dispatcher *d, struct listener *l)
+void dispatcher_unlisten(struct listener *l)
 {
     if (!l->is_listening) return;
-    if (l->is_notified) notified_remove(d, l);
-    if (l->next) l->next->prev = l->prev;
-    *l->prev = l->next;
-    l->is_listening = false;
+    if (l->is_notified) LIST_REMOVE(l, notified_entry);
+    LIST_REMOVE(l, entry);
+    l->is_listening = l->is_notified = false;
 }
 
 static struct interest **interest_bucket(const struct dispatcher *d, uint32_t hash)
@@ -141,15 +129,15 @@ static void notify(struct dispatcher *d, struct listener *l, const struct notifi
     d->slice_cost += 1 + l->cost_us;
     if (l->is_notified) return;
     l->is_notified = true;
-    l->next_notified = d->notified;
-    d->notified = l;
+    LIST_INSERT_HEAD(&d->notified, l, notified_entry);
 }
 
 void dispatcher_wake(struct dispatcher *d)
 {
-    while (d->notified) {
-        struct listener *l = d->notified;
-        notified_remove(d, l);
+    while (!LIST_EMPTY(&d->notified)) {
+        struct listener *l = LIST_FIRST(&d->notified);
+        LIST_REMOVE(l, notified_entry);
+        l->is_notified = false;
         l->wake(l->context);
     }
 }
@@ -189,7 +177,7 @@ static void deliver_change(struct dispatcher *d, const struct pending_change *ch
         if (bytes_equal(i->name, bytes_of(d->counter.name, d->counter.name_len))) notify(d, l, &notification);
     }
     if (!is_available) notification = (struct notification){ .kind = NOTIFICATION_LOST, .number = d->position };
-    for (struct listener *l = d->all_count > 0 ? d->listeners : NULL; l; l = l->next) {
+    for (struct listener *l = d->all_count > 0 ? LIST_FIRST(&d->listeners) : NULL; l; l = LIST_NEXT(l, entry)) {
         if (!l->matches_all || !wants(l, change)) continue;
         /* one LOST suffices: the client's resync covers the rest of the round */
         if (!is_available) l->from = d->position;
@@ -256,7 +244,7 @@ static uint64_t round_from(struct dispatcher *d)
     const uint64_t last = feed_last(d->feed), position = d->position;
     uint64_t from = position;
     d->all_count = 0;
-    for (struct listener *l = d->listeners; l; l = l->next) {
+    for (struct listener *l = LIST_FIRST(&d->listeners); l; l = LIST_NEXT(l, entry)) {
         d->all_count += l->matches_all;
         if (!l->is_new) l->from = position;
         /* Leave a margin, because the feed advances while it is read. */
@@ -269,7 +257,7 @@ static uint64_t round_from(struct dispatcher *d)
 /* Sends BEGIN to listeners that start from now, and LOST to those that have missed changes. */
 static void round_open(struct dispatcher *d, uint64_t from)
 {
-    for (struct listener *l = d->listeners; l; l = l->next) {
+    for (struct listener *l = LIST_FIRST(&d->listeners); l; l = LIST_NEXT(l, entry)) {
         const bool begins = l->is_new && l->from == LISTEN_FROM_NOW;
         const bool is_lost = !begins && (l->from < from || l->from > d->position);
         l->is_new = false;
@@ -302,7 +290,7 @@ static bool has_changes(const struct dispatcher *d)
 
 uint64_t dispatcher_due_ms(const struct dispatcher *d)
 {
-    if (!d->listeners) return DISPATCHER_NEVER;
+    if (LIST_EMPTY(&d->listeners)) return DISPATCHER_NEVER;
     if (d->at < d->count) return 0;
     const uint64_t due_ms = has_changes(d) ? d->round_ms + d->options.period_ms : DISPATCHER_NEVER;
     return d->options.keepalive_ms > 0 && d->keepalive_ms < due_ms ? d->keepalive_ms : due_ms;
@@ -310,20 +298,21 @@ uint64_t dispatcher_due_ms(const struct dispatcher *d)
 
 bool dispatcher_is_idle(const struct dispatcher *d)
 {
-    return d->listeners && d->at == d->count && !has_changes(d);
+    return !LIST_EMPTY(&d->listeners) && d->at == d->count && !has_changes(d);
 }
 
 static void send_keepalives(struct dispatcher *d, uint64_t now_ms)
 {
     static const struct notification notification = { .kind = NOTIFICATION_KEEPALIVE };
     const bool is_due = d->keepalive_ms > 0 && now_ms >= d->keepalive_ms;
-    for (struct listener *l = is_due ? d->listeners : NULL; l; l = l->next) notify(d, l, &notification);
+    for (struct listener *l = is_due ? LIST_FIRST(&d->listeners) : NULL; l; l = LIST_NEXT(l, entry))
+        notify(d, l, &notification);
     if (is_due || d->keepalive_ms == 0) d->keepalive_ms = now_ms + d->options.keepalive_ms;
 }
 
 void dispatcher_deliver(struct dispatcher *d, uint64_t now_ms)
 {
-    if (!d->listeners) return;
+    if (LIST_EMPTY(&d->listeners)) return;
     d->slice_cost = 0;
     const bool begins = d->at == d->count && has_changes(d) && now_ms >= d->round_ms + d->options.period_ms;
     const bool is_round = begins || d->at < d->count;

@@ -14,6 +14,8 @@
 
 #include "node/counters.h"
 
+#include <sys/queue.h>
+
 #define DISPATCHER_NEVER UINT64_MAX
 #define DISPATCHER_SLICE 1024u /* records per call of dispatcher_deliver: about a millisecond */
 
@@ -51,7 +53,7 @@ struct listener {
     bool matches_all; /* receives every change; its interests are then ignored */
     uint32_t cost_us; /* extra time that one notification takes */
     /* Only the dispatcher writes these. */
-    struct listener *next, **prev, *next_notified;
+    LIST_ENTRY(listener) entry, notified_entry;
     uint64_t from;
     bool is_listening, is_new, is_notified;
 };
@@ -74,7 +76,7 @@ MUST_USE enum err dispatcher_listen(struct dispatcher *d, struct listener *l, ui
 MUST_USE enum err dispatcher_add_interest(struct dispatcher *d, struct interest *i);
 void dispatcher_remove_interest(struct dispatcher *d, struct interest *i);
 /* Remove the listener's interests first. Does nothing if it is not listening. */
-void dispatcher_unlisten(struct dispatcher *d, struct listener *l);
+void dispatcher_unlisten(struct listener *l);
 
 /* When dispatcher_deliver next has work, given the current feed. Any monotonic clock will do. */
 uint64_t dispatcher_due_ms(const struct dispatcher *d);

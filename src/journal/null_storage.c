@@ -32,13 +32,13 @@ static enum err null_read(struct storage_file *file, uint64_t offset, uint8_t *i
     return len == 0 ? ERR_OK : ERR_IO;
 }
 
-static enum err null_write(struct storage_file *file, uint64_t offset, struct bytes bytes)
+enum err null_write(struct storage_file *file, uint64_t offset, struct bytes bytes)
 {
     (void)file, (void)offset, (void)bytes;
     return ERR_OK;
 }
 
-static enum err null_sync(struct storage_file *file)
+enum err null_sync(struct storage_file *file)
 {
     (void)file;
     return ERR_OK;
@@ -49,13 +49,13 @@ static void null_close(struct storage_file *file)
     (void)file;
 }
 
-static enum err null_rename(void *disk, const char *from, const char *to)
+enum err null_rename(void *disk, const char *from, const char *to)
 {
     (void)disk, (void)from, (void)to;
     return ERR_OK;
 }
 
-static enum err null_remove(void *disk, const char *name)
+enum err null_remove(void *disk, const char *name)
 {
     (void)disk, (void)name;
     return ERR_OK;

@@ -134,10 +134,7 @@ static void set_unauthenticated(struct tcp_link *k, bool is_unauthenticated)
 
 static void remove_from_unflushed(struct tcp_link *k)
 {
-    if (!k->is_unflushed) return;
-    struct tcp_link **at = &k->links->unflushed;
-    while (*at != k) at = &(*at)->next_unflushed;
-    *at = k->next_unflushed;
+    if (k->is_unflushed) LIST_REMOVE(k, unflushed_entry);
     k->is_unflushed = false;
 }
 
@@ -294,8 +291,7 @@ enum err links_send(struct links *l, link_id id, struct shared *bytes)
     }
     if (k->is_unflushed) return ERR_OK;
     k->is_unflushed = true;
-    k->next_unflushed = l->unflushed;
-    l->unflushed = k;
+    LIST_INSERT_HEAD(&l->unflushed, k, unflushed_entry);
     return ERR_OK;
 }
 
@@ -323,10 +319,9 @@ void links_close(struct links *l, link_id id)
 
 void links_flush(struct links *l)
 {
-    while (l->unflushed) {
-        struct tcp_link *k = l->unflushed;
-        l->unflushed = k->next_unflushed;
-        k->is_unflushed = false;
+    while (!LIST_EMPTY(&l->unflushed)) {
+        struct tcp_link *k = LIST_FIRST(&l->unflushed);
+        remove_from_unflushed(k);
         tcp_link_write_start(k);
         if (k->state == LINK_CLOSING) tcp_link_shutdown_if_drained(k);
     }

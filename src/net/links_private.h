@@ -51,7 +51,7 @@ struct tcp_link {
     link_id id;
     enum tcp_link_state state;
     LIST_ENTRY(tcp_link) entry;
-    struct tcp_link *next_unflushed;
+    LIST_ENTRY(tcp_link) unflushed_entry;
     bool is_unflushed, is_writing, is_reading, is_down_reported, is_looking_up, has_shut_down, has_received;
     bool is_unauthenticated;
     bool is_paused;    /* by the core */
@@ -86,7 +86,7 @@ struct links {
     struct links_options options;
     uv_mutex_t lock; /* for links_try_send: held to change `all` or an idle_fd */
     LIST_HEAD(, tcp_link) all;
-    struct tcp_link *unflushed;
+    LIST_HEAD(, tcp_link) unflushed;
     uint32_t count;                                             /* not reported down yet */
     struct tcp_link *unauthenticated[LINK_UNAUTHENTICATED_MAX]; /* oldest first */
     uint32_t unauthenticated_count;

@@ -19,7 +19,6 @@
 #include "server/worker/verifier.h"
 #include "server/worker/waker.h"
 
-#include <fcntl.h>
 #include <stdio.h>
 #include <sys/resource.h>
 #include <sys/statvfs.h>
@@ -42,16 +41,8 @@ static enum err service_join(void *server, struct bytes address)
 /* 0 if it is unavailable. */
 static uint64_t resident_bytes(void)
 {
-    char text[128];
-    unsigned long long total = 0, resident = 0;
-    int fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
-    if (fd < 0) return 0;
-    ssize_t got = read(fd, text, sizeof text - 1);
-    (void)close(fd);
-    if (got <= 0) return 0;
-    text[got] = '\0';
-    if (sscanf(text, "%llu %llu", &total, &resident) != 2) return 0;
-    return (uint64_t)resident * (uint64_t)sysconf(_SC_PAGESIZE);
+    size_t bytes;
+    return uv_resident_set_memory(&bytes) == 0 ? bytes : 0;
 }
 
 static uint64_t timeval_us(struct timeval t)

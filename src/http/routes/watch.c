@@ -32,7 +32,7 @@ void watch_free(struct watch *w)
     for (uint32_t i = 0; i < w->added; i++)
         if (w->items[i].interest.listener)
             dispatcher_remove_interest(w->context->service->values, &w->items[i].interest);
-    dispatcher_unlisten(w->context->service->values, &w->listener);
+    dispatcher_unlisten(&w->listener);
     buffer_release(&w->texts);
     buffer_release(&w->out);
     mem_free(w->items);

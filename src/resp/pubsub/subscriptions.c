@@ -352,8 +352,7 @@ static void unsubscribe(struct resp_session *s, const struct request *q, enum su
         if (at && *at) subscription_remove(s, kind, at);
         put_count(s, kind_name, &name);
     }
-    if (s->subscriptions && !session_is_subscribed(s))
-        dispatcher_unlisten(s->service->events, &s->subscriptions->listener);
+    if (s->subscriptions && !session_is_subscribed(s)) dispatcher_unlisten(&s->subscriptions->listener);
 }
 
 void subscriptions_clear(struct resp_session *s)
@@ -361,7 +360,7 @@ void subscriptions_clear(struct resp_session *s)
     if (!s->subscriptions) return;
     unsubscribe_all(s, SUBSCRIPTION_CHANNEL, NULL);
     unsubscribe_all(s, SUBSCRIPTION_PATTERN, NULL);
-    dispatcher_unlisten(s->service->events, &s->subscriptions->listener);
+    dispatcher_unlisten(&s->subscriptions->listener);
 }
 
 void subscriptions_release(struct resp_session *s)

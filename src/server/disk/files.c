@@ -2,6 +2,7 @@
 #include "server/disk/files.h"
 
 #include "base/alloc.h"
+#include "node/journal.h"
 #include "os/tar.h"
 
 #include <dirent.h>
@@ -433,30 +434,6 @@ static enum err noop_create(void *disk, const char *name, uint64_t reserve, stru
     return file_new(disk, -1, reserve, ret_file);
 }
 
-static enum err noop_write(struct storage_file *file, uint64_t offset, struct bytes bytes)
-{
-    (void)file, (void)offset, (void)bytes;
-    return ERR_OK;
-}
-
-static enum err noop_sync(struct storage_file *file)
-{
-    (void)file;
-    return ERR_OK;
-}
-
-static enum err noop_rename(void *disk, const char *from, const char *to)
-{
-    (void)disk, (void)from, (void)to;
-    return ERR_OK;
-}
-
-static enum err noop_remove(void *disk, const char *name)
-{
-    (void)disk, (void)name;
-    return ERR_OK;
-}
-
 struct storage files_storage(struct files *f)
 {
     static const struct storage_ops ops = {
@@ -480,15 +457,15 @@ struct storage files_storage_read_only(struct files *f)
         .create = noop_create,
         .open = files_open_file,
         .read = files_read,
-        .write = noop_write,
-        .sync = noop_sync,
+        .write = null_write,
+        .sync = null_sync,
         .close = files_close_file,
-        .rename = noop_rename,
-        .remove = noop_remove,
+        .rename = null_rename,
+        .remove = null_remove,
     };
     static const struct storage_ops backup_ops = { backup_list,      noop_create, backup_open_file,
-                                                   files_read,       noop_write,  noop_sync,
-                                                   files_close_file, noop_rename, noop_remove };
+                                                   files_read,       null_write,  null_sync,
+                                                   files_close_file, null_rename, null_remove };
     return (struct storage){ f->directory < 0 ? &backup_ops : &ops, f };
 }
 

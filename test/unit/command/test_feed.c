@@ -233,7 +233,7 @@ static void subscriber_stop(struct subscriber *h)
         if (h->interests[i].listener) dispatcher_remove_interest(h->dispatcher, &h->interests[i]);
         h->interests[i].listener = NULL;
     }
-    dispatcher_unlisten(h->dispatcher, &h->listener);
+    dispatcher_unlisten(&h->listener);
 }
 
 static void subscriber_wake(void *context)
@@ -524,7 +524,7 @@ static enum err listen_scenario(void *context)
     err = dispatcher_listen(h, &l, LISTEN_FROM_NOW);
     if (err == ERR_OK) err = dispatcher_add_interest(h, &i);
     if (err == ERR_OK) dispatcher_remove_interest(h, &i);
-    dispatcher_unlisten(h, &l);
+    dispatcher_unlisten(&l);
     dispatcher_free(h);
     return err;
 }
@@ -612,7 +612,7 @@ static void *run_observer(void *context)
             dispatcher_wake(h);
         } while (dispatcher_due_ms(h) == 0 && !dispatcher_is_idle(h));
     }
-    dispatcher_unlisten(h, &e->listener);
+    dispatcher_unlisten(&e->listener);
     dispatcher_free(h);
     return NULL;
 }
