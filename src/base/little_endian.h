@@ -13,10 +13,12 @@ static inline uint64_t little_endian(uint64_t value)
     return __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__ ? value : __builtin_bswap64(value);
 }
 
-static inline void little_endian_store(uint8_t *at, uint64_t value, size_t len)
+/* Returns the end of the number. */
+static inline uint8_t *little_endian_store(uint8_t *at, uint64_t value, size_t len)
 {
     value = little_endian(value);
     memcpy(at, &value, len);
+    return at + len;
 }
 
 static inline uint64_t little_endian_load(const uint8_t *at, size_t len)

@@ -56,12 +56,6 @@ static inline uint8_t *put_signed(uint8_t *to, int128 value)
     return varint_put(to, (uint64_t)rest);
 }
 
-static inline uint8_t *put_fixed(uint8_t *to, uint64_t value, size_t len)
-{
-    little_endian_store(to, value, len);
-    return to + len;
-}
-
 static uint8_t *put_id(uint8_t *to, const struct id128 *id)
 {
     return short_copy(to, id->bytes, sizeof id->bytes);
@@ -271,8 +265,8 @@ static uint8_t *put_version(uint8_t *to, const struct block_writer *w, const str
     if (fields > UINT16_MAX) flags |= FLAG_VALUES;
     *to++ = (uint8_t)(flags | (fields ? FLAG_EXTRAS : 0) | (has_generation ? FLAG_GENERATION : 0));
     to = put_signed(to, entry->net);
-    if (has_generation) to = put_fixed(to, entry->generation, sizeof entry->generation);
-    if (fields) to = put_fixed(to, fields, sizeof(uint16_t));
+    if (has_generation) to = little_endian_store(to, entry->generation, sizeof entry->generation);
+    if (fields) to = little_endian_store(to, fields, sizeof(uint16_t));
     if (fields > UINT16_MAX) *to++ = (uint8_t)(fields >> 16);
     if (entry->extras) to = put_extras(to, w, replicas, entry, fields);
     return entry->position > 0 ? varint_put(to, entry->position) : to;
@@ -308,10 +302,10 @@ void block_put_plain(struct block_writer *w, struct bytes name, const struct ent
     uint8_t *const flags_at = put_string(to, name);
     *flags_at = generation != GENERATION_UNRECORDED ? flags | FLAG_GENERATION : flags;
     to = varint_put(flags_at + 1, zigzag((int64_t)entry->net));
-    if (generation != GENERATION_UNRECORDED) to = put_fixed(to, generation, sizeof generation);
+    if (generation != GENERATION_UNRECORDED) to = little_endian_store(to, generation, sizeof generation);
     if (position > 0) {
         *flags_at |= FLAGS_OF_POSITION;
-        to = varint_put(put_fixed(to, EXTRA_POSITION, FIELDS_BYTES_MAX), position);
+        to = varint_put(little_endian_store(to, EXTRA_POSITION, FIELDS_BYTES_MAX), position);
     }
     w->out->len += (size_t)(to - room);
     count_put(w, seq);

@@ -9,34 +9,19 @@
 #define SUM_BYTES 8u
 #define POSITION_BYTES (16u + 8u + 8u)
 
-static void store_u32(uint8_t *at, uint32_t value)
-{
-    little_endian_store(at, value, sizeof value);
-}
-
-static void store_u64(uint8_t *at, uint64_t value)
-{
-    little_endian_store(at, value, sizeof value);
-}
-
-static uint64_t load_u64(const uint8_t *at)
-{
-    return little_endian_load(at, sizeof(uint64_t));
-}
-
 /* File header */
 
 void segment_put_header(uint8_t *into, const struct segment_header *header)
 {
-    store_u64(into, header->file_id.magic);
-    store_u32(into + 8, JOURNAL_VERSION);
-    store_u32(into + 12, 0);
+    little_endian_store(into, header->file_id.magic, 8);
+    little_endian_store(into + 8, JOURNAL_VERSION, 4);
+    little_endian_store(into + 12, 0, 4);
     memcpy(into + SEGMENT_ID_AT, header->file_id.id.bytes, sizeof header->file_id.id.bytes);
-    store_u64(into + 32, header->file_id.number);
-    store_u64(into + 40, header->first_block);
-    store_u64(into + 48, header->replaces);
-    store_u64(into + 56, header->synced);
-    store_u64(into + 64, XXH3_64bits_withSeed(into, 64, header->file_id.magic));
+    little_endian_store(into + 32, header->file_id.number, 8);
+    little_endian_store(into + 40, header->first_block, 8);
+    little_endian_store(into + 48, header->replaces, 8);
+    little_endian_store(into + 56, header->synced, 8);
+    little_endian_store(into + 64, XXH3_64bits_withSeed(into, 64, header->file_id.magic), 8);
 }
 
 static bool header_is_sane(const struct segment_header *header)
@@ -74,8 +59,8 @@ static uint64_t block_sum(const uint8_t *block, const struct file_id *file_id, u
 {
     uint8_t covered[POSITION_BYTES + SEGMENT_BLOCK_BYTES - SUM_BYTES];
     memcpy(covered, file_id->id.bytes, sizeof file_id->id.bytes);
-    store_u64(covered + 16, file_id->number);
-    store_u64(covered + 24, offset);
+    little_endian_store(covered + 16, file_id->number, 8);
+    little_endian_store(covered + 24, offset, 8);
     memcpy(covered + POSITION_BYTES, block + SUM_BYTES, SEGMENT_BLOCK_BYTES - SUM_BYTES);
     return XXH3_64bits_withSeed(covered, sizeof covered, file_id->magic);
 }
@@ -89,8 +74,8 @@ enum err segment_append(struct buffer *out, uint8_t kind, struct bytes record)
         return ERR_NOMEM;
     }
     memset(block, 0, SEGMENT_BLOCK_BYTES);
-    store_u64(block + 24, XXH3_64bits(record.len > 0 ? record.ptr : block, record.len));
-    store_u32(block + 32, (uint32_t)record.len);
+    little_endian_store(block + 24, XXH3_64bits(record.len > 0 ? record.ptr : block, record.len), 8);
+    little_endian_store(block + 32, (uint32_t)record.len, 4);
     block[36] = kind;
     if (record.len > 0) memcpy(block + SEGMENT_BLOCK_BYTES, record.ptr, record.len);
     out->len += SEGMENT_BLOCK_BYTES + record.len;
@@ -114,9 +99,9 @@ uint64_t segment_seal(uint8_t *blocks, size_t len, const struct file_id *file_id
     uint64_t number = number_first;
     for (size_t at = 0; at < len; number++) {
         uint8_t *block = blocks + at;
-        store_u64(block + 8, number);
-        store_u64(block + 16, synced);
-        store_u64(block, block_sum(block, file_id, offset + at));
+        little_endian_store(block + 8, number, 8);
+        little_endian_store(block + 16, synced, 8);
+        little_endian_store(block, block_sum(block, file_id, offset + at), 8);
         at += SEGMENT_BLOCK_BYTES + block_fields(block).record_bytes;
         REQUIRE(at <= len);
     }
@@ -127,7 +112,7 @@ bool segment_get_block(struct bytes here, const struct file_id *file_id, uint64_
                        struct segment_block *ret_block)
 {
     if (here.len < SEGMENT_BLOCK_BYTES) return false;
-    if (load_u64(here.ptr) != block_sum(here.ptr, file_id, offset)) return false;
+    if (little_endian_load(here.ptr, 8) != block_sum(here.ptr, file_id, offset)) return false;
     struct segment_block block = block_fields(here.ptr);
     bool padded = here.ptr[37] == 0 && here.ptr[38] == 0 && here.ptr[39] == 0;
     if (!padded || block.kind == 0 || block.kind > SEGMENT_KIND_FOOTER) return false;
@@ -149,7 +134,7 @@ bool segment_get_record(struct bytes here, const struct segment_block *block, st
 static bool may_be_header(const uint8_t *at, uint64_t number_min)
 {
     if (at[36] == 0 || at[36] > SEGMENT_KIND_FOOTER || at[37] != 0 || at[38] != 0 || at[39] != 0) return false;
-    uint64_t number = load_u64(at + 8);
+    uint64_t number = little_endian_load(at + 8, 8);
     return number >= number_min && number < SEGMENT_NUMBER_MAX;
 }
 

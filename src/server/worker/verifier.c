@@ -16,26 +16,20 @@ struct verify_request {
     void *context;
 };
 
-static uint8_t *put_number(uint8_t *to, uint64_t number, size_t bytes)
-{
-    for (size_t i = 0; i < bytes; i++) *to++ = (uint8_t)(number >> (8 * i));
-    return to;
-}
-
 static void visit_counter(void *context, const struct visit *visit)
 {
     struct verifier *v = context;
     if (!visit->exists) return;
     uint8_t text[2 + STORED_NAME_BYTES_MAX + 3 * 8];
     const struct bytes name = name_in_block(visit->name); /* the same digest as in releases without scoped names */
-    uint8_t *end = put_number(text, name.len | (name_is_scoped(visit->name) ? 0x8000u : 0), 2);
+    uint8_t *end = little_endian_store(text, name.len | (name_is_scoped(visit->name) ? 0x8000u : 0), 2);
     memcpy(end, name.ptr, name.len);
-    end = put_number(end + name.len, (uint64_t)visit->value, 8);
-    if (visit->expires_ms > 0) end = put_number(end, visit->expires_ms, 8);
+    end = little_endian_store(end + name.len, (uint64_t)visit->value, 8);
+    if (visit->expires_ms > 0) end = little_endian_store(end, visit->expires_ms, 8);
     if (visit->whole) {
         struct decimal_text room;
         const struct bytes value = value_bytes(visit->whole, &room);
-        end = put_number(end, XXH3_64bits(value.ptr, value.len), 8);
+        end = little_endian_store(end, XXH3_64bits(value.ptr, value.len), 8);
     }
     XXH128_hash_t hash = XXH3_128bits(text, (size_t)(end - text));
     v->result.digest[0] += hash.low64;
