@@ -6,6 +6,7 @@
 #include "node/replication/divergence.h"
 #include "sim/exact/exact_run.h"
 #include "sim/strict/availability.h"
+#include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 
 #include <stdio.h>
@@ -267,9 +268,8 @@ void scenario_backlog_of_dead_node(uint64_t seed, struct tally *tally)
     finish(r);
 }
 
-/* Node 2 turns to node 1 while the owner of its backlog is frozen. The owner's next scan takes longer than a timeout.
- */
-void scenario_stall_during_catch_up(uint64_t seed, struct tally *tally)
+/* Node 2 has just returned, and node 0 scans for its writes, which takes longer than a timeout. */
+static struct event_run *begin_scan(uint64_t seed, struct tally *tally)
 {
     struct event_run *r = begin(seed - seed % 2, 0, tally);
     struct sim *s = r->sim;
@@ -284,6 +284,29 @@ void scenario_stall_during_catch_up(uint64_t seed, struct tally *tally)
     sim_machine(s, 0)->slowness = 1;
     restart(r, 2);
     serve(r, 50 + sim_random(s, 100));
+    return r;
+}
+
+/* Node 2 closes both links, so no peer reports any more what it lacks. */
+void scenario_isolation_during_catch_up(uint64_t seed, struct tally *tally)
+{
+    struct event_run *r = begin_scan(seed, tally);
+    struct sim *s = r->sim;
+    const uint32_t length_ms = SIM_PEER_TIMEOUT_MS + WAIT_MS_MAX;
+    for (uint32_t peer = 0; peer < 2; peer++)
+        linearizability_partition(&r->exact.history, 2, peer, s->now_ms + length_ms);
+    sim_isolate(s, 2);
+    serve(r, length_ms);
+    sim_heal_all(s);
+    catch_up(r, 2, 2 * KEYS);
+    finish(r);
+}
+
+/* Node 2 turns to node 1 while node 0 is frozen. */
+void scenario_stall_during_catch_up(uint64_t seed, struct tally *tally)
+{
+    struct event_run *r = begin_scan(seed, tally);
+    struct sim *s = r->sim;
     linearizability_fault_begins(&r->exact.history, 0);
     sim_pause(s, 0);
     serve(r, 700 + sim_random(s, 600));
