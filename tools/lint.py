@@ -90,6 +90,9 @@ SYSTEM_IN_CORE = {"src/base/alloc.c", "src/base/err.c"}  # these two may call th
 # --- The protocols only parse and format. The keyspace, access rules and these service operations are for src/command.
 
 PROTOCOLS = {"resp", "http"}
+# Node-wide state names no key, and so needs no access check.
+NODE_WIDE_READ = re.compile(r"\bkeyspace_(?:clock_[mu]s|writes_refused|count|count_keys|bytes|tombstones|id_stats|feed)"
+                            r"\([\w>.-]+->keyspace\b")
 COMMAND_LAYER_ONLY = re.compile(
     r"\b(?:keyspace(?:_\w+)?|user_may|user_has_name|log_in_cancel|ops\s*->\s*(?:ack|alone|join|order|stop|verify))\b")
 
@@ -305,7 +308,7 @@ def check_calls(source: Source) -> Iterator[tuple[int, str, str]]:
 def check_command_layer(source: Source) -> Iterator[tuple[int, str, str]]:
     if source.folder not in PROTOCOLS:
         return
-    for match in COMMAND_LAYER_ONLY.finditer(source.code):
+    for match in COMMAND_LAYER_ONLY.finditer(NODE_WIDE_READ.sub(lambda m: " " * len(m.group()), source.code)):
         yield (source.line_of(match.start()), "command-layer",
                f"{match.group()} in {source.folder}; call a function of src/command instead")
     for match in re.finditer(r"\bcommand_key\(", source.code if source.folder == "http" else ""):

@@ -85,8 +85,7 @@ static void finish(struct event_run *r)
 
 static uint64_t keys_of(struct sim *s, uint32_t node)
 {
-    uint64_t with_ttl;
-    return keyspace_count_keys(node_keyspace(sim_node(s, node)), BURST_DB, &with_ttl);
+    return keyspace_count_keys(node_keyspace(sim_node(s, node)), BURST_DB).keys;
 }
 
 /* Under `async`, a writer does not wait for its own sync, after which its entries are sent. */

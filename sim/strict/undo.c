@@ -128,8 +128,7 @@ static void run_ttls(uint64_t seed, struct tally *tally)
     scenario_expect(s, sim_read(s, PROPOSER, FIRST_KEY).exists, "a key outlives a TTL that was undone");
     scenario_expect(s, !sim_read(s, PROPOSER, SECOND_KEY).exists, "a key expires if its PERSIST was undone");
     end_request(&u, PROPOSER);
-    uint64_t expired;
-    (void)keyspace_count_volatile(k, &expired);
+    const uint64_t expired = keyspace_count_keys(k, ALL_DATABASES).expired;
     scenario_expect(s, expired_events(k, FIRST_KEY) == 0, "subscribers hear of no expiry that was undone");
     scenario_expect(s, expired_events(k, SECOND_KEY) == 1, "they hear of the real one");
     scenario_expect(s, expired == 1, "the statistics count only that one");

@@ -94,9 +94,8 @@ static bool visit(void *context, struct bytes name, const struct read_result *re
 
 enum err command_rank_keys(struct command_context *c, struct key_ranking *r)
 {
-    uint64_t with_ttl;
     const bool is_first = r->cursor.stripe == 0 && r->cursor.cell == 0;
-    if (is_first && c->db > 0 && keyspace_count_keys(c->service->keyspace, c->db, &with_ttl) == 0) return ERR_OK;
+    if (is_first && c->db > 0 && keyspace_count_keys(c->service->keyspace, c->db).keys == 0) return ERR_OK;
     struct slice slice = { .context = c, .request = r };
     struct key_scan scan = { .cursor = r->cursor, .prefix = glob_set_prefix(r->match), .cells_left = SLICE_CELLS };
     const bool has_more = command_scan(c, &scan, visit, &slice);

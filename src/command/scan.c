@@ -116,6 +116,5 @@ enum err command_random_key(struct command_context *c, struct walk *cursor, stru
         command_depend_on(c, ret_counter->reading.commit);
         return ERR_OK;
     }
-    uint64_t volatile_keys;
-    return keyspace_count_keys(keyspace, c->db, &volatile_keys) > 0 ? ERR_PARTIAL : ERR_NOT_FOUND;
+    return keyspace_count_keys(keyspace, c->db).keys > 0 ? ERR_PARTIAL : ERR_NOT_FOUND;
 }

@@ -6,7 +6,6 @@
 #include "command/admission.h"
 #include "command/listing.h"
 #include "command/shard_table.h"
-#include "command/status.h"
 #include "http/answer.h"
 #include "http/json.h"
 #include "http/query.h"

@@ -191,7 +191,7 @@ static void feed_await_commit(struct http_session *s, struct feed_state *f)
 static void session_answer(struct http_session *s, struct feed_state *f)
 {
     const struct answer *a = &s->answer;
-    bool draining = status_writes_refused(s->context.service) == ERR_CLOSED;
+    bool draining = keyspace_writes_refused(s->context.service->keyspace) == ERR_CLOSED;
     bool keeps = s->request.keep_alive && !a->close && !draining;
     date_set(&s->date, s->context.service->ops->wall_us(s->context.service->server));
     struct answer_frame frame = {
@@ -241,7 +241,7 @@ static void session_watch(struct http_session *s, struct watch *watch, struct fe
     }
     s->watch = watch;
     session_answer(s, f);
-    if (status_writes_refused(s->context.service) == ERR_CLOSED) return; /* the node is shutting down */
+    if (keyspace_writes_refused(s->context.service->keyspace) == ERR_CLOSED) return; /* the node is shutting down */
     f->result.close = false;
     s->phase = PHASE_WATCH;
 }

@@ -57,12 +57,14 @@ struct read_result {
 MUST_USE enum err keyspace_add(struct keyspace *k, uint64_t hash, struct bytes name, int64_t delta,
                                struct read_result *ret_reading);
 void keyspace_get(struct keyspace *k, uint64_t hash, struct bytes name, struct read_result *ret_reading);
-/* The keys of a database, with each collection as one; and how many of them have a TTL. */
-uint64_t keyspace_count_keys(struct keyspace *k, uint32_t db, uint64_t *ret_volatile);
+#define ALL_DATABASES DATABASES
+struct key_counts {
+    uint64_t keys, with_ttl;    /* of the database, with each collection as one */
+    uint64_t counters, expired; /* of all databases: keyspace_count, and the keys that have expired since startup */
+};
+struct key_counts keyspace_count_keys(const struct keyspace *k, uint32_t db);
 /* Counters that exist, including the members of collections. */
 uint64_t keyspace_count(const struct keyspace *k);
-/* Keys with a TTL; and how many have expired since startup. */
-uint64_t keyspace_count_volatile(const struct keyspace *k, uint64_t *ret_ended);
 /* The memory of the counters, as requested from the allocator. */
 uint64_t keyspace_bytes(const struct keyspace *k);
 /* The same without locking. It includes new counters at once, and other changes after their stripe's next

@@ -6,7 +6,6 @@
 #include "base/bytes.h"
 #include "command/admission.h"
 #include "command/counter.h"
-#include "command/status.h"
 #include "resp/clients.h"
 #include "resp/held_replies.h"
 #include "resp/incremental.h"

@@ -105,9 +105,8 @@ static bool export_saved(void *context, const struct service *service)
     bool ok = scanner_open(e->scanner, &(struct pipeline_target){ .local = service });
     if (ok) write_header(e);
     for (uint32_t db = 0; ok && db < DATABASES; db++) {
-        uint64_t with_ttl;
         if (e->options->has_db && db != e->options->db) continue;
-        if (keyspace_count_keys(service->keyspace, db, &with_ttl) == 0) continue;
+        if (keyspace_count_keys(service->keyspace, db).keys == 0) continue;
         ok = scanner_count(e->scanner, db) && scanner_run(e->scanner, db);
     }
     scanner_close(e->scanner, e->out);

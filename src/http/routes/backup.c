@@ -49,7 +49,7 @@ static void refuse(struct exchange *x, enum err err)
 static void finish_backup(struct exchange *x)
 {
     struct download *d = x->context->blocked.handle;
-    const enum err closing = status_writes_refused(x->service);
+    const enum err closing = keyspace_writes_refused(x->service->keyspace);
     const enum err err = closing == ERR_CLOSED ? closing : d->progress.err;
     if (err != ERR_OK) {
         refuse(x, err);

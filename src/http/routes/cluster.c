@@ -100,15 +100,14 @@ static void write_figures(struct buffer *out, const struct service *service, con
     struct service_info info = { 0 };
     service->ops->info(service->server, &info);
     write_text(out, "version", info.version);
-    buffer_printf(out, ",\"counters\":%" PRIu64 ",\"memory_bytes\":%" PRIu64, status_key_count(service),
+    buffer_printf(out, ",\"counters\":%" PRIu64 ",\"memory_bytes\":%" PRIu64, keyspace_count(service->keyspace),
                   info.memory_bytes);
-    uint64_t keys = 0, with_ttl;
-    for (uint32_t db = 0; db < DATABASES; db++) keys += status_db_size(service, db, &with_ttl);
-    buffer_printf(out, ",\"keys\":%" PRIu64, keys);
-    const bool is_memory_high = info.max_memory > 0 && status_key_bytes(service) > info.max_memory / 10 * 9;
+    buffer_printf(out, ",\"keys\":%" PRIu64, keyspace_count_keys(service->keyspace, ALL_DATABASES).keys);
+    const bool is_memory_high = info.max_memory > 0 && keyspace_bytes(service->keyspace) > info.max_memory / 10 * 9;
     buffer_printf(out, ",\"disk_full\":%s,\"memory_high\":%s",
-                  status_writes_refused(service) == ERR_FULL ? "true" : "false", is_memory_high ? "true" : "false");
-    const struct id_stats ids = status_ids(service);
+                  keyspace_writes_refused(service->keyspace) == ERR_FULL ? "true" : "false",
+                  is_memory_high ? "true" : "false");
+    const struct id_stats ids = keyspace_id_stats(service->keyspace);
     buffer_printf(out, ",\"id_memory_high\":%s,\"connections_high\":%s",
                   ids.bytes - ids.exempt_bytes > ids.bytes_max / 10 * 9 ? "true" : "false",
                   info.clients_max > 0 && info.clients * 10 > info.clients_max * 9 ? "true" : "false");
@@ -233,7 +232,7 @@ static const char *unready_reason(const struct service *service, const struct vi
 {
     const char *forced = service->shard_table ? atomic_load(&service->shard_table->unready) : NULL;
     if (view->stopping) return "not ready: shutting down";
-    if (status_writes_refused(service) != ERR_OK) return "not ready: writes are refused";
+    if (keyspace_writes_refused(service->keyspace) != ERR_OK) return "not ready: writes are refused";
     if (view->is_refused) return "not ready: its peers refuse this node; see the log";
     if (!view->ready && forced) return forced;
     if (is_ready) return NULL;

@@ -198,7 +198,7 @@ static bool batch_check(struct http_batch *batch)
         uses_values |= has_condition(&args);
     }
     return exchange_owns_keys(x) && exchange_admit(x, uses_values) &&
-           exchange_succeeded(x, status_writes_refused(x->service));
+           exchange_succeeded(x, keyspace_writes_refused(x->service->keyspace));
 }
 
 static void apply_item(const struct http_batch *batch, size_t at)

@@ -35,7 +35,7 @@ static void write_label(struct buffer *out, const char *value)
 
 static void write_ids(struct buffer *out, const struct service *service)
 {
-    const struct id_stats ids = status_ids(service);
+    const struct id_stats ids = keyspace_id_stats(service->keyspace);
     metric_gauge(out, "quipu_ids", ids.count, "Recent ids that the node keeps to recognize retries.");
     metric_gauge(out, "quipu_ids_memory_bytes", ids.bytes, "Memory used by recent ids.");
     metric_gauge(out, "quipu_ids_memory_limit_bytes", ids.bytes_max,
@@ -53,10 +53,10 @@ static void write_ids(struct buffer *out, const struct service *service)
 
 static void write_expiry(struct buffer *out, const struct service *service)
 {
-    uint64_t expired = 0;
-    metric_gauge(out, "quipu_counters_with_ttl", status_volatile_count(service, &expired), "Counters with a TTL.");
-    metric_total(out, "quipu_counters_expired_total", expired, "Counters that have expired.");
-    const struct tombstones tombstones = status_tombstones(service);
+    const struct key_counts counts = keyspace_count_keys(service->keyspace, ALL_DATABASES);
+    metric_gauge(out, "quipu_counters_with_ttl", counts.with_ttl, "Counters with a TTL.");
+    metric_total(out, "quipu_counters_expired_total", counts.expired, "Counters that have expired.");
+    const struct tombstones tombstones = keyspace_tombstones(service->keyspace);
     metric_gauge(out, "quipu_tombstones", tombstones.count, "Deleted or expired counters awaiting garbage collection.");
     metric_gauge(out, "quipu_tombstones_memory_bytes", tombstones.bytes,
                  "Estimated part of the counters' memory that awaits garbage collection.");
@@ -91,8 +91,8 @@ static void write_service(struct buffer *out, const struct service *service)
     metric_gauge(out, "quipu_clients_memory_limit_bytes", info.client_bytes_max,
                  "Memory at which the largest clients are disconnected.");
     metric_gauge(out, "quipu_workers", info.workers, "Worker threads.");
-    metric_gauge(out, "quipu_counters", status_key_count(service), "Number of counters.");
-    metric_gauge(out, "quipu_counters_memory_bytes", status_key_bytes(service), "Memory used by counters.");
+    metric_gauge(out, "quipu_counters", keyspace_count(service->keyspace), "Number of counters.");
+    metric_gauge(out, "quipu_counters_memory_bytes", keyspace_bytes(service->keyspace), "Memory used by counters.");
     metric_gauge(out, "quipu_counters_memory_limit_bytes", info.max_memory,
                  "Memory at which new counters are refused, 0 for no limit.");
     metric_gauge(out, "quipu_meters_reserve_bytes", command_meter_reserve_bytes(service),
@@ -216,7 +216,7 @@ static void write_cluster(struct buffer *out, const struct service *service)
     const struct view *view = service->ops->view(service->server);
     uint64_t up = 0;
     for (uint32_t i = 0; i < view->members_count; i++) up += view_member_is_peer(&view->members[i]);
-    bool accepts = status_writes_refused(service) == ERR_OK;
+    bool accepts = keyspace_writes_refused(service->keyspace) == ERR_OK;
     const bool is_ready = view->ready && !view->stopping && accepts;
     metric_gauge(out, "quipu_ready", is_ready, "Whether /readyz returns 200.");
     write_strict(out, &view->strict, cluster_is_ready_for_strict(service, view));

@@ -177,7 +177,8 @@ static bool check_batch(struct http_batch *batch)
         needs_ids |= event_is_remembered(x->service, &item.event);
     }
     if (!exchange_owns_keys(x) || !exchange_admit(x, needs_ids)) return false;
-    if (!request_is_conditional(x->request)) return exchange_succeeded(x, status_writes_refused(x->service));
+    if (!request_is_conditional(x->request))
+        return exchange_succeeded(x, keyspace_writes_refused(x->service->keyspace));
     return exchange_fail(x, FAULT_PRECONDITION, "a batch of events takes neither If-Match nor If-None-Match");
 }
 

@@ -209,47 +209,27 @@ bool keyspace_expire(struct keyspace *k, uint32_t cells_max)
     return cells_max == 0;
 }
 
-uint64_t keyspace_count_keys(struct keyspace *k, uint32_t db, uint64_t *ret_volatile)
+struct key_counts keyspace_count_keys(const struct keyspace *k, uint32_t db)
 {
-    uint64_t count = 0;
-    *ret_volatile = 0;
-    for (uint32_t i = 0; i < k->count; i++) {
-        struct stripe *s = &k->stripes[i];
+    struct key_counts counts = { 0 };
+    for (struct stripe *s = k->stripes; s < k->stripes + k->count; s++) {
+        const struct key_index *x = stripe_index(k, s);
         spinlock_take(&s->lock);
         (void)stripe_expire(k, s, SLICE_ITEMS);
-        count += stripe_index(k, s)->keys[db];
-        *ret_volatile += stripe_index(k, s)->volatile_keys[db];
+        for (uint32_t each = db == ALL_DATABASES ? 0 : db; each <= db && each < DATABASES; each++) {
+            counts.keys += x->keys[each];
+            counts.with_ttl += x->volatile_keys[each];
+        }
+        counts.counters += s->existing;
+        counts.expired += keyspace_expiry_index(k, s)->expired + x->timers.expired;
         spinlock_give(&s->lock);
     }
-    return count;
-}
-
-uint64_t keyspace_count_volatile(const struct keyspace *k, uint64_t *ret_ended)
-{
-    uint64_t count = 0;
-    *ret_ended = 0;
-    for (uint32_t i = 0; i < k->count; i++) {
-        struct stripe *s = &k->stripes[i];
-        spinlock_take(&s->lock);
-        (void)stripe_expire(k, s, SLICE_ITEMS);
-        for (uint32_t db = 0; db < DATABASES; db++) count += stripe_index(k, s)->volatile_keys[db];
-        *ret_ended += keyspace_expiry_index(k, s)->expired + stripe_index(k, s)->timers.expired;
-        spinlock_give(&s->lock);
-    }
-    return count;
+    return counts;
 }
 
 uint64_t keyspace_count(const struct keyspace *k)
 {
-    uint64_t count = 0;
-    for (uint32_t i = 0; i < k->count; i++) {
-        struct stripe *s = &k->stripes[i];
-        spinlock_take(&s->lock);
-        (void)stripe_expire(k, s, SLICE_ITEMS);
-        count += s->existing;
-        spinlock_give(&s->lock);
-    }
-    return count;
+    return keyspace_count_keys(k, 0).counters;
 }
 
 static void stripe_visit(const struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,

@@ -10,7 +10,7 @@
 void server_time(struct resp_session *s, const struct request *q)
 {
     (void)q;
-    uint64_t now_us = s->context.is_atomic ? status_clock_us(s->service) : session_now_us(s);
+    uint64_t now_us = s->context.is_atomic ? keyspace_clock_us(s->service->keyspace) : session_now_us(s);
     reply_array(&s->reply, 2);
     reply_bulk_integer(&s->reply, (int64_t)(now_us / 1000000));
     reply_bulk_integer(&s->reply, (int64_t)(now_us % 1000000));
@@ -19,8 +19,7 @@ void server_time(struct resp_session *s, const struct request *q)
 void server_dbsize(struct resp_session *s, const struct request *q)
 {
     (void)q;
-    uint64_t volatile_keys;
-    reply_integer(&s->reply, (int64_t)status_db_size(s->service, s->context.db, &volatile_keys));
+    reply_integer(&s->reply, (int64_t)keyspace_count_keys(s->service->keyspace, s->context.db).keys);
 }
 
 /* --- The cluster --- */

@@ -87,7 +87,7 @@ void client_publish(struct resp_session *s, const struct command *c)
     memory += s->incremental.reply.cap + s->context.pages.cap;
     atomic_store_explicit(&client->db, s->context.db, memory_order_relaxed);
     atomic_store_explicit(&client->command, c, memory_order_relaxed);
-    atomic_store_explicit(&client->active_ms, status_clock_ms(s->service), memory_order_relaxed);
+    atomic_store_explicit(&client->active_ms, keyspace_clock_ms(s->service->keyspace), memory_order_relaxed);
     atomic_store_explicit(&client->input_bytes, s->input_bytes, memory_order_relaxed);
     atomic_store_explicit(&client->output_bytes, s->reply.out->len, memory_order_relaxed);
     atomic_store_explicit(&client->memory_bytes, memory, memory_order_relaxed);
@@ -153,7 +153,7 @@ void client_info(struct resp_session *s, const struct request *q)
 {
     struct buffer line = { 0 };
     client_publish(s, request_resolve(q));
-    put_client(&line, &s->client, status_clock_ms(s->service));
+    put_client(&line, &s->client, keyspace_clock_ms(s->service->keyspace));
     reply_owned(&s->reply, &line);
 }
 
@@ -224,7 +224,7 @@ static bool read_type(struct resp_session *s, struct bytes text, struct client_f
 void client_list(struct resp_session *s, const struct request *q)
 {
     struct buffer lines = { 0 };
-    struct client_filter filter = { .lines = &lines, .now_ms = status_clock_ms(s->service) };
+    struct client_filter filter = { .lines = &lines, .now_ms = keyspace_clock_ms(s->service->keyspace) };
     if (q->argc > 3 && arg_is(request_arg(q, 2), "id")) {
         int64_t id;
         for (uint32_t i = 3; i < q->argc; i++) {

@@ -30,7 +30,7 @@ static void setting_list_init(struct setting_list *list, const struct service *s
 {
     struct service_info info = { 0 };
     service->ops->info(service->server, &info);
-    notify_write(atomic_load(status_notify_classes(service)), list->notify_classes);
+    notify_write(atomic_load(&keyspace_feed(service->keyspace)->classes), list->notify_classes);
     const struct setting items[] = {
         /* `async` syncs within 10 ms, which is nearest to Redis's everysec. */
         { "appendfsync", .text = info.durability_sync ? "always" : "everysec" },
@@ -178,7 +178,7 @@ void config_set(struct resp_session *s, const struct request *q)
 {
     struct slowlog *slowlog = &s->service->resp->slowlog;
     struct latency *latency = &s->service->resp->latency;
-    atomic_uint *notify = status_notify_classes(s->service);
+    atomic_uint *notify = &keyspace_feed(s->service->keyspace)->classes;
     if (q->argc % 2 != 0) {
         reply_syntax_error(s);
         return;
@@ -218,8 +218,7 @@ void config_resetstat(struct resp_session *s, const struct request *q)
         const uint64_t now = s->service->ops->stat(s->service->server, (enum stats_item)i);
         atomic_store(&s->service->resp->stats_since[i], now);
     }
-    uint64_t expired;
-    (void)status_volatile_count(s->service, &expired);
+    const uint64_t expired = keyspace_count_keys(s->service->keyspace, ALL_DATABASES).expired;
     atomic_store(&s->service->resp->expired_since, expired);
     resp_stats_reset(&s->service->resp->stats);
     reply_ok(&s->reply);

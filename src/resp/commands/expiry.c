@@ -38,7 +38,7 @@ __attribute__((cold, noinline)) static void keep_newer_expiry(struct resp_sessio
 static bool set_expiry(struct resp_session *s, const struct request *q, struct time_format format, int64_t number,
                        struct change *change)
 {
-    int64_t now_ms = format.is_absolute ? 0 : (int64_t)status_clock_ms(s->service), ms, end_ms;
+    int64_t now_ms = format.is_absolute ? 0 : (int64_t)keyspace_clock_ms(s->service->keyspace), ms, end_ms;
     if (__builtin_mul_overflow(number, format.unit_ms, &ms) || __builtin_add_overflow(ms, now_ms, &end_ms))
         return false;
     change->ttl = format.is_absolute || ms <= 0 ? TTL_CHANGE_AT : TTL_CHANGE_AFTER;
@@ -176,7 +176,7 @@ static void reply_expiry(struct resp_session *s, const struct request *q, struct
         reply_integer(&s->reply, reading.exists ? -1 : -2);
         return;
     }
-    const uint64_t now_ms = format.is_absolute ? 0 : status_clock_ms(s->service);
+    const uint64_t now_ms = format.is_absolute ? 0 : keyspace_clock_ms(s->service->keyspace);
     const uint64_t left_ms = reading.expires_ms > now_ms ? reading.expires_ms - now_ms : 0;
     const uint64_t unit_ms = (uint64_t)format.unit_ms;
     reply_integer(&s->reply, (int64_t)((left_ms + unit_ms / 2) / unit_ms));

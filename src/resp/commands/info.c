@@ -80,7 +80,7 @@ static void put_clients(struct buffer *out, const struct sources *from)
 
 static void put_memory(struct buffer *out, const struct sources *from)
 {
-    uint64_t resident = from->info.memory_bytes, counters = status_key_bytes(from->session->service);
+    uint64_t resident = from->info.memory_bytes, counters = keyspace_bytes(from->session->service->keyspace);
     put_number(out, "used_memory", resident);
     put_human(out, "used_memory_human", resident);
     put_number(out, "used_memory_rss", resident);
@@ -96,7 +96,7 @@ static void put_memory(struct buffer *out, const struct sources *from)
 static void put_persistence(struct buffer *out, const struct sources *from)
 {
     const struct service_info *info = &from->info;
-    bool full = status_writes_refused(from->session->service) == ERR_FULL;
+    bool full = keyspace_writes_refused(from->session->service->keyspace) == ERR_FULL;
     put_number(out, "loading", status_is_loading(from->session->service));
     put_number(out, "async_loading", 0);
     put_number(out, "rdb_changes_since_last_save", 0);
@@ -122,8 +122,7 @@ static void put_stats(struct buffer *out, const struct sources *from)
     put_stat(out, "rejected_connections", from, STAT_connections_refused);
     put_stat(out, "total_error_replies", from, STAT_resp_errors);
     const uint64_t expired_since = atomic_load(&from->session->service->resp->expired_since);
-    uint64_t expired;
-    (void)status_volatile_count(from->session->service, &expired);
+    const uint64_t expired = keyspace_count_keys(from->session->service->keyspace, ALL_DATABASES).expired;
     put_number(out, "expired_keys", expired - expired_since);
     put_number(out, "evicted_keys", 0);
     put_stat(out, "evicted_clients", from, STAT_clients_evicted);
@@ -152,7 +151,7 @@ static void put_replication(struct buffer *out, const struct sources *from)
     view_drop(view);
     role_write_info(service, out);
     put_number(out, "quipu_peers", peers);
-    put_number(out, "quipu_duplicates_waiting", status_ids(service).waiting);
+    put_number(out, "quipu_duplicates_waiting", keyspace_id_stats(service->keyspace).waiting);
 }
 
 static void put_seconds(struct buffer *out, const char *name, uint64_t us)
@@ -176,9 +175,9 @@ static void put_cluster(struct buffer *out, const struct sources *from)
 static void put_keyspace(struct buffer *out, const struct sources *from)
 {
     for (uint32_t db = 0; db < DATABASES; db++) {
-        uint64_t expires;
-        const uint64_t keys = status_db_size(from->session->service, db, &expires);
-        if (keys > 0) buffer_printf(out, "db%u:keys=%" PRIu64 ",expires=%" PRIu64 ",avg_ttl=0\r\n", db, keys, expires);
+        const struct key_counts n = keyspace_count_keys(from->session->service->keyspace, db);
+        if (n.keys > 0)
+            buffer_printf(out, "db%u:keys=%" PRIu64 ",expires=%" PRIu64 ",avg_ttl=0\r\n", db, n.keys, n.with_ttl);
     }
 }
 

@@ -39,7 +39,7 @@ void report_unsupported_lua(const struct resp_session *s, const char *library, c
 void report_missing_setting(const struct resp_session *s, const struct request *q, enum audit_kind kind)
 {
     static _Atomic uint64_t logged_minute[AUDIT_KIND_COUNT];
-    const uint64_t minute = status_clock_ms(s->service) / 60000;
+    const uint64_t minute = keyspace_clock_ms(s->service->keyspace) / 60000;
     if (atomic_exchange(&logged_minute[kind], minute) == minute) return;
     const struct bytes words[] = { request_arg(q, 0), request_arg(q, 1), request_arg(q, q->argc - 1) };
     command_audit(&s->context, kind, words, q->argc > 2 ? 3 : 2);

@@ -144,7 +144,7 @@ static void on_notification(void *context, const struct notification *notificati
     const struct listed *counter = notification->counter;
     const struct bytes name = bytes_of(counter->name, counter->name_len);
     if (!command_authorize_key(&s->context, name)) return;
-    const uint32_t classes = atomic_load_explicit(status_notify_classes(s->service), memory_order_relaxed);
+    const uint32_t classes = atomic_load_explicit(&keyspace_feed(s->service->keyspace)->classes, memory_order_relaxed);
     const uint32_t count = notify_events(classes, notification->events, counter->reading.exists, events);
     for (uint32_t i = 0; i < count; i++) {
         const struct bytes event = bytes_of_text(events[i]);
@@ -196,7 +196,7 @@ static enum err subscriptions_open(struct resp_session *s)
     l->notify = on_notification;
     l->wake = on_wake;
     l->context = s;
-    return dispatcher_listen(s->service->events, l, status_last_change(s->service));
+    return dispatcher_listen(s->service->events, l, feed_last(keyspace_feed(s->service->keyspace)));
 }
 
 /* Without --sentinel, a subscriber to "*" expects only keyspace notifications. */

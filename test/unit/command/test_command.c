@@ -6,7 +6,6 @@
 #include "command/atomic.h"
 #include "command/counter.h"
 #include "command/scan.h"
-#include "command/status.h"
 
 #include <stdio.h>
 
@@ -159,7 +158,7 @@ static void test_atomic_section_is_refused_at_its_start_or_not_at_all(void **sta
     const struct change set = { .kind = CHANGE_SET, .ttl = TTL_CHANGE_AFTER, .at_ms = 1 };
     struct changed changed;
     assert_ok(command_atomic_begin(&context, LOCKS_ALL, needs_ttls, NULL));
-    const uint64_t start_ms = status_clock_ms(context.service);
+    const uint64_t start_ms = keyspace_clock_ms(context.service->keyspace);
     keyspace_set_clock(keyspace, (start_ms + 5) * 1000);
     keyspace_refuse_ttls(keyspace, true);
     assert_ok(command_apply(&context, key("a"), &set, &changed));

@@ -146,10 +146,9 @@ static int64_t read_number(const struct script_runner *p, const struct node *n, 
     const struct key_ref key = key_on(n);
     struct member_value field = { .name = bytes_of_text(s->field) };
     struct read_result reading;
-    uint64_t volatile_keys;
     keyspace_get(n->keyspace, key.hash, key.name, &reading);
-    expect(p, n, (int64_t)keyspace_count_keys(n->keyspace, 0, &volatile_keys), reading.exists);
-    expect(p, n, (int64_t)volatile_keys, reading.expires_ms > 0);
+    expect(p, n, (int64_t)keyspace_count_keys(n->keyspace, 0).keys, reading.exists);
+    expect(p, n, (int64_t)keyspace_count_keys(n->keyspace, 0).with_ttl, reading.expires_ms > 0);
     if (is(s->command, "ttl"))
         return reading.expires_ms > 0 ? (int64_t)(reading.expires_ms - keyspace_clock_ms(n->keyspace) + 500) / 1000
                                       : NONE;

@@ -320,8 +320,7 @@ void describe_reads(struct description *d, struct keyspace *k)
                  reading.expires_ms, reading.value);
         types[reading.type].read(d, k, &key, index);
     }
-    uint64_t volatile_keys;
-    const uint64_t keys = keyspace_count_keys(k, 0, &volatile_keys);
+    const uint64_t keys = keyspace_count_keys(k, 0).keys, volatile_keys = keyspace_count_keys(k, 0).with_ttl;
     describe(d, "%" PRIu64 " keys, %" PRIu64 " with a TTL, %" PRIu64 " counters", keys, volatile_keys,
              keyspace_count(k));
 }

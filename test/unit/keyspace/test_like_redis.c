@@ -197,7 +197,7 @@ static void compare_fields(const struct history *h, struct keyspace *k, uint32_t
 
 static void compare(const struct history *h, struct keyspace *k)
 {
-    uint64_t keys = 0, volatile_keys = 0, in_0, in_7;
+    uint64_t keys = 0, volatile_keys = 0;
     for (uint32_t i = 0; i < KEYS; i++) {
         const struct redis_key *model = &h->keys[i];
         const struct key_ref key = key_on(k, i);
@@ -212,8 +212,10 @@ static void compare(const struct history *h, struct keyspace *k)
         keys += reading.exists;
         volatile_keys += reading.expires_ms > 0;
     }
-    expect(h, keyspace_count_keys(k, 0, &in_0) + keyspace_count_keys(k, 7, &in_7), keys);
-    expect(h, in_0 + in_7, volatile_keys);
+    const struct key_counts in_0 = keyspace_count_keys(k, 0), in_7 = keyspace_count_keys(k, 7);
+    expect(h, in_0.keys + in_7.keys, keys);
+    expect(h, keyspace_count_keys(k, ALL_DATABASES).keys, keys);
+    expect(h, in_0.with_ttl + in_7.with_ttl, volatile_keys);
 }
 
 /* Histories */

@@ -472,7 +472,7 @@ static void check_expiry(struct expiry_case c, const char *field)
     assert_int_equal(get(&w, key).exists, !c.expires);
     const uint32_t events = read_events(&w, &after, &count);
     assert_int_equal(c.is_aborted ? events : events & (FEED_EXPIRED | FEED_TENTATIVE), c.expires ? FEED_EXPIRED : 0);
-    (void)keyspace_count_volatile(w.k, &expired);
+    expired = keyspace_count_keys(w.k, ALL_DATABASES).expired;
     assert_int_equal(expired, c.expires);
     if (!c.expires) {
         add(w.proposer, key, field);

@@ -583,9 +583,9 @@ static void test_mass_expiry_is_spread_over_several_steps(void **state)
         assert_ok(mock_step(&w, (struct event){ .kind = EVENT_TICK }));
         steps++;
         uint64_t before, after;
-        (void)keyspace_count_volatile(k, &before);
+        before = keyspace_count_keys(k, ALL_DATABASES).expired;
         assert_ok(mock_step(&w, (struct event){ .kind = EVENT_DIRTY }));
-        (void)keyspace_count_volatile(k, &after);
+        after = keyspace_count_keys(k, ALL_DATABASES).expired;
         assert_true(after - before < BULK_SLICE_CELLS_DEFAULT); /* counting expires a few, but a message no slice */
     } while (node_wake_at_ms(w.node) == w.now_ms);
     assert_in_range(steps, 4, 20000 / BULK_SLICE_CELLS_DEFAULT + 1);
