@@ -4,6 +4,7 @@
 #include "command/budget/transfer.h"
 #include "command/budget/words.h"
 #include "command/meter/calendar.h"
+#include "sim/shorthands.h"
 #include "sim/world/world.h"
 
 #include <stdio.h>

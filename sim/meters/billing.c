@@ -3,6 +3,7 @@
 
 #include "keyspace/meter/id_blocks.h"
 #include "sim/scenarios/scenario_ids.h"
+#include "sim/shorthands.h"
 #include "sim/world/world.h"
 
 #define DIGIT_BITS 5u

@@ -8,6 +8,7 @@
 #include "sim/meters/recording.h"
 #include "sim/scenarios/retry_faults.h"
 #include "sim/scenarios/scenario_ids.h"
+#include "sim/shorthands.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 

@@ -5,6 +5,7 @@
 #include "sim/meters/recording.h"
 #include "sim/scenarios/retry_faults.h"
 #include "sim/scenarios/scenario_ids.h"
+#include "sim/shorthands.h"
 #include "sim/world/world.h"
 
 #define TARGETS_MAX 255u

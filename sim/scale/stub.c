@@ -5,6 +5,7 @@
 #include "cluster/message.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
+#include "sim/shorthands.h"
 
 #include <stdio.h>
 #include <stdlib.h>

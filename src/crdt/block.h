@@ -59,9 +59,7 @@ void block_begin(struct block_writer *w, struct buffer *out, const struct block_
 size_t block_put_bytes(struct bytes name, const struct entry *entry);
 size_t block_version_bytes(const struct entry *version);
 /* `replicas` supplies the IDs for the extras. Without memory, the buffer ends after the previous entry and is marked
- * failed. */
-void block_put(struct block_writer *w, const struct replicas *replicas, struct bytes name, const struct entry *entry);
-/* The same with up to BEFORE_IMAGES_MAX before-images, newest first. */
+ * failed. There are up to BEFORE_IMAGES_MAX before-images, newest first. */
 void block_put_with_images(struct block_writer *w, const struct replicas *replicas, struct bytes name,
                            const struct entry *entry, const struct entry *images, uint32_t count);
 /* The same for a plain entry (entry.h) without before-images. Its seq is less than 2^63 from the previous one. */

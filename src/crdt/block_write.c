@@ -341,11 +341,6 @@ void block_put_with_images(struct block_writer *w, const struct replicas *replic
         put_any(w, replicas, name, entry, images, count);
 }
 
-void block_put(struct block_writer *w, const struct replicas *replicas, struct bytes name, const struct entry *entry)
-{
-    block_put_with_images(w, replicas, name, entry, NULL, 0);
-}
-
 static void patch_u64(const struct block_writer *w, size_t at, uint64_t value)
 {
     buffer_patch_u32(w->out, w->at + at, (uint32_t)value);

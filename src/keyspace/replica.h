@@ -51,18 +51,15 @@ void keyspace_publish(struct keyspace *k, struct batch *batch);
 /* See keyspace_unsynced_commit. Raise it before the entries are published or merged. */
 void keyspace_set_unsynced_commit(struct keyspace *k, uint64_t commit);
 
-/* Merges an entry that is in this node's journal. The higher seq wins, so order and duplicates do not matter. Takes
- * ownership of entry->extras, even of a stale entry. Own entries are merged only during recovery. ERR_NOMEM: nothing
- * changed, and the caller keeps the extras. *ret_cell is the counter's location. */
-MUST_USE enum err keyspace_merge(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name,
-                                 struct entry *entry, cell_ref *ret_cell);
 /* From now on a merge may also write own entries (key_type_row.complete_deletion). */
 void keyspace_end_recovery(struct keyspace *k);
 /* Reports progress while recovery loads a snapshot into the empty keyspace. Its entries are spread evenly over the
  * stripes, so their tables can grow in larger steps towards the extrapolated size. */
 void keyspace_size_hint(struct keyspace *k, uint64_t bytes, uint64_t bytes_all);
-/* keyspace_merge with the entry's before-images, newest first, which replace the stored ones. Takes ownership of their
- * extras too, and zeroes them. On input, *cell is a guess (keyspace_prefetch) that may be wrong. */
+/* Merges an entry that is in this node's journal. The higher seq wins, so order and duplicates do not matter. Own
+ * entries are merged only during recovery. Its before-images, newest first, replace the stored ones, and are zeroed.
+ * Takes ownership of all extras, even of a stale entry. ERR_NOMEM: nothing changed, and the caller keeps the extras.
+ * On input, *cell is a guess (keyspace_prefetch) that may be wrong; afterwards it is the counter's location. */
 MUST_USE enum err keyspace_merge_with_images(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name,
                                              struct entry *entry, struct entry *images, uint32_t image_count,
                                              cell_ref *cell);

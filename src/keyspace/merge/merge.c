@@ -173,13 +173,6 @@ enum err keyspace_merge_with_images(struct keyspace *k, uint32_t replica, uint64
     return err;
 }
 
-enum err keyspace_merge(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name, struct entry *entry,
-                        cell_ref *ret_cell)
-{
-    *ret_cell = CELL_REF_NONE;
-    return keyspace_merge_with_images(k, replica, hash, name, entry, NULL, 0, ret_cell);
-}
-
 /* The version with that seq: the durable entry, whose extras may be in *room, or a before-image. Its seq is 0 if there
  * is none. */
 static struct entry cell_version(const struct keyspace *k, const struct stripe *s, cell_ref ref, uint32_t replica,

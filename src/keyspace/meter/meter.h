@@ -97,10 +97,6 @@ struct usage {
 MUST_USE enum err keyspace_meter_usage_step(struct keyspace *k, const struct key_ref *key,
                                             const struct meter_times *retention, const struct usage_query *query,
                                             struct usage *usage);
-/* All slices. */
-MUST_USE enum err keyspace_meter_usage(struct keyspace *k, const struct key_ref *key,
-                                       const struct meter_times *retention, const struct usage_query *query,
-                                       struct usage *ret_usage);
 
 /* The hash of a remembered event's id and time, and a period that contains the time. */
 struct stored_id {

@@ -159,15 +159,6 @@ enum err keyspace_meter_usage_step(struct keyspace *k, const struct key_ref *key
     return err;
 }
 
-enum err keyspace_meter_usage(struct keyspace *k, const struct key_ref *key, const struct meter_times *retention,
-                              const struct usage_query *query, struct usage *ret_usage)
-{
-    enum err err = ERR_PARTIAL;
-    *ret_usage = (struct usage){ 0 };
-    while (err == ERR_PARTIAL) err = keyspace_meter_usage_step(k, key, retention, query, ret_usage);
-    return err;
-}
-
 /* Leaves */
 
 static void list_leaves(struct reading *r, struct buffer *leaves)

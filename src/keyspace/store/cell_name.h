@@ -21,7 +21,7 @@ static inline struct bytes cell_name(const struct stripe *s, const struct cell *
     return name_encode(&parts, room->bytes);
 }
 
-/* An upper bound for the room that block_put needs for this entry of the cell. */
+/* An upper bound for the room that a block needs for this entry of the cell. */
 static inline size_t cell_block_bytes(const struct stripe *s, const struct cell *c, const struct entry *entry)
 {
     const size_t key = cell_is_in_collection(c) ? collection_of(s, c)->key_len + (size_t)NAME_OVERHEAD_MAX : 0;

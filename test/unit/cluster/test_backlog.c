@@ -4,6 +4,7 @@
 #include "base/random.h"
 #include "cluster/backlog.h"
 #include "keyspace/replica.h"
+#include "sim/shorthands.h"
 
 #include <stdio.h>
 

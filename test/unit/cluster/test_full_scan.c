@@ -7,6 +7,7 @@
 #include "base/random.h"
 #include "cluster/full_scan.h"
 #include "keyspace/replica.h"
+#include "sim/shorthands.h"
 
 #include <stdio.h>
 

@@ -7,6 +7,7 @@
 #include "keyspace/change.h"
 #include "keyspace/feed.h"
 #include "keyspace/gc/collect.h"
+#include "sim/shorthands.h"
 
 #define A 3u
 #define B 2u

@@ -2,6 +2,7 @@
 #include "test/unit/crdt/block_fixture.h"
 
 #include "base/random.h"
+#include "sim/shorthands.h"
 #include "test/unit/crdt/extras_equal.h"
 
 /* --- Random blocks --- */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Malformed blocks, with one defect each. */
+#include "sim/shorthands.h"
 #include "test/unit/crdt/block_fixture.h"
 
 /* Checks a block of replica a0a0… with these bytes as its entries. */

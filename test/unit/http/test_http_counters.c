@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Counter operations over HTTP other than plain increments, and listings. */
 #include "command/cursor.h"
+#include "sim/shorthands.h"
 #include "test/unit/http/test_http_expect.h"
 
 #include <inttypes.h>

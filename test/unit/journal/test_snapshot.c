@@ -8,6 +8,7 @@
 #include "journal/journal.h"
 #include "journal/segment.h"
 #include "keyspace/replica.h"
+#include "sim/shorthands.h"
 #include "sim/world/disk.h"
 
 #include <stdio.h>

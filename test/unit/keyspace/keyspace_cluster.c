@@ -2,6 +2,7 @@
 #include "test/unit/keyspace/keyspace_cluster.h"
 
 #include "keyspace/receipts/receipts.h"
+#include "sim/shorthands.h"
 
 void cluster_start(struct node *n, uint32_t index, int64_t skew_us)
 {

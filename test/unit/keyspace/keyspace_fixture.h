@@ -8,6 +8,7 @@
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "keyspace/replica.h"
+#include "sim/shorthands.h"
 
 #define REPLICAS 4 /* index 1 is this node's own */
 #define OWN 1u

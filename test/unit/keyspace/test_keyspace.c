@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/replica.h"
+#include "sim/shorthands.h"
 #include "test/unit/keyspace/keyspace_fixture.h"
 
 #include <stdio.h>

@@ -15,6 +15,7 @@
 #include "keyspace/replica.h"
 #include "keyspace/store/counter.h"
 #include "keyspace/store/table.h"
+#include "sim/shorthands.h"
 
 #include <stdio.h>
 

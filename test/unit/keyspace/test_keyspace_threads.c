@@ -10,6 +10,7 @@
 #include "keyspace/replica.h"
 #include "keyspace/store/stripe.h"
 #include "keyspace/write_cost.h"
+#include "sim/shorthands.h"
 
 #include <pthread.h>
 #include <sched.h>

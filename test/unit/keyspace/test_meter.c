@@ -6,6 +6,7 @@
 #include "keyspace/meter/meter.h"
 #include "keyspace/meter/sweep.h"
 #include "keyspace/receipts/receipts.h"
+#include "sim/shorthands.h"
 
 #define TODAY_MS (20000 * DAY_MS)
 #define BACKFILL_DAYS 40u

@@ -10,6 +10,7 @@
 #include "keyspace/receipts/batch.h"
 #include "keyspace/receipts/duplicates.h"
 #include "keyspace/sorted_set/sorted_set.h"
+#include "sim/shorthands.h"
 
 #define SEEDS 300u
 #define NODES 3u

@@ -7,6 +7,7 @@
 #include "base/random.h"
 #include "keyspace/change.h"
 #include "keyspace/ops/snapshot_blocks.h"
+#include "sim/shorthands.h"
 
 #include <stdio.h>
 

@@ -5,6 +5,7 @@
 #include "crdt/replicas.h"
 #include "keyspace/ops/snapshot_blocks.h"
 #include "keyspace/replica.h"
+#include "sim/shorthands.h"
 
 #include <stdio.h>
 

@@ -6,6 +6,7 @@
 #include "test/unit/testing.h"
 
 #include "node/context.h"
+#include "sim/shorthands.h"
 #include "test/unit/node/mock_peer.h"
 
 struct peer_fixture {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The forget and leave requests, and member gossip, with scripted peers. */
 #include "node/peers/admin_requests.h"
+#include "sim/shorthands.h"
 #include "test/unit/node/protocol_fixture.h"
 
 /* Answers every ping that the node has sent on the link. */

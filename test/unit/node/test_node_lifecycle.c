@@ -8,6 +8,7 @@
 #include "node/records.h"
 #include "node/replication/gossip.h"
 #include "node/snapshots.h"
+#include "sim/shorthands.h"
 
 static void test_invalid_options_are_rejected(void **state)
 {

@@ -5,6 +5,7 @@
 
 #include "node/commit.h"
 #include "node/snapshots.h"
+#include "sim/shorthands.h"
 #include "test/unit/node/protocol_fixture.h"
 
 static uint64_t version_of(struct peer_fixture *s, uint8_t number)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Bounds on the memory, dials and replies that a peer can cause, and allocation failures in the node. */
+#include "sim/shorthands.h"
 #include "test/unit/node/protocol_fixture.h"
 
 static uint64_t input_bytes(const struct node *n)

@@ -4,6 +4,7 @@
 
 #include "crdt/gc/rules.h"
 #include "keyspace/change.h"
+#include "sim/shorthands.h"
 #include "test/unit/node/protocol_fixture.h"
 
 static void advance(struct pair *p, uint64_t ms)

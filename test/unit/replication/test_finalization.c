@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* One real node and scripted peers: when an incarnation is voted on and finalized, and how finalization interacts with
  * crashes and reassignment. */
+#include "sim/shorthands.h"
 #include "test/unit/replication/divergence_fixture.h"
 
 /* Advances time while both peers send heartbeats. */

@@ -4,6 +4,7 @@
 #include "keyspace/change.h"
 #include "node/records.h"
 #include "node/snapshots.h"
+#include "sim/shorthands.h"
 
 #define DEAD 9u
 #define INCARNATION_ID 0x909u

@@ -5,6 +5,7 @@
 
 #include "journal/journal.h"
 #include "node/records.h"
+#include "sim/shorthands.h"
 
 #include <stdio.h>
 

@@ -3,6 +3,7 @@
  * receiver, the peer advances to a block's `to` if it has reached its `from`. Either way, it must end up with every
  * entry. */
 #include "node/records.h"
+#include "sim/shorthands.h"
 #include "test/unit/replication/divergence_fixture.h"
 
 #define COUNTERS_OF_20_MB 450000u /* enough to double the backlog limit */
