@@ -163,6 +163,10 @@ struct buffer {
 };
 
 void buffer_release(struct buffer *b);
+#define BUFFER_MOVE_BYTES_MIN (1u << 20) /* less is copied */
+/* Appends `from` to `to` without holding its contents twice, and releases it. Pointers into either become invalid. A
+ * failure of either is left in `to`. */
+void buffer_move(struct buffer *to, struct buffer *from);
 void buffer_clear(struct buffer *b); /* keeps the memory, clears `failed` */
 /* Reserves len more bytes, which the caller fills and adds to b->len. NULL: out of memory. */
 MUST_USE uint8_t *buffer_reserve(struct buffer *b, size_t len);

@@ -3,7 +3,6 @@ base_sources = files(
   'alloc.c',
   'alloc_array.c',
   'alloc_guard.c',
-  'buffer_move.c',
   'bytes.c',
   'err.c',
   'lock.c',

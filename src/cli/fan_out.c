@@ -3,7 +3,6 @@
 
 #include "base/alloc.h"
 #include "cli/ask.h"
-#include "cli/dispatch.h"
 #include "cli/shard_set.h"
 #include "os/loop.h"
 

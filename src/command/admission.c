@@ -5,7 +5,6 @@
 #include "command/key_locks.h"
 #include "command/memory.h"
 #include "command/shard_table.h"
-#include "node/counters.h"
 #include "node/meters.h"
 
 #define SKIP_PERIOD_MS 500u

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "http/client_key.h"
 
-#include "http/grammar.h"
 #include "http/query.h"
 
 #include <arpa/inet.h>

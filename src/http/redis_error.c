@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "http/redis_error.h"
 
-#include "http/grammar.h"
 #include "node/routing.h"
 
 #define ERROR_BYTES_MAX (64u << 10) /* the rest is cut off, because this text is not converted in slices */

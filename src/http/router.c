@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "http/router.h"
 
-#include "http/grammar.h"
 #include "http/precondition.h"
 #include "http/query.h"
 #include "http/routes/meters.h"

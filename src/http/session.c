@@ -7,7 +7,6 @@
 #include "http/session.h"
 
 #include "base/alloc.h"
-#include "base/buffer_move.h"
 #include "command/audit.h"
 #include "command/jobs.h"
 #include "http/client_key.h"

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/bulk_pacing.h"
 
-#include "keyspace/replica.h"
 #include "node/commit.h"
 #include "node/context.h"
 #include "node/replication/lock.h"

@@ -3,7 +3,6 @@
 
 #include "command/audit.h"
 #include "resp/locking.h"
-#include "resp/shared.h"
 
 #define AUDIT_WORDS_MAX 16u
 

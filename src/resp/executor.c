@@ -3,7 +3,6 @@
 
 #include "resp/consistency.h"
 #include "resp/handler.h"
-#include "resp/shared.h"
 
 static bool executor_needs_connection(struct bytes name)
 {

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "resp/held_replies.h"
 
-#include "base/buffer_move.h"
 #include "resp/handler.h"
 
 void held_replies_release(struct held_replies *h)

@@ -1,11 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "base/buffer_move.h"
 #include "base/lock.h"
 #include "command/admin.h"
 #include "command/jobs.h"
 #include "resp/call.h"
 #include "resp/commands/counter.h"
-#include "resp/shared.h"
 
 static void on_scheduled(void *context)
 {

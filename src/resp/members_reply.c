@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "resp/members_reply.h"
 
-#include "base/buffer_move.h"
 #include "resp/commands/counter.h"
 
 static void write_page(struct reply *r, const struct member_format *format, struct member_page *page)

@@ -18,7 +18,6 @@
 #include "resp/handler.h"
 #include "resp/locking.h"
 #include "resp/pubsub/subscriptions.h"
-#include "resp/shared.h"
 #include "resp/transaction.h"
 
 #include <stdio.h>

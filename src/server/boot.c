@@ -2,7 +2,6 @@
 #include "server/boot.h"
 
 #include "node/cluster_id.h"
-#include "node/pod.h"
 #include "os/entropy.h"
 #include "os/log.h"
 #include "os/loop.h"

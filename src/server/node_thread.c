@@ -6,7 +6,6 @@
 #include "net/links.h"
 #include "net/names.h"
 #include "node/admission.h"
-#include "node/pod.h"
 #include "os/clock.h"
 #include "os/log.h"
 #include "os/loop.h"

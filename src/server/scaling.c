@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "server/scaling.h"
 
-#include "node/pod.h"
+#include "node/node.h"
 #include "os/log.h"
 
 #include <stddef.h>

@@ -7,7 +7,7 @@
  *  (2) A remaining node forgets a removed member that is down: one that had crashed, or could not leave in time.
  *      It may only be cut off, so that overrides no vote.
  *  (3) If the number is 0 or cannot be read, no pod counts as removed.
- *  (4) The node is told the number, since a pod may found a cluster alone only if it is 1 (node/pod.h).
+ *  (4) The node is told the number, since a pod may found a cluster alone only if it is 1 (node/node.h).
  *
  * It runs on the main loop, and reads the number at startup, on SIGTERM, while a higher ordinal is down, and until the
  * node has met a peer. */

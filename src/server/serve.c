@@ -17,7 +17,6 @@
 #include "command/shard_table.h"
 #include "net/discovery.h"
 #include "net/listener.h"
-#include "node/counters.h"
 #include "os/address_space.h"
 #include "os/clock.h"
 #include "os/entropy.h"

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The subcommands for single counters and fields: get, incr, set, del, del-hash. With --types, an amount that has a
  * fraction, or a counter that turns out to have one, they use /v1/keys, where values are strings. */
-#include "node/counters.h"
 #include "cli/ask.h"
 #include "cli/dispatch.h"
 #include "cli/key_shown.h"

@@ -5,7 +5,6 @@
 #include "access/password.h"
 #include "cli/commands/saving.h"
 #include "cli/dispatch.h"
-#include "config/spelling.h"
 #include "config/users_file.h"
 #include "os/entropy.h"
 

@@ -11,7 +11,6 @@
 #include "os/clock.h"
 #include "os/text.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 #include <uv.h>
 

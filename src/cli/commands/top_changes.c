@@ -3,7 +3,6 @@
 #include "cli/commands/top.h"
 
 #include "base/alloc.h"
-#include "cli/dispatch.h"
 #include "cli/events.h"
 #include "cli/fan_out.h"
 #include "cli/shard_set.h"

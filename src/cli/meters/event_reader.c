@@ -2,7 +2,6 @@
 #include "cli/meters/event_reader.h"
 
 #include "cli/transfer/cell.h"
-#include "node/meters.h"
 #include "os/text.h"
 
 #include <ctype.h>

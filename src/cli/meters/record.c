@@ -11,7 +11,6 @@
 #include "os/entropy.h"
 
 #include <inttypes.h>
-#include <string.h>
 
 static int send_event(const struct options *o, struct output *out, const char *name, const json_t *body)
 {

@@ -2,7 +2,6 @@
 #include "cli/meters/record_file.h"
 
 #include "cli/commands/saving.h"
-#include "cli/dispatch.h"
 #include "cli/meters/overlap_warning.h"
 #include "cli/meters/replacement.h"
 #include "cli/transfer/arguments.h"

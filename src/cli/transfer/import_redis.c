@@ -4,7 +4,6 @@
 #include "access/lines.h"
 #include "access/password.h"
 #include "cli/ask.h"
-#include "cli/dispatch.h"
 #include "cli/login.h"
 #include "cli/shard_set.h"
 #include "cli/transfer/loader.h"

@@ -4,7 +4,6 @@
 #include "base/alloc.h"
 
 #include <stdbool.h>
-#include <string.h>
 
 #define PAGES_MAX (UINT32_MAX / ARENA_PAGE_BYTES + 1)
 #define SHORT_BYTES_MAX (ARENA_PAGE_BYTES / 8) /* bounds the unused end of a page */

@@ -10,7 +10,6 @@
  * An address may be stale by then, which is harmless because it is never dereferenced. */
 #include "keyspace/replica.h"
 #include "keyspace/store/cell_prefetch.h"
-#include "keyspace/store/counter.h"
 #include "keyspace/store/key_index.h"
 
 #define CACHED_COLLECTIONS_MAX 64u /* of a stripe; so few are likely to be in the cache */

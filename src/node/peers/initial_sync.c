@@ -2,7 +2,6 @@
 #include "node/peers/initial_sync.h"
 
 #include "node/context.h"
-#include "node/pod.h"
 
 #define CONNECT_WAIT_MS 750u /* less than a client waits, so an unreachable peer causes no error */
 #define LOG_EVERY_MS 5000u

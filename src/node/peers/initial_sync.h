@@ -11,7 +11,7 @@
  *  (6) Where machines are replaced automatically, an empty node is not ready before it has a peer's digest. Otherwise a
  *      rollout with a wrong peer name would replace every node by an empty one. The node that its own list of peers
  *      names first is exempt, so that a cluster can be founded one node at a time.
- *  (7) A pod (node/pod.h) that has never had a member has no majority, and is not ready if it is empty, unless its
+ *  (7) A pod (node/node.h) that has never had a member has no majority, and is not ready if it is empty, unless its
  *      StatefulSet has one replica. If that number cannot be read, only a pod with data counts as alone. */
 #ifndef QUIPU_NODE_PEERS_INITIAL_SYNC_H
 #define QUIPU_NODE_PEERS_INITIAL_SYNC_H

@@ -5,7 +5,6 @@
 #include "resp/call.h"
 #include "resp/handler.h"
 #include "resp/pubsub/notify.h"
-#include "resp/shared.h"
 
 #define SETTINGS_COUNT 17
 

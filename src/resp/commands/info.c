@@ -5,7 +5,6 @@
 #include "resp/call.h"
 #include "resp/handler.h"
 #include "resp/pubsub/subscriber_counts.h"
-#include "resp/shared.h"
 #include "resp/topology/role.h"
 
 #include <inttypes.h>

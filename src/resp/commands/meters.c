@@ -8,7 +8,6 @@
 #include "resp/commands/scan.h"
 #include "resp/consistency.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 
 #define BUCKETS_PER_SLICE 2048u

@@ -2,7 +2,6 @@
 /* Sets. See also algebra.c, members.c, random_members.c and scan.c. */
 #include "resp/commands/sets.h"
 
-#include "base/buffer_move.h"
 #include "command/jobs.h"
 #include "command/members.h"
 #include "resp/commands/values.h"

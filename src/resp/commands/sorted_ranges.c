@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Commands on ranges of a sorted set. */
-#include "base/buffer_move.h"
 #include "command/algebra.h"
 #include "command/jobs.h"
 #include "command/score_text.h"
