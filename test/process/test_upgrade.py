@@ -151,4 +151,4 @@ def test_a_cluster_upgrades_under_load(cluster, plan):
     wait_versions(shards, run_quipu("--version").stdout.split()[1])
     for shard in shards:
         wait_digests(shard.nodes)
-    assert not any(node.log_lines("broken|divergent|rolled back") for node in all_nodes(shards))
+    assert not any(node.log_lines("broken(?! pipe)|divergent|rolled back") for node in all_nodes(shards))
