@@ -301,6 +301,28 @@ void scenario_isolation_during_catch_up(uint64_t seed, struct tally *tally)
     finish(r);
 }
 
+/* No other peer has the writes, so node 2 goes on alone, but only while its link is cut. Node 0 has no clients. */
+void scenario_cut_from_the_only_source(uint64_t seed, struct tally *tally)
+{
+    struct event_run *r = begin_scan(seed, tally);
+    struct sim *s = r->sim;
+    rest(r, 0);
+    for (uint32_t node = 0; node < 2; node++) linearizability_fault_begins(&r->exact.history, node);
+    sim_kill(s, 1);
+    serve(r, 260);
+    const uint32_t length_ms = 800 + sim_random(s, 100);
+    linearizability_partition(&r->exact.history, 0, 2, s->now_ms + length_ms);
+    sim_partition(s, 0, 2);
+    serve(r, length_ms);
+    sim_heal_all(s);
+    serve(r, WAIT_MS_MAX);
+    const struct region_lock *lock = node_admission(sim_node(s, 2)).lock;
+    scenario_expect(s, keys_of(s, 2) < 2 * KEYS, "the backlog takes long");
+    scenario_expect(s, atomic_load(&lock->valid_until_ms) <= s->now_ms, "exact commands wait for it again");
+    catch_up(r, 2, 2 * KEYS);
+    finish(r);
+}
+
 /* Node 2 turns to node 1 while node 0 is frozen. */
 void scenario_stall_during_catch_up(uint64_t seed, struct tally *tally)
 {

@@ -84,7 +84,7 @@ static void expect_totals(struct hash_fixture *t, const char *what)
         const struct key_ref ref = key_at(k, 0);
         struct read_result hash;
         int64_t length = 0;
-        const uint64_t keys = keyspace_count_keys(k, 0).keys, expiring = keyspace_count_keys(k, 0).with_ttl;
+        const uint64_t keys = keyspace_count_keys(k, 0).keys;
         for (uint32_t i = 0; i < FIELDS; i++) {
             struct member_value field = { .name = field_at(i) };
             scenario_expect(t->sim, keyspace_members_read(k, &ref, KEY_HASH, &field, 1, NULL, &hash) == ERR_OK,

@@ -201,6 +201,7 @@ static const struct scenario scenarios[] = {
     { "SIM-44o", "a node that is busy merging does not go on without its peer", scenario_exact_during_long_merge },
     { "SIM-44p", "a node catches up although its peer stalls meanwhile", scenario_stall_during_catch_up },
     { "SIM-44q", "... and is not ready just because its links have closed", scenario_isolation_during_catch_up },
+    { "SIM-44r", "... and waits again when its only peer recovers", scenario_cut_from_the_only_source },
     { "SIM-50", "both sides of a partition free memory, also after a restart and a join",
       scenario_collection_in_a_partition },
     { "SIM-50b", "a TTL that the excused member extended is not collected", scenario_extension_by_an_excused_member },

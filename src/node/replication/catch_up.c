@@ -82,15 +82,6 @@ static bool is_unresponsive(const struct node *n, const struct peer_link *l)
            n->now_ms - l->heard_ms >= n->config.barrier_timeout_ms / 2;
 }
 
-/* Rule (3). The owner's new link cancels the relay, and its replies follow the missing entries. If it stayed silent,
- * the node would take the lock without them, or close the link again while the owner scans for them. */
-static void return_to_owner(struct member *owner, struct relay_wait *w)
-{
-    w->to = 0;
-    peer_wait_restart(owner, BARRIER_POLL);
-    peer_wait_restart(owner, BARRIER_LOCK);
-}
-
 static bool awaits_relay_of(struct node *n, uint32_t replica, uint32_t limit_ms)
 {
     struct replica_sync *sync = &n->syncs[replica];
@@ -98,9 +89,13 @@ static bool awaits_relay_of(struct node *n, uint32_t replica, uint32_t limit_ms)
     if (sync->reported <= known) return false;
     struct peer_link *owner = link_of_owner(n, replica);
     struct relay_wait *w = &sync->relay;
-    if (owner && known < w->to && region_includes(&n->members.members[owner->member])) {
-        return_to_owner(&n->members.members[owner->member], w);
-        return true;
+    /* The owner's new link cancels the relay, and its replies follow the missing entries. If it stayed silent, the
+     * node would take the lock without them, or close the link again while the owner scans for them. */
+    if (owner && known < w->to && owner->id != w->owner_link) {
+        w->owner_link = owner->id;
+        peer_wait_restart(&n->members.members[owner->member], BARRIER_POLL);
+        peer_wait_restart(&n->members.members[owner->member], BARRIER_LOCK);
+        return region_includes(&n->members.members[owner->member]);
     }
     struct peer_link *relay = !owner || is_unresponsive(n, owner) ? find_relay(n, replica, owner) : NULL;
     if (!relay) return false;

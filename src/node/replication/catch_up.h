@@ -15,6 +15,7 @@
 #ifndef QUIPU_NODE_REPLICATION_CATCH_UP_H
 #define QUIPU_NODE_REPLICATION_CATCH_UP_H
 
+#include "cluster/link.h"
 #include "node/admission.h"
 #include "node/part.h"
 
@@ -30,7 +31,8 @@ enum catch_up_state {
 struct relay_wait {
     uint64_t began_ms, asked_ms; /* the first and the latest request for `to` */
     uint64_t to, accepted;
-    uint64_t since_ms; /* the request, or the last progress */
+    uint64_t since_ms;  /* the request, or the last progress */
+    link_id owner_link; /* the latest on which the owner has returned meanwhile */
 };
 
 /* Starts it, or starts it again. */

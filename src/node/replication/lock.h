@@ -12,7 +12,8 @@
  *      A lock in use is renewed in the background. A permission also ends with its link, since rule (6) needs the
  *      version vector that came with it.
  *  (5) A node sends BARRIER_BUSY while it defers a request or its new link waits for a sync, unless its disk is stuck.
- *      That restarts the peer's timeout. A silent peer stays so until it sends that, a timely permission or a request.
+ *      That restarts the peer's timeout. A silent peer stays so until it sends that, a timely permission, a request
+ *      or a backlog.
  *  (6) Before it takes the lock, it fetches what its peers hold of unreachable members' writes.
  *  (7) If a node's clients came back soon after its previous turn, it reserves its next one: it sends the request
  *      together with its grant. A reservation counts as a waiter, and is not repeated after a turn without clients.
