@@ -4,7 +4,6 @@
 #include "base/alloc.h"
 #include "crdt/replicas.h"
 #include "keyspace/replica.h"
-#include "keyspace/store/counter.h"
 
 /* Recording */
 
@@ -97,6 +96,8 @@ enum err stripe_write_provenance(struct keyspace *k, struct stripe *s, uint32_t 
 
 /* Resolving */
 
+#define RESOLVE_COST 16u /* of a cell with provenance, in visits of other cells */
+
 static bool extras_have_provenance(const struct extras *x)
 {
     return x && (x->baselines.has_provenance || x->baselines.has_divergent);
@@ -129,6 +130,7 @@ void stripe_resolve_provenance(struct keyspace *k, struct stripe *s, uint32_t nu
 
 static bool stripe_has_provenance(const struct stripe *s, uint32_t number)
 {
+    if (!cell_may_have_baselines(stripe_cell(s, number))) return false;
     struct counter_room room;
     const struct counter_view view = stripe_view(s, number, &room);
     bool has_provenance = extras_have_provenance(stripe_begin_edit(s, number).durable);
@@ -140,7 +142,6 @@ static bool stripe_has_provenance(const struct stripe *s, uint32_t number)
 static enum err stripe_resolve_again(struct keyspace *k, struct stripe *s, uint32_t number)
 {
     static const struct divergence none;
-    if (!stripe_has_provenance(s, number)) return ERR_OK;
     enum err err = expiry_index_reserve(keyspace_expiry_index(k, s));
     if (err == ERR_OK) err = stripe_expand(s, number);
     if (err != ERR_OK) return err;
@@ -166,8 +167,10 @@ enum err keyspace_resolve_provenance(struct keyspace *k, struct provenance_pass 
         struct stripe *s = &k->stripes[pass->stripe];
         spinlock_take(&s->lock);
         const uint64_t end = lesser(s->cells.used, pass->visited + lesser(cells_max, SLICE_ITEMS));
-        for (; pass->visited < end; pass->visited++, cells_max--) {
-            err = stripe_resolve_again(k, s, pass->visited + 1);
+        for (; pass->visited < end && cells_max > 0; pass->visited++) {
+            const bool has_provenance = stripe_has_provenance(s, pass->visited + 1);
+            cells_max -= lesser(cells_max, has_provenance ? RESOLVE_COST : 1);
+            if (has_provenance) err = stripe_resolve_again(k, s, pass->visited + 1);
             if (err != ERR_OK) break;
         }
         if (pass->visited >= s->cells.used) *pass = (struct provenance_pass){ true, .stripe = pass->stripe + 1 };
