@@ -190,15 +190,25 @@ size_t sheet_columns(const struct sheet *s)
     return count;
 }
 
-void sheet_cell(struct sheet *s, struct bytes text, enum colour colour)
+static void add_cell(struct sheet *s, void (*put)(struct buffer *, struct bytes), struct bytes text, enum colour colour)
 {
     struct cell cell = { .at = s->text.len, .colour = colour };
-    buffer_shown(&s->text, text);
+    put(&s->text, text);
     cell.len = s->text.len - cell.at;
     for (size_t i = cell.at; i < s->text.len; i++) cell.width += (s->text.ptr[i] & 0xc0) != 0x80;
     const size_t column = s->cells.len / sizeof cell % sheet_columns(s);
     s->widths[column] = greater(s->widths[column], cell.width);
     buffer_bytes(&s->cells, bytes_of(&cell, sizeof cell));
+}
+
+void sheet_cell(struct sheet *s, struct bytes text, enum colour colour)
+{
+    add_cell(s, buffer_shown, text, colour);
+}
+
+void sheet_escaped(struct sheet *s, const char *text, enum colour colour)
+{
+    add_cell(s, buffer_bytes, bytes_of_text(text), colour);
 }
 
 void sheet_printf(struct sheet *s, enum colour colour, const char *format, ...)

@@ -68,6 +68,7 @@ struct sheet {
 
 size_t sheet_columns(const struct sheet *s);
 void sheet_cell(struct sheet *s, struct bytes text, enum colour colour);
+void sheet_escaped(struct sheet *s, const char *text, enum colour colour); /* a result of text_show */
 void sheet_printf(struct sheet *s, enum colour colour, const char *format, ...) __attribute__((format(printf, 3, 4)));
 /* Moves the rows so far to out. On a terminal, the titles precede the first of them. */
 void sheet_flush(struct sheet *s, struct output *out);

@@ -163,6 +163,12 @@ def test_bad_parameters_are_named(cluster):
     assert out("top", *(f"n{number}" for number in range(40)), node=node).split("\t")[0::5] == ["n39", "counter\n"]
 
 
+def test_names_are_escaped_as_in_a_list(cluster):
+    node = cluster.new().start()
+    node.redis().incr("a\\b\n")
+    assert out("top", node=node).split("\t")[0] == out("list", node=node).split("\t")[0]
+
+
 def test_common_prefixes_are_found_among_many_rare_ones(cluster):
     node = cluster.new("--data-dir", "none").start()
     common = {f"ip:common:{at}": 1 for at in range(300)}

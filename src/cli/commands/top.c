@@ -166,8 +166,8 @@ static bool put_row(const struct top *t, const json_t *key, struct sheet *sheet,
     const json_int_t rejections = json_integer_value(json_object_get(key, "rejections"));
 
     const bool has_value = strcmp(type, "meter") != 0 && strcmp(type, "budget") != 0 && strcmp(type, "none") != 0;
-    sheet_cell(sheet, bytes_of_text(name), COLOUR_NONE);
-    sheet_cell(sheet, bytes_of_text(has_value ? value : "-"), COLOUR_STRONG);
+    sheet_escaped(sheet, name, COLOUR_NONE);
+    sheet_escaped(sheet, has_value ? value : "-", COLOUR_STRONG);
     sheet_printf(sheet, COLOUR_NONE, "%+.0f", per_second);
     sheet_printf(sheet, COLOUR_NONE, "%lld", requests);
     sheet_printf(sheet, rejections > 0 ? COLOUR_BAD : COLOUR_NONE, "%lld", rejections);

@@ -134,7 +134,7 @@ static void put_rows(struct top *t, uint32_t lines, double seconds)
     struct sheet sheet = { .titles = { "NAME", "VALUE", "PER SECOND" } };
     for (uint32_t i = 0; i < lines; i++) {
         const struct row *row = &t->rows[i];
-        sheet_printf(&sheet, COLOUR_NONE, "%s", row->name);
+        sheet_escaped(&sheet, row->name, COLOUR_NONE);
         sheet_printf(&sheet, COLOUR_STRONG, "%" PRId64, row->value);
         sheet_printf(&sheet, COLOUR_NONE, "%+.0f", change_of(row) / seconds);
         json_t *item = json_pack("{s:s,s:I,s:I}", "name", row->name, "value", (json_int_t)row->value, "per_second",
