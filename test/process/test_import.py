@@ -254,3 +254,9 @@ def test_passwords_and_tls(cluster, tmp_path):
             assert cause in fails(1, *from_file)
     assert "requires a login" in fails(1, "export", node=node)
     assert len(out("export", *login).splitlines()) == 3000
+
+
+@pytest.mark.parametrize("second", [b"6", b"null"])
+def test_repeated_member_is_refused(node, load, second):
+    assert b"the same as an earlier one" in load(b'{"name":"a","value":5,"value":%s}\n' % second).stderr
+    assert node.redis().get("a") is None

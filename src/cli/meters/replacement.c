@@ -152,6 +152,7 @@ static void take_meter(void *context, struct summed_meter *m)
     if (usage && usage->type != REDIS_REPLY_ARRAY) meter_sums_reject(r->sums, buffer_view(&m->name), usage);
     const size_t known = r->differences.len;
     decimal old_sum = 0, new_sum = 0;
+    if (r->round == 0) m->is_overwritten = false; /* an earlier read may have been incomplete */
     for (size_t i = 0, count = meter_sums_take_periods(r->sums, m); i < count; i++) {
         const struct period_sum *p = (const struct period_sum *)(void *)r->sums->periods.ptr + i;
         const struct difference d = { p->amounts[SUM_ON_NODE], p->amounts[SUM_IN_FILE], p->start_ms,
@@ -228,7 +229,7 @@ static void warn_of_other_parts(const struct replacement *r)
 {
     uint32_t count = 0;
     for (const struct summed_meter *m = r->sums->items; m < r->sums->items + r->sums->count; m++)
-        count += m->is_overwritten && m->minutes.len > 0;
+        count += m->is_overwritten && m->minutes.len > 0; /* --match asks for the removal of the others */
     if (r->flags->source)
         output_error(r->out,
                      "warning: --replace replaces the usage from all sources, whatever --source is; " JOIN_HINT);

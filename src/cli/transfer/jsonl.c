@@ -39,12 +39,13 @@ static bool rewrite_as_integer(struct bytes *number, char room[INT128_TEXT_BYTES
 
 static bool read_key(struct input *in, struct row_cells object)
 {
-    struct bytes cells[COLUMNS_COUNT] = { 0 };
+    struct bytes cells[COLUMNS_COUNT] = { 0 }, titles[COLUMNS_COUNT] = { 0 };
     char digits[COLUMNS_COUNT][INT128_TEXT_BYTES];
     for (size_t i = 0; i < object.count; i++) {
         struct row_cell member = object.items[i];
         const enum column column = column_find(in, member.title);
-        if (member.kind == CELL_NULL) continue;
+        if (member.kind == CELL_NULL && !bytes_equal(titles[column], member.title)) continue;
+        titles[column] = member.title;
         if (column == COLUMN_IGNORED)
             input_warn(in, WARN_COLUMN, "the member", member.title, "is ignored, like all unknown members");
         else if (cells[column].ptr)
