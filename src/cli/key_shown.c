@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/key_shown.h"
 
-#include "cli/ask.h"
 #include "http/json.h"
 
 #include <inttypes.h>

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/login.h"
 
-#include "access/lines.h"
 #include "access/password.h"
 #include "access/token.h"
 #include "cli/dispatch.h"

@@ -2,7 +2,6 @@
 #include "cluster/digest.h"
 
 #include "base/alloc.h"
-#include "cluster/message.h"
 
 void digest_release(struct digest *d)
 {

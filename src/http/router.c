@@ -226,7 +226,7 @@ static bool check_query(struct exchange *x, const struct route *route)
                                    common    ? common
                                    : allowed ? ""
                                              : "none");
-        if (!route->repeats && query_find(query, name).times > 1)
+        if (!route->repeats && query_find(query, name).times > 1) /* skipped for long repeated lists */
             return exchange_refuse(x, "duplicate query parameter %.*s", shown, (const char *)name.ptr);
     }
     return true;

@@ -140,3 +140,8 @@ void node_send_body(struct node *n, struct peer_link *l, enum frame_kind kind, s
         node_send(n, l, frame_new(kind, buffer_view(body)));
     buffer_release(body);
 }
+
+uint64_t node_view_version(const struct node *n)
+{
+    return n->view_version + n->members.version;
+}

@@ -17,7 +17,6 @@
 
 #include "base/force.h"
 #include "keyspace/proposal.h"
-#include "keyspace/replica.h"
 #include "keyspace/section.h"
 #include "node/context.h"
 #include "node/replication/frame_cache.h"

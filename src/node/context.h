@@ -30,7 +30,7 @@
     X(timekeeper) /* the clock */ \
     X(frame_cache) X(pull) X(initial_sync) X(merge_queue) X(history) X(divergences) /* replication */ \
     X(gc) X(stability) X(outage) X(checkpoints) X(resync) X(reconcile) X(retire) /* garbage collection */ \
-    X(acks) X(barrier) X(read_barrier) X(catch_up) X(lock) X(lock_role) X(pauses) X(sharing) /* waiting clients */ \
+    X(acks) X(barrier) X(read_barrier) X(catch_up) X(lock) X(lock_role) X(journal_pause) X(sharing) /* waiting clients */ \
     X(peer_wait) /* ... and how long they wait for a peer */ \
     X(bulk) X(bulk_pacing) /* bulk work */ \
     X(acceptor) X(voter) X(proposer) X(turns) X(strict_status) /* the level strict */ \
@@ -132,11 +132,6 @@ struct node {
 static inline uint64_t commits_finished(const struct commit_progress *c)
 {
     return lesser(c->merged, c->synced);
-}
-
-static inline uint64_t view_version_of(const struct node *n)
-{
-    return n->view_version + n->members.version;
 }
 
 static inline struct peer_link *link_from(const struct node *n, uint32_t index, bool is_established)

@@ -424,8 +424,3 @@ bool node_awaits_snapshot(const struct node *n)
 {
     return snapshots_is_awaited(n) || gc_awaits_snapshot(n);
 }
-
-uint64_t node_view_version(const struct node *n)
-{
-    return view_version_of(n);
-}

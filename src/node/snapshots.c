@@ -131,6 +131,4 @@ static const char *snapshots_check(const struct node *n)
     return is_early ? "a snapshot starts after its sync and merge" : NULL;
 }
 
-const struct node_part snapshots_part = { .size = sizeof(struct snapshots),
-
-                                          .check = snapshots_check };
+const struct node_part snapshots_part = { .size = sizeof(struct snapshots), .check = snapshots_check };

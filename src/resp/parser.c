@@ -5,7 +5,6 @@
 #include "base/alloc_guard.h"
 
 #include <ctype.h>
-#include <string.h>
 
 #define SPANS_MIN 16u
 #define SPANS_KEPT 1024u /* a larger array is freed once it is unused */

@@ -17,7 +17,6 @@
 #include "server/ops/node_call.h"
 #include "server/worker/scheduler.h"
 #include "server/worker/verifier.h"
-#include "server/worker/waker.h"
 
 #include <stdio.h>
 #include <sys/resource.h>

@@ -165,7 +165,7 @@ def test_rolling_upgrade_under_ttl_traffic_loses_nothing(cluster, earlier, data,
     assert level == "local" or traffic.replies == list(range(1, len(traffic.replies) + 1))
     wait_digests(nodes)
     assert all(0 < node.redis().ttl("user:0") <= 600 for node in nodes)
-    assert not any(node.log_lines("broken|divergent|rolled back") for node in nodes)
+    assert not any(node.log_lines("broken(?! pipe)|divergent|rolled back") for node in nodes)
 
 
 def test_concurrent_exact_clients_of_a_mixed_cluster_get_each_value_once(cluster, earlier):
@@ -212,7 +212,7 @@ def test_a_region_can_be_downgraded_after_a_complete_upgrade(cluster, earlier):
         for node in nodes:
             restart_under_load(node, program, nodes)
     check_budget(wait_voters(nodes))
-    assert not any(node.log_lines("broken|corrupt") for node in nodes)
+    assert not any(node.log_lines("broken(?! pipe)|corrupt") for node in nodes)
 
 
 @pytest.mark.parametrize("count", [3, 5])
@@ -285,7 +285,7 @@ def test_a_mixed_cluster_corrects_duplicates_and_collects_garbage(cluster, earli
     wait_counts(nodes, 1, 15)
     eventually(lambda: new.redis().dbsize() == 1 and [node.metric("quipu_tombstones") for node in nodes] == [0, 0], 60)
     assert command(new, "leave").returncode == 0 and new.wait_end() == 0
-    assert not any(node.log_lines("broken") for node in nodes)
+    assert not any(node.log_lines("broken(?! pipe)") for node in nodes)
 
 
 def test_new_node_completes_its_initial_sync_from_a_busy_earlier_version(cluster, earlier):

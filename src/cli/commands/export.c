@@ -3,7 +3,6 @@
 #include "cli/ask.h"
 #include "cli/dispatch.h"
 #include "cli/shard_set.h"
-#include "cli/transfer/arguments.h"
 #include "cli/transfer/budget_set.h"
 #include "cli/transfer/redis_status.h"
 #include "cli/transfer/row_writer.h"
@@ -116,7 +115,7 @@ static bool export_saved(void *context, const struct service *service)
 int subcommand_export(const struct options *o, struct output *out)
 {
     struct input file = { .format = FILE_JSONL };
-    if (!arguments_read_layout(&o->flags, out, &file)) return EXIT_USAGE;
+    if (!input_read_layout(&o->flags, out, &file)) return EXIT_USAGE;
     struct exporter e = { out, .layout = { file.format, o->types != 0 }, .options = o };
     struct scanner s = { .consume = write_row,
                          .omit = omit_key,

@@ -5,7 +5,6 @@
 #include "cli/commands/saving.h"
 #include "cli/dispatch.h"
 #include "cli/subcommand.h"
-#include "cli/transfer/arguments.h"
 #include "cli/transfer/import_redis.h"
 #include "cli/transfer/loader.h"
 #include "cli/transfer/redis_url.h"
@@ -271,7 +270,7 @@ static bool read_options(struct import *import, bool is_redis)
     if (misplaced) output_error(import->out, "%s does not apply to %s", misplaced, is_redis ? "a Redis URL" : "a file");
     if (parts && (bytes_to_int64(bytes_of_text(parts), &import->tag_parts) != ERR_OK || import->tag_parts < 1))
         return output_refuse(import->out, "--tag-budgets", parts, "a number of parts, at least 1");
-    return !misplaced && arguments_read_layout(import->flags, import->out, &import->initial);
+    return !misplaced && input_read_layout(import->flags, import->out, &import->initial);
 }
 
 int subcommand_import(const struct options *o, struct output *out)

@@ -4,7 +4,6 @@
 #include "cli/commands/saving.h"
 #include "cli/meters/overlap_warning.h"
 #include "cli/meters/replacement.h"
-#include "cli/transfer/arguments.h"
 #include "cli/transfer/cell.h"
 #include "cli/transfer/row_reader.h"
 #include "command/meter/meters.h"
@@ -102,7 +101,7 @@ static bool read_options(struct recording *r)
 {
     const struct option_flags *a = r->arguments;
     int64_t timeout_ms = 0;
-    if (!arguments_read_layout(a, r->out, &r->reader.input)) return false;
+    if (!input_read_layout(a, r->out, &r->reader.input)) return false;
     r->reader.input.is_growing = a->growing;
     r->reader.input.must_be_whole = a->replace;
     if (a->source && (a->source[0] == '\0' || strlen(a->source) > EVENT_SOURCE_BYTES_MAX))

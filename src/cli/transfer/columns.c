@@ -3,6 +3,7 @@
 
 #include "cli/transfer/cell.h"
 #include "command/bucket_text.h"
+#include "config/spelling.h"
 #include "http/json.h"
 #include "os/text.h"
 
@@ -10,6 +11,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#define FORMATS "jsonl, csv, tsv" /* in the order of enum file_format */
 #define IMPORT_TTL_MS_MAX INT64_C(1000000000000000)
 #define YEAR_1973_MS INT64_C(100000000000) /* as seconds, this is in the year 5138 */
 
@@ -338,4 +340,16 @@ bool columns_emit(struct input *in, const struct bytes cells[COLUMNS_COUNT])
     const bool ok = emit(in, cells, &value);
     buffer_release(&value.text);
     return ok;
+}
+
+bool input_read_layout(const struct option_flags *flags, const struct output *out, struct input *in)
+{
+    const int index = flags->format ? spelling_find(bytes_of_text(flags->format), FORMATS) : 0;
+    int64_t skip = 0;
+    if (index < 0) return output_refuse(out, "--format", flags->format, FORMATS);
+    if (flags->skip && (bytes_to_int64(bytes_of_text(flags->skip), &skip) != ERR_OK || skip < 0))
+        return output_refuse(out, "--skip", flags->skip, "a number of lines");
+    if (flags->format) in->format = (enum file_format)(FILE_JSONL + index);
+    in->skip = (uint64_t)skip;
+    return true;
 }

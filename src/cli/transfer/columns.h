@@ -3,6 +3,7 @@
 #ifndef QUIPU_CLI_TRANSFER_COLUMNS_H
 #define QUIPU_CLI_TRANSFER_COLUMNS_H
 
+#include "cli/options.h"
 #include "cli/transfer/json_cells.h"
 #include "cli/transfer/row.h"
 
@@ -114,5 +115,7 @@ size_t column_titles_find(const column_titles *columns, size_t count, struct byt
 enum column column_find(const struct input *in, struct bytes title);
 /* Passes one row to the consumer. An absent cell has a NULL pointer. */
 MUST_USE bool columns_emit(struct input *in, const struct bytes cells[COLUMNS_COUNT]);
+/* Sets in->format and in->skip from their options. False after a message. */
+MUST_USE bool input_read_layout(const struct option_flags *flags, const struct output *out, struct input *in);
 
 #endif

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 cli_sources += files(
-  'arguments.c',
   'budget_set.c',
   'cell.c',
   'cluster_pipeline.c',

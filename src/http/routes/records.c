@@ -189,7 +189,7 @@ static void apply_item(const struct http_batch *batch, size_t at)
     struct record_result result;
     const char *detail;
     REQUIRE(!read_tree_item(json_array_get(batch->items, at), true, &item));
-    if (uses_header_id(x, &item))
+    if (uses_header_id(x, &item)) /* such ids are stored, so their derivation must not change */
         take_header_id(x, &item, request_id_derive(x->request->key.id, batch->occurrences[at]));
     const enum fault fault = record(x, &item, &result, &detail);
     if (fault != FAULT_NONE) http_batch_write_error(batch, name_view(&item.name), detail ? detail : fault_title(fault));

@@ -39,9 +39,10 @@ static bool held_chunks_next(struct held_chunks *c, struct bytes *ret_chunk)
     return false;
 }
 
-static const struct group *first_group(const struct open_key *o)
+static const struct groups *groups_of(const struct open_key *o)
 {
-    return o->collection > 0 ? groups_first(&key_collection(o)->groups) : NULL;
+    static const struct groups none;
+    return o->collection > 0 ? &key_collection(o)->groups : &none;
 }
 
 static bool group_is_live_sketch(const struct group *g)
@@ -283,7 +284,7 @@ static enum err write_root(struct open_key *o, generation_id generation, struct 
 static const struct group *group_to_join(const struct open_key *o)
 {
     const struct group *best = NULL;
-    for (const struct group *g = first_group(o); g; g = groups_next(&key_collection(o)->groups, g)) {
+    FOR_EACH_GROUP (groups_of(o), g) {
         if (!group_is_live_sketch(g)) continue;
         if (!best || g->end_ms > best->end_ms || (g->end_ms == best->end_ms && g->generation > best->generation))
             best = g;
@@ -317,7 +318,7 @@ static enum err make_up_repair(struct open_key *o)
 {
     const struct group *g = o->collection > 0 && key_collection(o)->may_be_half_deleted ? group_to_join(o) : NULL;
     if (!g) return ERR_OK;
-    const bool has_other_groups = g != first_group(o) || groups_next(&key_collection(o)->groups, g);
+    const bool has_other_groups = g != groups_first(groups_of(o)) || groups_next(groups_of(o), g);
     const enum err err = sketch_complete_deletion(o, g->generation);
     if (err == ERR_OK) key_collection(o)->may_be_half_deleted = has_other_groups;
     return err;
@@ -335,7 +336,7 @@ enum err sketch_raise(struct open_key *o, struct register_list list, bool may_gr
         generation = stripe_joined_generation(o->s, key_collection(o), generation, o->by);
         if (generation != joined->generation) joined = NULL;
     }
-    if (joined && joined == first_group(o) && !groups_next(&key_collection(o)->groups, joined) && list.count == 1 &&
+    if (joined && joined == groups_first(groups_of(o)) && !groups_next(groups_of(o), joined) && list.count == 1 &&
         may_grow && !key_collection(o)->is_ungrouped) {
         const enum err err = raise_one(o, joined, list, ret_changed);
         if (err != ERR_TOO_LONG) return err;
@@ -345,7 +346,7 @@ enum err sketch_raise(struct open_key *o, struct register_list list, bool may_gr
     if (!may_grow || (o->collection > 0 && key_collection(o)->is_ungrouped)) return ERR_NOMEM;
     if (creates) generation = stripe_next_generation(o->s, key_collection(o), o->by);
     const enum err err = write_root(o, generation, list);
-    for (const struct group *g = first_group(o); g; g = groups_next(&key_collection(o)->groups, g)) {
+    FOR_EACH_GROUP (groups_of(o), g) {
         if (group_is_live_sketch(g) && g->generation != generation) filter_by_group(o, g, &list);
     }
     *ret_changed = creates || list.count > 0;

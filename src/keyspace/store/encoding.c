@@ -5,7 +5,6 @@
 #include "base/force.h"
 #include "base/short.h"
 #include "crdt/reset.h"
-#include "keyspace/store/counter.h"
 #include "keyspace/store/placement.h"
 #include "keyspace/store/versions.h"
 

@@ -143,7 +143,7 @@ static void choose_primary(struct node *n)
     r->has_changed |= primary != n->status.primary;
     n->status.primary = primary;
     n->status.is_outranked = best != &n->status;
-    r->view_version = view_version_of(n);
+    r->view_version = node_view_version(n);
 }
 
 static void send_status(struct node *n)
@@ -197,7 +197,7 @@ void readiness_step(struct node *n, bool timed)
 {
     struct readiness *r = n->readiness;
     if (!r->caught_up || !n->ready) update_ready(n);
-    if (!timed && !n->wake.readiness && n->status.rank > 0 && r->view_version == view_version_of(n)) return;
+    if (!timed && !n->wake.readiness && n->status.rank > 0 && r->view_version == node_view_version(n)) return;
     if (timed || n->wake.readiness) review_members(n);
     const bool is_ready = readiness_serves(n) && keyspace_writes_refused(n->keyspace) == ERR_OK;
     uint32_t rank = 0;
@@ -209,7 +209,7 @@ void readiness_step(struct node *n, bool timed)
         r->has_changed = true;
         n->view_version++;
     }
-    if (timed || r->view_version != view_version_of(n)) choose_primary(n);
+    if (timed || r->view_version != node_view_version(n)) choose_primary(n);
     keyspace_set_catching_up(n->keyspace, rank == 0 && !membership_is_alone(&n->members));
     if (timed || n->wake.readiness || r->has_changed) send_status(n);
     n->wake.readiness = r->has_changed = false;

@@ -64,7 +64,7 @@ static void review_voters(struct node *n)
     }
     n->view_version += is_founding != e->is_founding;
     e->is_founding = is_founding;
-    e->view_version = view_version_of(n);
+    e->view_version = node_view_version(n);
 }
 
 static struct configuration *find_known(const struct node *n, uint64_t foreign_region)
@@ -126,7 +126,7 @@ void electorate_step(struct node *n, bool timed)
         e->installed_append = acceptor_persist(n);
         if (!electorate_is_moving(n)) node_notice(n, NOTICE_REGION_RENAMED, n->name, 0, "");
     }
-    if (timed || e->view_version != view_version_of(n)) review_voters(n);
+    if (timed || e->view_version != node_view_version(n)) review_voters(n);
 }
 
 uint64_t electorate_id(const struct node *n)

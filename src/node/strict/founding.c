@@ -62,7 +62,7 @@ void founding_step(struct node *n, const struct configuration *current, bool is_
         f->has_met_peers = true;
         n->view_version++;
     }
-    const uint64_t version = view_version_of(n) + n->members.gossip_seq + n->epoch;
+    const uint64_t version = node_view_version(n) + n->members.gossip_seq + n->epoch;
     if (!timed && f->size > 0 && f->view_version == version) return;
     uint64_t sum = member_hash(member_name_hash(n->name), n->epoch);
     const bool is_moving = current->region != member_name_hash(n->status.region);

@@ -152,7 +152,7 @@ static uint64_t delay_ms(const struct node *n)
 void reconfiguration_step(struct node *n, bool timed)
 {
     struct reconfiguration *r = n->reconfiguration;
-    const uint64_t version = view_version_of(n) + announcer_version(n);
+    const uint64_t version = node_view_version(n) + announcer_version(n);
     if (!timed && version == r->version) return;
     if (r->electorate != electorate_id(n)) r->due_ms = UINT64_MAX;
     r->electorate = electorate_id(n);

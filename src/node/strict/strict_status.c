@@ -48,7 +48,7 @@ static struct view_strict evaluate(const struct node *n)
 void strict_status_step(struct node *n, bool timed)
 {
     struct strict_status *s = n->strict_status;
-    if (!timed && s->version == view_version_of(n) + announcer_version(n)) return;
+    if (!timed && s->version == node_view_version(n) + announcer_version(n)) return;
     const struct view_strict status = evaluate(n);
     if (status.warning && status.warning != s->shown.warning)
         node_notice(n, NOTICE_STRICT_WARNING, n->name, 0, status.warning);
@@ -56,7 +56,7 @@ void strict_status_step(struct node *n, bool timed)
                        status.voters != s->shown.voters || status.reachable != s->shown.reachable ||
                        status.spare != s->shown.spare;
     s->shown = status;
-    s->version = view_version_of(n) + announcer_version(n);
+    s->version = node_view_version(n) + announcer_version(n);
 }
 
 /* Whether the node that answers under this name has lost the disk of the voter. */

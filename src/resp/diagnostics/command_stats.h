@@ -20,8 +20,6 @@
 #define SCRIPT_CODES_MAX 128u
 #define SCRIPT_CODE_BYTES_MAX 31u
 
-struct command;
-
 struct call_counts {
     atomic_uint_fast64_t succeeded, failed, rejected, us; /* disjoint, so that no reader sees a result decrease */
 };

@@ -3,7 +3,6 @@
 
 #include "base/alloc.h"
 #include "server/service.h"
-#include "server/worker/waker.h"
 
 struct node_call {
     struct node_request request; /* must be first */

@@ -1,6 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "server/worker/waker.h"
-
 #include "base/alloc.h"
 #include "os/loop.h"
 #include "server/worker/worker.h"

@@ -52,6 +52,10 @@ uv_loop_t *worker_loop(struct worker *w);
 struct server *worker_server(struct worker *w);
 void *worker_verify(void *worker, verify_done *done, void *context);
 void *worker_schedule(void *worker, void (*run_slice)(void *context), void *context);
+/* A waker lets any thread schedule a call on a worker's loop (waker.c). */
+void *waker_new(void *worker, void (*call)(void *context), void *context);
+void waker_wake(void *handle);
+void waker_free(void *handle);
 /* Upgrades the big-reader lock to exclusive mode, or downgrades it. */
 void worker_set_exclusive(void *worker, bool is_exclusive);
 

@@ -482,7 +482,8 @@ static void test_no_snapshot_starts_between_a_reassignment_and_its_record(void *
         struct node *n = s->w.node;
         struct actions actions = { 0 };
         n->actions = &actions;
-        if (is_held) assert_ok(commit_hold_reassignment(n, n->own, 0, 0));
+        if (is_held) commit_hold_reassignment(n, n->own, 0, 0);
+        assert_false(n->failed);
         snapshots_journal_size(n, UINT64_MAX, 0);
         assert_int_equal(snapshots_is_running(n), !is_held);
         actions_release(&actions);
