@@ -309,6 +309,7 @@ static void truncate_own_origin(struct sim *s, uint32_t node, uint32_t own, bool
     origin->count = origin->published;
     origin->written = origin->synced = recovered;
     origin->owner = node;
+    origin->is_unreplicated |= oracle_is_excused(s, node); /* it may have taken this ID during its outage */
     l->own_to = sim_grow(l->own_to, &l->own_to_cap, 0, sizeof *l->own_to);
     l->own_to[0] = recovered;
 }

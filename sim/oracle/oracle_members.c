@@ -231,8 +231,22 @@ static void note_excused(struct sim *s, uint32_t node, uint32_t peer)
     sim_machine(s, node)->outage.has_excused = true;
     if (s->options.unchecked || peer == UINT32_MAX) return;
     votes_excused(s, node, peer);
+    reported_peer_of(s, node, peer)->is_excused = true;
     for (uint32_t i = 1; i < s->registry.origins_count; i++)
         s->registry.origins[i].is_unreplicated |= s->registry.origins[i].owner == peer;
+}
+
+static void note_awaited(struct sim *s, uint32_t node, uint32_t peer)
+{
+    if (!s->options.unchecked && peer != UINT32_MAX) reported_peer_of(s, node, peer)->is_excused = false;
+}
+
+bool oracle_is_excused(struct sim *s, uint32_t peer)
+{
+    for (uint32_t node = 0; node < s->options.nodes; node++) {
+        if (sim_is_up(s, node) && reported_peer_of(s, node, peer)->is_excused) return true;
+    }
+    return false;
 }
 
 /* A busy incarnation that has excused a member may take one new replica id. */
@@ -255,6 +269,7 @@ static void note_rotated(struct sim *s, uint32_t node)
 
 void oracle_notice(struct sim *s, uint32_t node, const struct notice *notice)
 {
+    if (notice->kind == NOTICE_AWAITED) note_awaited(s, node, node_by_name(s, notice->node));
     if (notice->kind == NOTICE_EXCUSED) note_excused(s, node, node_by_name(s, notice->node));
     if (notice->kind == NOTICE_ROTATED) note_rotated(s, node);
     const bool is_timed_out = notice->kind == NOTICE_PEER_LEFT && strcmp(notice->detail, "--forget-after-ms") == 0;

@@ -18,8 +18,11 @@ struct reported_peer {
     bool up;
     uint64_t asked_ms; /* when it last probed the peer indirectly */
     bool has_left;     /* it was removed, by any node */
+    bool is_excused;
 };
 
+/* Whether some node collects garbage without this one. */
+bool oracle_is_excused(struct sim *s, uint32_t peer);
 void oracle_members_begin(struct sim *s, uint32_t node);
 void oracle_steps(struct sim *s, uint32_t node, uint64_t node_ms);
 void oracle_sends(struct sim *s, uint32_t node, uint32_t to, struct bytes frame);
