@@ -55,7 +55,7 @@ BULK_MUTANTS = tuple(Mutant(*fields[:5], scenario=fields[5]) for fields in (
     ("ready_by_closing_link", "only a connected peer shows that a node has caught up", "src/node/peers/readiness.c",
      "FOR_EACH_PEER (n, l) met |=", "FOR_EACH_LINK (n, l) met |=", "SIM-44q"),
     ("backlog_is_silence", "a peer that sends a backlog is no longer silent", LOCK,
-     " || peer_is_sending(n, l, bulk_backlog(n))", "", "SIM-44r"),
+     "|| is_sending;", "|| (is_sending && n->failed);", "SIM-44r"),
     ("restart_needs_a_scan", "a restarted node sends its last entries without a scan", "src/node/node.c",
      "if (boot_marker_was_found(n) &&", "if (n->failed &&", "SIM-44m"),
     ("held_grant_is_silent", "a peer is told that a new link waits for a sync", LOCK,

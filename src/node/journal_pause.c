@@ -3,14 +3,18 @@
 
 #include "node/context.h"
 
+struct pauses {
+    struct journal_pause shared;
+};
+
 struct journal_pause *node_journal_pause(struct node *n)
 {
-    return n->journal_pause;
+    return &n->pauses->shared;
 }
 
 bool node_journal_is_paused(const struct node *n)
 {
-    return atomic_load(&n->journal_pause->stage) == PAUSE_BEGUN;
+    return atomic_load(&n->pauses->shared.stage) == PAUSE_BEGUN;
 }
 
-const struct node_part journal_pause_part = { .size = sizeof(struct journal_pause) };
+const struct node_part pauses_part = { .size = sizeof(struct pauses) };

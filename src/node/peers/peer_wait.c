@@ -50,23 +50,16 @@ bool peer_has_stopped(const struct node *n, const struct member *m)
            stopped_ms >= m->contact_ms;
 }
 
-/* The peer may have to scan its keyspace before it sends the entries that it has announced. */
-bool peer_is_sending(const struct node *n, struct peer_link *l, uint64_t entries)
+/* Rule (3). The peer may have to scan its keyspace before it sends the entries that it has announced. */
+bool peer_has_backlog(const struct node *n, struct peer_link *l, enum barrier_kind kind, uint64_t entries)
 {
     const uint32_t replica = link_replica(n, l);
     if (replica == REPLICA_NONE || replica >= n->syncs_count || n->journal_full) return false;
+    if (l->barrier.out[kind].reply == BARRIER_REPLY_IN_ORDER) return true;
     const uint64_t progress_ms = greater(l->established_ms, greater(l->entries_ms, l->backlog_ms));
     return n->now_ms - l->heard_ms < n->config.barrier_timeout_ms && n->now_ms - progress_ms < NO_PROGRESS_MS &&
            barrier_has_more(n, l, replica) &&
            digest_lookup(&l->digest, replica).known >= n->syncs[replica].accepted + entries;
-}
-
-/* Rule (3). */
-static bool has_backlog(const struct node *n, struct peer_link *l, enum barrier_kind kind)
-{
-    const uint32_t replica = link_replica(n, l);
-    if (replica == REPLICA_NONE || replica >= n->syncs_count || n->journal_full) return false;
-    return l->barrier.out[kind].reply == BARRIER_REPLY_IN_ORDER || peer_is_sending(n, l, 1);
 }
 
 static enum peer_verdict judge(struct node *n, struct member *m, enum barrier_kind kind, uint64_t waited_ms)
@@ -79,7 +72,7 @@ static enum peer_verdict judge(struct node *n, struct member *m, enum barrier_ki
     if (waited_ms < timeout_ms) return PEER_IN_TIME;
     const bool is_heard = (l && n->now_ms < l->entries_ms + timeout_ms / 2) || link_monitor_is_switching(n, m);
     if (is_heard && waited_ms < DELAYED_TIMEOUTS * timeout_ms) return PEER_DELAYED;
-    return l && has_backlog(n, l, kind) ? PEER_HAS_BACKLOG : PEER_SILENT;
+    return l && peer_has_backlog(n, l, kind, 1) ? PEER_HAS_BACKLOG : PEER_SILENT;
 }
 
 enum peer_verdict peer_wait_judge(struct node *n, struct member *m, enum barrier_kind kind)

@@ -29,8 +29,8 @@ void peer_wait_after_stall(struct node *n);
 /* When that was last called. */
 uint64_t peer_wait_resumed_ms(const struct node *n);
 void peer_wait_extend_all(struct node *n, enum barrier_kind kind, uint64_t by_ms);
-/* Whether the peer answers, and has announced at least that many own entries that have yet to arrive. */
-bool peer_is_sending(const struct node *n, struct peer_link *l, uint64_t entries);
+/* Rule (3): the reply waits for a merge, or the peer answers and has yet to send at least that many own entries. */
+bool peer_has_backlog(const struct node *n, struct peer_link *l, enum barrier_kind kind, uint64_t entries);
 /* Rule (4). Evidence from before this node's latest stall does not count. */
 bool peer_has_stopped(const struct node *n, const struct member *m);
 

@@ -89,8 +89,9 @@ static void take_messages(struct node *n, struct peer_link *l)
     struct member *m = &n->members.members[l->member];
     struct barrier_lock_link *link = &l->barrier.lock;
     if (link->peer_timestamp > n->lock->clock) n->lock->clock = link->peer_timestamp;
-    const bool is_back = m->coordination.is_silent && (link->has_new_request || peer_is_sending(n, l, bulk_backlog(n)));
-    const bool is_alive = link->is_busy || is_back;
+    const bool is_sending = m->coordination.is_silent && l->barrier.out[BARRIER_LOCK].reply == BARRIER_REPLY_NONE &&
+                            peer_has_backlog(n, l, BARRIER_LOCK, bulk_backlog(n));
+    const bool is_alive = link->is_busy || (link->has_new_request && m->coordination.is_silent) || is_sending;
     if (take_permission(n, m, l) || is_alive || barrier_awaits_merge(n, l, BARRIER_LOCK))
         peer_wait_restart(m, BARRIER_LOCK);
     link->is_busy = link->has_new_request = false;
