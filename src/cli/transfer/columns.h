@@ -4,6 +4,7 @@
 #define QUIPU_CLI_TRANSFER_COLUMNS_H
 
 #include "cli/options.h"
+#include "cli/output.h"
 #include "cli/transfer/json_cells.h"
 #include "cli/transfer/row.h"
 
