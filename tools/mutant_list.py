@@ -262,7 +262,7 @@ MUTANTS = (
         "src/crdt/gc/rules.c",
         ".entry.seq <= g->marks->stable && !g->may_be_reverted",
         ".entry.seq > 0",
-        nodes=2),
+        scenario="SIM-50h"),
 
     Mutant(
         "begins_without_a_word",
