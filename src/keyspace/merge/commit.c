@@ -136,7 +136,7 @@ static enum err cell_encode(struct keyspace *k, struct stripe *s, uint32_t numbe
         const struct entry durable = cell_durable(s, c, &durable_room);
         if (images[0].seq == durable.seq) images[0] = durable;
     }
-    if (!before_images_are_in_range(ret_entry, images, image_count)) {
+    if (image_count > 0 && !before_images_are_in_range(ret_entry, images, image_count)) {
         before_images_retain(keyspace_before_images(k, s), number, own, NULL, 0);
         image_count = 0;
     }
