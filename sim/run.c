@@ -2,6 +2,7 @@
 #include "sim/run.h"
 
 #include "keyspace/receipts/receipts.h"
+#include "node/strict/announcer.h"
 #include "sim/world/faults.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
@@ -271,10 +272,12 @@ static void heal_participants(struct sim *s)
     network_healed(s);
 }
 
-/* For a shutdown or a leave. */
+/* For a shutdown or a leave, which may begin with a vote that removes the node from the voters. */
 static bool is_stopping(struct sim *s, uint32_t node)
 {
-    return sim_is_up(s, node) && keyspace_writes_refused(node_keyspace(sim_node(s, node))) == ERR_CLOSED;
+    if (!sim_is_up(s, node)) return false;
+    struct node *n = sim_node(s, node);
+    return keyspace_writes_refused(node_keyspace(n)) == ERR_CLOSED || announcer_own_report(n)->flags & REPORT_RETIRING;
 }
 
 /* Heals the nodes that are not excluded. The others stay down or are isolated. */
