@@ -282,8 +282,7 @@ static void pump_link(struct node *n, struct peer_link *l)
     vote_link_pump(n, l);
     if (receipt_sync_send(n, l, 0)) send_scheduler_pump(n, l);
     progress_note_backlog(l, send_scheduler_has_backlog(n, l));
-    uint64_t at_ms = send_scheduler_wake_at_ms(n, l);
-    if (at_ms < n->wake.pump_ms) n->wake.pump_ms = at_ms;
+    n->wake.pump_ms = lesser(n->wake.pump_ms, send_scheduler_wake_at_ms(n, l));
 }
 
 /* An event on one link pumps only that link, until another is due. Otherwise visiting hundreds of links per frame would

@@ -29,8 +29,7 @@ static uint32_t index_of(const struct node *n, const struct member *m)
 
 uint32_t link_monitor_period_ms(const struct node *n)
 {
-    const uint32_t period_ms = n->config.barrier_period_ms;
-    return period_ms < n->config.heartbeat_ms ? period_ms : n->config.heartbeat_ms;
+    return (uint32_t)lesser(n->config.barrier_period_ms, n->config.heartbeat_ms);
 }
 
 /* --- Checks --- */

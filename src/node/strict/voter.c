@@ -153,8 +153,7 @@ void voter_set_urgent(struct node *n, bool is_urgent)
 
 uint64_t voter_highest(const struct node *n)
 {
-    const uint64_t promised = acceptor_state(n)->promised;
-    return promised > n->voter->highest ? promised : n->voter->highest;
+    return greater(acceptor_state(n)->promised, n->voter->highest);
 }
 
 struct vote_id voter_latest_proposal(const struct node *n)
