@@ -72,7 +72,7 @@ FAILED_TURNS = tuple(Mutant(*fields, scenario="SIM-43j") for fields in (
 
 SICK_MEMBERS = tuple(Mutant(*fields, scenario="SIM-43n") for fields in (
     ("strict_unlimited_ids", "a flapping node takes few replica IDs", TURNS,
-     "    t->ids_repaid_ms += timeouts_ms(n, NEW_ID_PERIOD_TIMEOUTS);\n", ""),
+     " + timeouts_ms(n, NEW_ID_PERIOD_TIMEOUTS);", ";"),
     ("strict_never_hands_over", "the next number moves with the lock", PROPOSER,
      "    vote_link_hand_over(n, next, p->chosen);\n", ""),
     ("strict_waits_for_own_sync", "a proposal does not wait for its proposer's sync", PROPOSER,
@@ -113,8 +113,8 @@ RACES = tuple(Mutant(*fields, scenario="SIM-43e") for fields in (
     ("strict_accepts_old_ballot", "an acceptor refuses a proposal below its promise", VOTER,
      "    return number < promised;", "    return false;"),
     ("strict_awaits_stalled_owner", "a voter fetches a stalled member's writes from the turn's node", FRONTIER,
-     "if (owner && awaits_owner(n, owner, since_ms)) continue;",
-     "if (owner && (!n->failed || awaits_owner(n, owner, since_ms))) continue;"),
+     "if (owner && awaits_owner(n, owner, since_ms, is_backlog)) continue;",
+     "if (owner && (!n->failed || awaits_owner(n, owner, since_ms, is_backlog))) continue;"),
 ))
 
 JOINS = tuple(Mutant(*fields, scenario="SIM-43r") for fields in (

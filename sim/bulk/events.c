@@ -250,6 +250,32 @@ static void restart(struct event_run *r, uint32_t node)
     linearizability_fault_ends(&r->exact.history, node, false);
 }
 
+/* Node 2 returns with its data or without, and does not read from its links while it waits for its slow disk. */
+void scenario_backlog_on_slow_disk(uint64_t seed, struct tally *tally)
+{
+    struct event_run *r = begin(seed | 1, 0, tally);
+    struct sim *s = r->sim;
+    limit_waits(r, WAIT_MS_MAX);
+    sim_kill(s, 2);
+    if (seed % 2) sim_lose_disk(s, 2);
+    fill(r, 0, KEYS, 0);
+    r->strict.clients.idle_nodes = 1u << 2;
+    sim_start(s, 2);
+    sim_slow_disk(s, 2, 260 + sim_random(s, 40));
+    link_id first = 0;
+    for (const uint64_t end_ms = s->now_ms + EVENT_MS_MAX; keys_of(s, 2) < KEYS * 9 / 10; serve(r, 1)) {
+        const struct membership *view = &sim_node(s, 0)->members;
+        const link_id link = membership_find_hash(view, member_name_hash(sim_node(s, 2)->name))->link;
+        if (keys_of(s, 2) == 0) first = link;
+        sim_hold_disk(s, 2, keys_of(s, 2) > KEYS / 5 && s->now_ms % 500 < 300);
+        scenario_expect(s, link == first, "the node keeps its link to a healthy source");
+        scenario_expect(s, s->now_ms < end_ms, "the node catches up");
+    }
+    sim_slow_disk(s, 2, 0);
+    catch_up(r, 2, KEYS);
+    finish(r);
+}
+
 /* The owner of the backlog is down too, so node 2 fetches it from node 1. */
 void scenario_backlog_of_dead_node(uint64_t seed, struct tally *tally)
 {

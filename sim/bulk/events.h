@@ -15,6 +15,7 @@ void scenario_flush_in_another_region(uint64_t seed, struct tally *tally);
 void scenario_stall_during_catch_up(uint64_t seed, struct tally *tally);
 void scenario_isolation_during_catch_up(uint64_t seed, struct tally *tally);
 void scenario_cut_from_the_only_source(uint64_t seed, struct tally *tally);
+void scenario_backlog_on_slow_disk(uint64_t seed, struct tally *tally);
 void scenario_backlog_of_dead_node(uint64_t seed, struct tally *tally);
 void scenario_crash_with_many_keys(uint64_t seed, struct tally *tally);
 void scenario_new_id_with_many_keys(uint64_t seed, struct tally *tally);

@@ -75,10 +75,11 @@ bool frontier_is_held(const struct node *n, const struct frontier *f)
 }
 
 /* A replica's entries are accepted only from its owner while that is linked (gossip.c). So the link to an owner that
- * has stalled is closed. */
-static bool awaits_owner(struct node *n, struct peer_link *owner, uint64_t since_ms)
+ * has stalled is closed. During a backlog, this node itself stops reading for up to a quarter of the peer timeout
+ * (node_intake), and a new link would restart the owner's scan. */
+static bool awaits_owner(struct node *n, struct peer_link *owner, uint64_t since_ms, bool is_backlog)
 {
-    const uint32_t patience_ms = n->config.barrier_timeout_ms / 2;
+    const uint64_t patience_ms = n->config.barrier_timeout_ms / 2 + (is_backlog ? n->members.peer_timeout_ms / 4 : 0);
     if (n->now_ms - since_ms >= n->config.barrier_period_ms)
         link_monitor_suspect(n, &n->members.members[owner->member]);
     if (n->now_ms - since_ms < patience_ms || n->now_ms - owner->heard_ms < patience_ms) return true;
@@ -94,7 +95,8 @@ void frontier_fetch(struct node *n, const struct frontier *f, struct peer_link *
         const struct replica_sync *sync = sync_of(n, i);
         struct peer_link *owner = link_of_owner(n, i);
         if (!sync || sync->accepted >= f->positions[i].known || owner == source) continue;
-        if (owner && awaits_owner(n, owner, since_ms)) continue;
+        const bool is_backlog = f->positions[i].known > sync->accepted + bulk_backlog(n);
+        if (owner && awaits_owner(n, owner, since_ms, is_backlog)) continue;
         sync_request_missing(n, source, i);
         source->votes.fetch_at_ms = n->now_ms + n->config.barrier_period_ms;
     }

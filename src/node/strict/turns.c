@@ -49,7 +49,7 @@ struct turns {
     uint64_t deadline_ms;       /* of the admission or the vote; 0: it is not running */
     uint64_t others_ms;         /* in TURN_DRAINING: when the other levels were last let in */
     uint64_t probe_at_ms;       /* rule (6): not before this */
-    uint64_t unlocked_ms;       /* in TURN_PROBING_UNLOCKED: when it began */
+    uint64_t probe_began_ms;    /* of the latest probe */
     uint32_t unlocked_failures; /* in a row */
     uint64_t electorate;        /* in which those occurred */
     uint64_t ids_repaid_ms;     /* rule (3): when the new IDs so far are worked off, at one per period */
@@ -232,7 +232,7 @@ static bool request_lock(struct node *n)
     if (!acceptor_is_used(n)) {
         proposer_probe(n);
         t->stage = TURN_PROBING_UNLOCKED;
-        t->unlocked_ms = n->now_ms;
+        t->probe_began_ms = n->now_ms;
         return true;
     }
     t->lock_turn = turn_request(&node_admission(n).lock->turns);
@@ -317,7 +317,7 @@ static bool end_unlocked_probe(struct node *n)
     const enum proposal_outcome outcome = proposer_step(n);
     const bool is_late = has_waiters(n) || acceptor_is_used(n)
                              ? is_overdue(n, ADMISSION_TIMEOUTS)
-                             : n->now_ms - t->unlocked_ms >= timeouts_ms(n, UNLOCKED_PROBE_TIMEOUTS);
+                             : n->now_ms - t->probe_began_ms >= timeouts_ms(n, UNLOCKED_PROBE_TIMEOUTS);
     if (outcome == PROPOSAL_PENDING && !is_late) return false;
     proposer_close(n);
     if (outcome != PROPOSAL_CHOSEN) {
@@ -330,13 +330,15 @@ static bool end_unlocked_probe(struct node *n)
     return true;
 }
 
-/* A probe is repeated only under a new lock: the node may have stalled, and lost the old one. */
+/* A probe is repeated only under a new lock: the node may have stalled, and lost the old one. The wait for that
+ * lock may have used up the deadline, so each probe has at least half a timeout. */
 static bool end_probe(struct node *n)
 {
     const uint64_t electorate = electorate_id(n);
     const enum proposal_outcome outcome = proposer_step(n);
     const bool is_late = is_overdue(n, ADMISSION_TIMEOUTS);
-    if (outcome == PROPOSAL_PENDING && !is_late) return false;
+    const bool is_recent = n->now_ms - n->turns->probe_began_ms < n->config.barrier_timeout_ms / 2;
+    if (outcome == PROPOSAL_PENDING && (!is_late || is_recent)) return false;
     proposer_close(n);
     if (outcome == PROPOSAL_CHOSEN && proposer_is_current(n) && find_obstacle(n) == STRICT_ADMITTED) return admit(n);
     if (outcome == PROPOSAL_CHOSEN && electorate_id(n) != electorate) {
@@ -362,6 +364,7 @@ static bool take_lock(struct node *n)
     if (!must_probe && !lock_lacks_member(n) && proposer_is_current(n)) return admit(n);
     proposer_probe(n);
     t->stage = TURN_PROBING;
+    t->probe_began_ms = n->now_ms;
     return end_probe(n);
 }
 
@@ -384,8 +387,7 @@ static void abandon(struct node *n)
 {
     struct turns *t = n->turns;
     node_fail(n, commit_abort_proposal(n));
-    if (t->ids_repaid_ms < n->now_ms) t->ids_repaid_ms = n->now_ms;
-    t->ids_repaid_ms += timeouts_ms(n, NEW_ID_PERIOD_TIMEOUTS);
+    t->ids_repaid_ms = greater(t->ids_repaid_ms, n->now_ms) + timeouts_ms(n, NEW_ID_PERIOD_TIMEOUTS);
     stats_add(n->stats, STAT_strict_abandoned, 1);
     t->stage = TURN_ABANDONING;
 }
