@@ -523,8 +523,7 @@ uint64_t membership_wake_at_ms(const struct membership *m, uint64_t now_ms)
     for (uint32_t i = 0; i < m->contacts_count; i++) {
         const struct contact *c = &m->contacts[i];
         if (!contact_is_due(m, c, UINT64_MAX)) continue;
-        uint64_t at = contact_due_ms(c) > allowed_ms ? contact_due_ms(c) : allowed_ms;
-        if (at < wake) wake = at;
+        wake = lesser(wake, greater(contact_due_ms(c), allowed_ms));
     }
     return wake < now_ms ? now_ms : wake;
 }

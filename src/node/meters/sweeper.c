@@ -60,8 +60,7 @@ static bool may_sweep(const struct node *n)
 static void lengthen(struct meter_times *retention, const struct member_usage *usage)
 {
     for (enum resolution r = 0; r < RESOLUTIONS; r++) {
-        const uint64_t ms = usage->settings[SHARED_METER_MINUTES + r];
-        if (ms > retention->ms[r]) retention->ms[r] = ms;
+        retention->ms[r] = greater(retention->ms[r], usage->settings[SHARED_METER_MINUTES + r]);
     }
 }
 

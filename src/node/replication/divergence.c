@@ -44,8 +44,7 @@ static uint64_t sendable_seq(const struct node *n, uint32_t replica)
 static uint64_t highest_seq(const struct node *n, uint32_t replica)
 {
     if (replica == n->own) return n->own_seq + n->commits.proposed;
-    const uint64_t accepted = replica < n->syncs_count ? n->syncs[replica].accepted : 0;
-    return accepted > sendable_seq(n, replica) ? accepted : sendable_seq(n, replica);
+    return greater(replica < n->syncs_count ? n->syncs[replica].accepted : 0, sendable_seq(n, replica));
 }
 
 /* Whether the incarnation has been reassigned here. */
