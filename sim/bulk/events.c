@@ -256,19 +256,24 @@ void scenario_backlog_on_slow_disk(uint64_t seed, struct tally *tally)
     struct event_run *r = begin(seed | 1, 0, tally);
     struct sim *s = r->sim;
     limit_waits(r, WAIT_MS_MAX);
+    /* If the backlog is its own, a peer's few writes queue behind those that the peer relays. */
+    const bool keeps_data = seed / 2 % 3 == 1, is_own_backlog = seed / 2 % 3 == 2;
+    if (is_own_backlog) fill(r, 2, KEYS, 0);
     sim_kill(s, 2);
-    if (seed % 2) sim_lose_disk(s, 2);
-    fill(r, 0, KEYS, 0);
+    if (!keeps_data) sim_lose_disk(s, 2);
+    if (!is_own_backlog) fill(r, 0, KEYS, 0);
     r->strict.clients.idle_nodes = 1u << 2;
     sim_start(s, 2);
     sim_slow_disk(s, 2, 260 + sim_random(s, 40));
-    link_id first = 0;
+    link_id first[2] = { 0 };
     for (const uint64_t end_ms = s->now_ms + EVENT_MS_MAX; keys_of(s, 2) < KEYS * 9 / 10; serve(r, 1)) {
-        const struct membership *view = &sim_node(s, 0)->members;
-        const link_id link = membership_find_hash(view, member_name_hash(sim_node(s, 2)->name))->link;
-        if (keys_of(s, 2) == 0) first = link;
         sim_hold_disk(s, 2, keys_of(s, 2) > KEYS / 5 && s->now_ms % 500 < 300);
-        scenario_expect(s, link == first, "the node keeps its link to a healthy source");
+        for (uint32_t peer = 0; peer < 2; peer++) {
+            const struct membership *view = &sim_node(s, peer)->members;
+            const link_id link = membership_find_hash(view, member_name_hash(sim_node(s, 2)->name))->link;
+            if (first[peer] == 0 || keys_of(s, 2) == 0) first[peer] = link;
+            scenario_expect(s, link == first[peer], "the node keeps its links to healthy peers");
+        }
         scenario_expect(s, s->now_ms < end_ms, "the node catches up");
     }
     sim_slow_disk(s, 2, 0);

@@ -75,8 +75,8 @@ bool frontier_is_held(const struct node *n, const struct frontier *f)
 }
 
 /* A replica's entries are accepted only from its owner while that is linked (gossip.c). So the link to an owner that
- * has stalled is closed. During a backlog, this node itself stops reading for up to a quarter of the peer timeout
- * (node_intake), and a new link would restart the owner's scan. */
+ * has stalled is closed. During a backlog, this node itself stops reading all links for up to a quarter of the peer
+ * timeout (node_intake), and a new link would restart the sender's scan. */
 static bool awaits_owner(struct node *n, struct peer_link *owner, uint64_t since_ms, bool is_backlog)
 {
     const uint64_t patience_ms = n->config.barrier_timeout_ms / 2 + (is_backlog ? n->members.peer_timeout_ms / 4 : 0);
@@ -90,12 +90,16 @@ static bool awaits_owner(struct node *n, struct peer_link *owner, uint64_t since
 void frontier_fetch(struct node *n, const struct frontier *f, struct peer_link *source, uint64_t since_ms)
 {
     if (n->journal_full || n->now_ms < source->votes.fetch_at_ms) return;
+    bool is_backlog = false;
+    for (uint32_t i = 1; i < f->count; i++) {
+        if (is_held(n, i, f->positions[i])) continue;
+        is_backlog |= f->positions[i].known > position_here(n, i).known + bulk_backlog(n);
+    }
     for (uint32_t i = 1; i < f->count; i++) {
         if (i == n->own || is_held(n, i, f->positions[i])) continue;
         const struct replica_sync *sync = sync_of(n, i);
         struct peer_link *owner = link_of_owner(n, i);
         if (!sync || sync->accepted >= f->positions[i].known || owner == source) continue;
-        const bool is_backlog = f->positions[i].known > sync->accepted + bulk_backlog(n);
         if (owner && awaits_owner(n, owner, since_ms, is_backlog)) continue;
         sync_request_missing(n, source, i);
         source->votes.fetch_at_ms = n->now_ms + n->config.barrier_period_ms;
