@@ -44,8 +44,6 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
      "    c->is_silent = verdict == PEER_SILENT;\n", ""),
     ("lock_ignores_own_stall", "after its own stall a node restarts its timeouts", "src/node/peers/peer_wait.c",
      "kind++) peer_wait_restart(m, kind);", "kind++) (void)m;"),
-    ("lock_ignores_stuck_disk", "a node whose disk is stuck does not blame its peers", ROLE,
-     "return w->since_ms > 0 ?", "return n->failed ?"),
     ("lock_waits_for_backoff", "a lost link is redialled at once", "src/node/peers/region.c",
      "    membership_dial_extra(&n->members, m);\n", ""),
     ("stall_not_noticed", "a node catches up after a stall", CATCH_UP,
@@ -132,6 +130,9 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
 )) + tuple(Mutant(*fields, scenario="SIM-41t") for fields in (
     ("lock_without_relay", "a node fetches what a peer has seen of a failed member", LOCK,
      "(!was_held && catch_up_awaits_relay(", "(!was_held && n->failed && catch_up_awaits_relay("),
+)) + tuple(Mutant(*fields, scenario="SIM-41u") for fields in (
+    ("lock_ignores_stuck_disk", "a node whose disk is stuck does not blame its peers", ROLE,
+     "return w->since_ms > 0 ?", "return n->failed ?"),
 )) + tuple(Mutant(*fields, scenario="SIM-40d") for fields in (
     ("own_sync_deferred", "only the sync of peers' entries is deferred", COMMIT,
      "= !is_own && next->batch.count == 0 && next->number >", "= next->number > 1 && next->number >"),

@@ -744,6 +744,21 @@ void scenario_exact_beside_strict(uint64_t seed, struct tally *tally)
     sim_free(e.sim);
 }
 
+/* A disk recovers just before the timeout, so the permissions that have waited for it are too old to use. */
+void scenario_exact_with_short_disk_stalls(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = draw_options(seed, 3);
+    struct exact e;
+    begin(&e, &options, tally);
+    keep_busy(&e, WAIT_MS_MAX);
+    exact_serve(&e, 500);
+    for (uint32_t round = 0; round < 4; round++) {
+        fail_node(&e, 2, INJECT_DISK, BARRIER_TIMEOUT_MS_DEFAULT - sim_random(e.sim, 20));
+        exact_serve(&e, WAIT_MS_MAX);
+    }
+    sim_free(e.sim);
+}
+
 /* Node 2 keeps starting segments and snapshots on a slow disk. In some runs it also has `local` writes, and in some it
  * is the only node with clients, so that it never has to pass the lock on. */
 void scenario_exact_with_slow_snapshots(uint64_t seed, struct tally *tally)

@@ -25,6 +25,7 @@ void scenario_exact_with_rotations(uint64_t seed, struct tally *tally);
 void scenario_exact_with_slow_disk(uint64_t seed, struct tally *tally);
 void scenario_exact_with_reset_at_slow_disk(uint64_t seed, struct tally *tally);
 void scenario_exact_beside_strict(uint64_t seed, struct tally *tally);
+void scenario_exact_with_short_disk_stalls(uint64_t seed, struct tally *tally);
 void scenario_exact_with_slow_snapshots(uint64_t seed, struct tally *tally);
 void scenario_exact_with_blackouts(uint64_t seed, struct tally *tally);
 /* A node is killed or stopped, with and without a power loss. */

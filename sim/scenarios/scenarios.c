@@ -151,6 +151,7 @@ static const struct scenario scenarios[] = {
       scenario_exact_with_reset_at_slow_disk },
     { "SIM-41t", "a node fetches the writes of a dead member that a peer's clients have seen",
       scenario_exact_with_relayed_writes },
+    { "SIM-41u", "a node does not blame its peers for a stall of its disk", scenario_exact_with_short_disk_stalls },
     { "SIM-42", "a bad link is relayed, unnoticed by routing, and used again once healthy",
       scenario_bad_link_is_masked },
     { "SIM-42b", "a link that keeps failing stays relayed", scenario_flapping_link_stays_relayed },
