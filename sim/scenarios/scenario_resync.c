@@ -105,7 +105,8 @@ void scenario_corruption_destroys_a_delete(uint64_t seed, struct tally *tally)
     restart_corrupt(s, DELETED, 1);
     scenario_expect(s, sim_value(s, 1, DELETED) == 5, "the new node has received the deleted counter");
     /* Slow disks delay its removal, so that they still offer it. */
-    for (uint32_t i = 0; i < 2; i++) sim_slow_disk(s, i, 500 + (uint32_t)random_below(&s->random, 5000));
+    const uint32_t spread_ms = seed % 2 ? 500 : 5000;
+    for (uint32_t i = 0; i < 2; i++) sim_slow_disk(s, i, 500 + (uint32_t)random_below(&s->random, spread_ms));
     heal_and_watch(s, 2);
     for (uint32_t i = 0; i < 2; i++) sim_slow_disk(s, i, 0);
     heal_and_end(s, 2);
