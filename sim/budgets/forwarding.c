@@ -17,6 +17,7 @@
 #define RECOVERY_MS 90000u /* a node that has used up its replica IDs waits for a minute */
 #define FAULTS_MIN 6u
 #define FAULTS_MAX 200u
+#define LOST_RESULTS_MAX 20u
 
 struct forwarding {
     struct availability cluster; /* first, for `measure` */
@@ -314,27 +315,44 @@ static void fail_turn(struct forwarding *f)
     deafen(&f->cluster, runner, WAIT_MS_MAX);
 }
 
+static void await_open_step(struct availability *a, uint32_t origin)
+{
+    const struct forward_gate *gate = &node_strict_gate(sim_node(a->sim, origin))->forwarding;
+    for (uint32_t i = 0; i < WAIT_MS_MAX && atomic_load(&gate->submitted) == atomic_load(&gate->ended); i++)
+        availability_serve(a, 1);
+}
+
 /* Copies that an origin has recalled and answered arrive together with the permit for its next step. */
 static void hold_copies(struct forwarding *f)
 {
     struct availability *a = &f->cluster;
     f->habits->recall_delay_ms = 0;
     const uint32_t runner = await_runner(a), origin = draw_other(a->sim, runner);
-    const struct forward_gate *gate = &node_strict_gate(sim_node(a->sim, origin))->forwarding;
     for (uint32_t peer = 0; peer < a->sim->options.nodes; peer++) {
         if (peer != origin) sim_partition_one_way(a->sim, origin, peer);
     }
     availability_serve(a, WAIT_MS_MAX);
-    for (uint32_t i = 0; i < WAIT_MS_MAX && atomic_load(&gate->submitted) == atomic_load(&gate->ended); i++)
-        availability_serve(a, 1);
+    await_open_step(a, origin);
     sim_heal_all(a->sim);
+}
+
+/* An origin loses its majority while it waits for the result of a forwarded step. */
+static void lose_result(struct forwarding *f, const struct tally *before)
+{
+    struct availability *a = &f->cluster;
+    f->habits->recall_delay_ms = 0;
+    for (uint32_t i = 0; a->sim->tally->checks[CHECK_FORWARD_REFUSED] == before->checks[CHECK_FORWARD_REFUSED]; i++) {
+        scenario_expect(a->sim, i < LOST_RESULTS_MAX, "a step that may have run gets UNCONFIRMED");
+        const uint32_t origin = draw_other(a->sim, await_runner(a));
+        await_open_step(a, origin);
+        deafen(a, origin, WAIT_MS_MAX);
+    }
 }
 
 static bool has_all_outcomes(const struct tally *now, const struct tally *before)
 {
     return now->checks[CHECK_FORWARD_RETURNED] > before->checks[CHECK_FORWARD_RETURNED] &&
-           now->checks[CHECK_FORWARD_RECALLED] > before->checks[CHECK_FORWARD_RECALLED] &&
-           now->checks[CHECK_FORWARD_REFUSED] > before->checks[CHECK_FORWARD_REFUSED];
+           now->checks[CHECK_FORWARD_RECALLED] > before->checks[CHECK_FORWARD_RECALLED];
 }
 
 void scenario_forwarding_faults(uint64_t seed, struct tally *tally)
@@ -351,8 +369,9 @@ void scenario_forwarding_faults(uint64_t seed, struct tally *tally)
     hold_copies(&f);
     delay_origin(a, draw_other(a->sim, await_runner(a)), WAIT_MS_MAX);
     fail_turn(&f);
+    lose_result(&f, &before);
     for (uint32_t i = 0; i < FAULTS_MIN || !has_all_outcomes(tally, &before); i++) {
-        scenario_expect(a->sim, i < FAULTS_MAX, "steps are returned, recalled and left unconfirmed");
+        scenario_expect(a->sim, i < FAULTS_MAX, "steps are returned and recalled");
         f.habits->recall_delay_ms = sim_random(a->sim, 1) == 0 ? WAIT_MS_MAX : 0;
         if (i < FAULTS_MIN)
             inject_fault(a);
