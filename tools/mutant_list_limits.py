@@ -66,8 +66,6 @@ FORCED = mutants_of(
     LIMIT,
     ("limit_rejects_forced", "a forced cost counts above the limit",
      "= is_forced || r->cost == 0", "= (is_forced && r->cost != 1) || r->cost == 0"),
-    ("limit_forced_fields_grow", "forced costs open a bounded number of buckets",
-     "if (buckets >= CROWDED_BUCKETS) return true;", ""),
     ("limit_crowded_lapses_early", "in a crowded key, a request lapses at most a fortieth of the window early",
      "? 2 : CROWDED_BUCKETS;", "? 2 : 10;"),
     ("limit_refunds_oldest", "a refund comes from the newest buckets",
@@ -132,4 +130,9 @@ LEVELS = mutants_of(
     includer="sim/limits/limits.c",
 )
 
-LIMIT_MUTANTS = COUNTING + SEVERAL + FORCED + LEGACY + READING + SYNCS + LEVELS
+CROWDING = (
+    Mutant("limit_forced_fields_grow", "forced costs open a bounded number of buckets", LIMIT,
+           "if (buckets >= CROWDED_BUCKETS) return true;", "", scenario="SIM-91c"),
+)
+
+LIMIT_MUTANTS = CROWDING + COUNTING + SEVERAL + FORCED + LEGACY + READING + SYNCS + LEVELS

@@ -131,6 +131,12 @@ static int64_t latest_ms(const struct history *h, const struct limit_call *e)
     return has_one_clock(h) ? e->clock_ms : e->true_ms + h->log->skew_ms;
 }
 
+/* A refund finds nothing to return if its cost has lapsed on its node, while a slower clock still counts that cost. */
+static bool is_late_refund(const struct history *h, const struct limit_call *e)
+{
+    return e->used_before + e->cost < 0 && e->clock_ms > h->call->clock_ms;
+}
+
 /* (2) */
 static int64_t used_max(const struct history *h)
 {
@@ -140,7 +146,7 @@ static int64_t used_max(const struct history *h)
         const int64_t weight = weight_of(h->log, taken, latest_ms(h, taken), h->call->clock_ms);
         if (e->cost > 0)
             sum += e->cost * weight;
-        else if (must_have(h->call, e) && !h->has_legacy)
+        else if (must_have(h->call, e) && !h->has_legacy && !is_late_refund(h, e))
             sum -= at_most(-e->cost, taken->cost) * weight;
     }
     return (sum + h->log->window_ms - 1) / h->log->window_ms;

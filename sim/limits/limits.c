@@ -478,30 +478,49 @@ void scenario_limits(uint64_t seed, struct tally *tally)
     sim_free(s);
 }
 
+static void begin_on_one_node(struct limits *l, uint64_t seed, struct tally *tally)
+{
+    random_init(&l->run.random, seed);
+    struct sim *s = l->run.sim = sim_new(&(struct sim_options){ .seed = seed, .nodes = 1, .unchecked = true });
+    s->tally = tally;
+    wrong_clocks_init(&l->clocks, &l->run);
+    for (uint32_t i = 0; i <= SHARED_KEYS; i++) {
+        draw_key(l, i, 2 * wrong_clocks_tolerance_ms(&l->clocks));
+        l->keys[i].level = CONSISTENCY_LOCAL;
+    }
+    l->caches = calloc(1, sizeof *l->caches);
+    REQUIRE(l->caches);
+    sim_start_all(s);
+    sim_run_ms(s, FOUNDED_MS);
+}
+
+static void finish_on_one_node(struct limits *l)
+{
+    disconnect_all(l);
+    for (struct limit_key *key = l->keys; key <= l->keys + SHARED_KEYS; key++) {
+        for (uint32_t i = 0; i < key->logs_count; i++) limit_log_conclude(&key->logs[i]);
+    }
+    free(l->caches);
+    free(l->unsynced);
+    sim_free(l->run.sim);
+}
+
 void scenario_limits_with_pauses(uint64_t seed, struct tally *tally)
 {
     struct limits l = { .think_ms_max = 3 * UNSYNCED_MS_MAX, .skips_in_four = 4 };
-    random_init(&l.run.random, seed);
-    struct sim *s = l.run.sim = sim_new(&(struct sim_options){ .seed = seed, .nodes = 1, .unchecked = true });
-    s->tally = tally;
-    wrong_clocks_init(&l.clocks, &l.run);
-    for (uint32_t i = 0; i <= SHARED_KEYS; i++) {
-        draw_key(&l, i, 2 * wrong_clocks_tolerance_ms(&l.clocks));
-        l.keys[i].level = CONSISTENCY_LOCAL;
-    }
-    l.caches = calloc(1, sizeof *l.caches);
-    REQUIRE(l.caches);
-    sim_start_all(s);
-    sim_run_ms(s, FOUNDED_MS);
+    begin_on_one_node(&l, seed, tally);
     for (uint32_t round = 0; round < 6; round++) {
-        sim_hold_disk(s, 0, round % 2 == 0);
+        sim_hold_disk(l.run.sim, 0, round % 2 == 0);
         serve(&l, 3000, 6000, NULL);
     }
-    disconnect_all(&l);
-    for (struct limit_key *key = l.keys; key <= l.keys + SHARED_KEYS; key++) {
-        for (uint32_t i = 0; i < key->logs_count; i++) limit_log_conclude(&key->logs[i]);
-    }
-    free(l.caches);
-    free(l.unsynced);
-    sim_free(s);
+    finish_on_one_node(&l);
+}
+
+void scenario_limits_with_forced_costs(uint64_t seed, struct tally *tally)
+{
+    struct limits l = { .think_ms_max = 100, .clients[0].habit = HABIT_GREEDY };
+    begin_on_one_node(&l, seed, tally);
+    l.keys[SHARED_KEYS].takes_forced = true;
+    serve(&l, 8000, 12000, NULL);
+    finish_on_one_node(&l);
 }

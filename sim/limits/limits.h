@@ -11,6 +11,8 @@
 void scenario_limits(uint64_t seed, struct tally *tally);
 /* The clients of one node skip the sync and pause for seconds, while its disk is stuck half of the time. */
 void scenario_limits_with_pauses(uint64_t seed, struct tally *tally);
+/* A client of one node crowds its key with forced costs. */
+void scenario_limits_with_forced_costs(uint64_t seed, struct tally *tally);
 
 /* Whether it follows the seed's ordinary run. */
 static inline bool limits_have_seed(uint64_t seed)

@@ -305,6 +305,7 @@ static const struct scenario scenarios[] = {
     { "SIM-90g", "refunds, revocations, replaced plans and deletions follow the reference", scenario_budget_reversals },
     { "SIM-91", "rate limits admit and count what an application expects, at every level", scenario_limits },
     { "SIM-91b", "... and wait for a stuck disk, however seldom a client calls", scenario_limits_with_pauses },
+    { "SIM-91c", "forced costs keep a rate limit's key small", scenario_limits_with_forced_costs },
 };
 _Static_assert(sizeof scenarios / sizeof *scenarios <= SCENARIOS_MAX, "SCENARIOS_MAX is too small");
 
