@@ -618,6 +618,15 @@ void budget_clients_step(struct budget_clients *c)
     }
 }
 
+void budget_clients_await_clocks(struct budget_clients *c)
+{
+    for (uint32_t node = 0; node < c->sim->options.nodes; node++) {
+        if (!sim_is_up(c->sim, node)) continue;
+        const int64_t behind_ms = c->latest_ms - (int64_t)sim_expiry_clock_ms(c->sim, node);
+        if (behind_ms > 0) sim_run_ms(c->sim, (uint32_t)behind_ms);
+    }
+}
+
 /* --- Checks --- */
 
 static void check_step(struct budget_clients *c, uint32_t number)

@@ -39,6 +39,8 @@ struct budget_habits *budget_clients_habits(struct budget_clients *c);
 
 /* Call every few milliseconds. */
 void budget_clients_step(struct budget_clients *c);
+/* Lets time pass until no node's clock is behind an earlier step. Until then, a client would wait in its turn. */
+void budget_clients_await_clocks(struct budget_clients *c);
 /* Reads all budgets on each node that is up and not idle, which must succeed, and checks the steps so far. The clients
  * then rest until budget_clients_resume. */
 void budget_clients_conclude(struct budget_clients *c);

@@ -258,6 +258,7 @@ static void check_recovery(struct run *r)
         rollouts_finish(&safety->rollouts);
         wrong_clocks_expect_recovery(&safety->clocks);
     }
+    if (safety->budgets && r->every_ms[FAULT_CLOCK_JUMP] > 0) budget_clients_await_clocks(safety->budgets);
     const uint64_t began_ms = s->now_ms;
     const bool is_whole = safety->is_intact && are_all_healed(s);
     const uint32_t serving = is_whole ? ((1u << s->options.nodes) - 1) & ~safety->west_nodes : find_serving(safety);
