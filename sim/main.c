@@ -23,6 +23,7 @@
 #include "sim/scenarios/scenarios.h"
 #include "sim/strict/strict.h"
 #include "sim/types/types.h"
+#include "sim/world/steps.h"
 
 #include "base/err.h"
 
@@ -78,6 +79,7 @@ static uint64_t run_once(const struct sim_arguments *a, uint64_t seed, const str
                          struct tally *tally)
 {
     tally->trace = 0;
+    if (a->steps == 0) steps_set_limit(STEPS_LIMIT_DEFAULT);
     if (scenario) {
         scenario->run(seed, tally);
         return tally->trace;
@@ -185,9 +187,10 @@ static void run_seeds(const struct sim_arguments *a, uint32_t job)
 static void work(const struct sim_arguments *a, uint32_t job)
 {
     sim_jobs[job].tally.prints_trace = a->trace;
+    if (a->steps > 0) steps_set_limit(a->steps);
     (a->all_scenarios ? run_all_scenarios : run_seeds)(a, job);
     sim_jobs[job].seed = 0;
-    exit(0); /* exit(), so that a coverage build writes its counts */
+    exit(0); /* exit(), so that the output is flushed, and a profiling build writes its counts */
 }
 
 /* --- the parent --- */
@@ -300,7 +303,18 @@ static uint64_t fresh_seed(void)
     return seed % 1000000000 + 1000000;
 }
 
-/* Prints the coverage table. Returns false if a long enough range missed a row, or if too many runs were excused. */
+/* Prints the coverage table. Returns false if a row never occurred, or if too many runs were excused. */
+static bool has_full_coverage(const struct tally *total)
+{
+    const uint32_t missing = tally_print(total);
+    const bool too_many_excused = total->excused * 100 > total->runs * EXCUSED_PERCENT_MAX;
+    fflush(stdout);
+    if (missing > 0) fprintf(stderr, "FAILED: %u rows of the table never occurred\n", missing);
+    if (too_many_excused) fprintf(stderr, "FAILED: %" PRIu64 " runs were excused by an alarm\n", total->excused);
+    return missing == 0 && !too_many_excused;
+}
+
+/* Only a long enough range must have full coverage. */
 static bool is_complete(const struct sim_arguments *a, const struct tally *total)
 {
     /* A fault that is in every run can keep others from occurring. */
@@ -310,12 +324,35 @@ static bool is_complete(const struct sim_arguments *a, const struct tally *total
         fputs("FAILED: no seed ran\n", stderr);
         return false;
     }
-    const uint32_t missing = total->runs > 1 ? tally_print(total) : 0;
-    if (is_narrowed || total->runs < TABLE_COMPLETE_AT) return true;
-    const bool too_many_excused = total->excused * 100 > total->runs * EXCUSED_PERCENT_MAX;
-    if (missing > 0) fprintf(stderr, "FAILED: %u rows of the table never occurred\n", missing);
-    if (too_many_excused) fprintf(stderr, "FAILED: %" PRIu64 " runs were excused by an alarm\n", total->excused);
-    return missing == 0 && !too_many_excused;
+    if (!is_narrowed && total->runs >= TABLE_COMPLETE_AT) return has_full_coverage(total);
+    if (total->runs > 1 && !a->write_tally) tally_print(total);
+    return true;
+}
+
+/* The file holds the struct itself, so only the same program can read it. */
+static bool write_tally(const char *path, const struct tally *total)
+{
+    FILE *file = fopen(path, "wb");
+    const bool is_written = file && fwrite(total, sizeof *total, 1, file) == 1;
+    if (file && fclose(file) == 0 && is_written) return true;
+    perror(path);
+    return false;
+}
+
+static bool check_tallies(const char *path)
+{
+    FILE *file = fopen(path, "rb");
+    if (!file) {
+        perror(path);
+        return false;
+    }
+    struct tally total = { 0 }, one;
+    size_t bytes;
+    while ((bytes = fread(&one, 1, sizeof one, file)) == sizeof one) tally_add(&total, &one);
+    const bool is_whole = bytes == 0 && !ferror(file);
+    if (fclose(file) == 0 && is_whole) return has_full_coverage(&total);
+    fprintf(stderr, "sim: cannot read whole tallies from %s\n", path);
+    return false;
 }
 
 static bool append_to_log(const struct sim_arguments *a, const struct tally *total, bool good)
@@ -332,6 +369,7 @@ int main(int argc, char **argv)
     struct sim_arguments a;
     if (!arguments_read(&a, argc, argv)) return 2;
     if (a.list) return list();
+    if (a.check_tallies) return check_tallies(a.check_tallies) ? 0 : 1;
     cpu_before = cpu_seconds(RUSAGE_CHILDREN);
     if (a.first == 0) a.first = fresh_seed();
     printf("seeds %" PRIu64 "..", a.first);
@@ -344,7 +382,8 @@ int main(int argc, char **argv)
     if (a.speed) return speed(&a);
     struct tally total = { 0 };
     const bool good = run_all(&a, &total) && is_complete(&a, &total);
-    if (good) write_summary(stdout, &a, &total, good);
+    write_summary(stdout, &a, &total, good);
     const bool is_logged = !a.log || append_to_log(&a, &total, good);
-    return good && is_logged ? 0 : 1;
+    const bool is_written = !a.write_tally || write_tally(a.write_tally, &total);
+    return good && is_logged && is_written ? 0 : 1;
 }

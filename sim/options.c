@@ -31,6 +31,9 @@ static const struct option names[] = {
     { "log", required_argument, NULL, 'o' },
     { "small", no_argument, NULL, 'S' },
     { "deadlines", no_argument, NULL, 'D' },
+    { "steps", required_argument, NULL, 'e' },
+    { "write-tally", required_argument, NULL, 'W' },
+    { "check-tallies", required_argument, NULL, 'T' },
     { NULL, 0, NULL, 0 },
 };
 
@@ -110,6 +113,14 @@ static bool parse_option(struct sim_arguments *a, int option)
     case 'o':
         a->log = optarg;
         return true;
+    case 'e':
+        return number(optarg, &a->steps) && a->steps > 0;
+    case 'W':
+        a->write_tally = optarg;
+        return true;
+    case 'T':
+        a->check_tallies = optarg;
+        return true;
     case 'N':
         a->no_scenarios = true;
         return true;
@@ -138,8 +149,11 @@ static const char *find_conflict(const struct sim_arguments *a)
 {
     const bool picks = a->small || a->ttls;
     if (a->minutes > 0 && a->count > 1) return "--minutes starts from one --seed, and takes no range";
-    if (a->speed && (a->count > 1 || a->minutes > 0 || a->nodes || a->scenario || a->with_count || picks))
+    if (a->speed && (a->count > 1 || a->minutes > 0 || a->nodes || a->scenario || a->with_count || picks || a->steps ||
+                     a->write_tally))
         return "--speed takes only --seed, --length and --trace";
+    if (a->check_tallies && (a->first || a->minutes > 0 || a->scenario || a->speed))
+        return "--check-tallies runs no seeds";
     if (!a->scenario) return NULL;
     if (a->nodes || a->length_s || picks || a->no_scenarios)
         return "--scenario takes none of --nodes, --length, --small, --deadlines and --no-scenarios";
@@ -152,8 +166,11 @@ static bool usage(void)
             "usage: quipu-sim [--seed N | --seeds A..B] [--minutes M] [--nodes 1..%u] [--length SECONDS] [--jobs N]\n"
             "                 [--scenario NAME | --no-scenarios] [--small] [--deadlines] [--list] [--trace] [--speed]\n"
             "                 [--with FAULT] [--always FAULT] [--often FAULT] [--commit TEXT] [--log FILE]\n"
+            "                 [--steps N] [--write-tally FILE] [--check-tallies FILE]\n"
             "Seeds begin at 1; --list names the scenarios, sim/report.h the faults.\n"
-            "--scenario all runs each scenario with the given seeds, or for an equal share of --minutes.\n",
+            "--scenario all runs each scenario with the given seeds, or for an equal share of --minutes.\n"
+            "--steps fails a process after N steps of its nodes.\n"
+            "--check-tallies checks the coverage of earlier runs, from their concatenated --write-tally files.\n",
             RUN_NODES_MAX);
     return false;
 }

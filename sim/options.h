@@ -12,8 +12,10 @@
 struct sim_arguments {
     uint64_t first, count; /* seeds; first 0: a random one */
     double minutes;        /* instead of a count */
+    uint64_t steps;        /* for each process; 0: the default limit for each seed */
     uint32_t nodes, length_s, jobs;
     const char *scenario, *commit, *log;
+    const char *write_tally, *check_tallies; /* files */
     struct {
         const char *option, *fault;
     } with[WITH_MAX];

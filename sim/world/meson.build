@@ -17,6 +17,7 @@ sim_sources += files(
   'rollouts.c',
   'schedule.c',
   'session.c',
+  'steps.c',
   'tunnels.c',
   'world.c',
   'wrong_clocks.c',

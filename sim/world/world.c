@@ -8,6 +8,7 @@
 #include "sim/oracle/oracle_revival.h"
 #include "sim/world/costs.h"
 #include "sim/world/lifecycle.h"
+#include "sim/world/steps.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -256,7 +257,7 @@ static void trace_event(struct sim *s, uint32_t node, const struct event *event)
     }
     if (event->kind == EVENT_WRITTEN || event->kind == EVENT_SYNCED) detail = event->as.done.append;
     s->trace = XXH3_64bits_withSeed(facts, sizeof facts, s->trace);
-    s->tally->events++;
+    steps_count(s, node);
     sim_trace(s, node, event_name(event->kind), detail, 0);
 }
 
