@@ -38,7 +38,6 @@ subdir('sim')
 
 cmocka = dependency('cmocka', required: get_option('tests'))
 if cmocka.found()
-  subdir('test/sim')
   subdir('test/unit')
   subdir('fuzz')
   alias_target('sanitized-tests', sanitized_programs)

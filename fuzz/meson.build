@@ -55,7 +55,7 @@ foreach name, library : fuzz_targets
     link_args: get_option('fuzzer') ? ['-fsanitize=fuzzer'] : [])
   if not get_option('fuzzer')
     test('fuzz_' + name, fuzz_program, args: meson.current_source_dir() / 'corpus' / name,
-      suite: ['unit', 'sanitized'])
+      suite: ['unit', 'sanitized'], timeout: 0)
     sanitized_programs += fuzz_program
   endif
 endforeach

@@ -30,7 +30,7 @@ subdir('world')
 sim = static_library('sim', sim_sources, include_directories: root, dependencies: xxhash, c_args: '-DQUIPU_FORCE',
   link_with: core_forced, build_by_default: false)
 
-quipu_sim = executable('quipu-sim', 'main.c', 'options.c', include_directories: root,
+executable('quipu-sim', 'main.c', 'options.c', include_directories: root,
   c_args: ['-D_GNU_SOURCE', '-DQUIPU_FORCE'], link_with: sim, build_by_default: false)
 
 # What a cluster costs, by its size: `./dev scale`. The core as it ships, but for the allocator, which counts.

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The mistakes that tools/mutants.py makes, each against one rule of the design. They are small, and of the kind that
+"""The mistakes that `./dev mutants` makes, each against one rule of the design. They are small, and of the kind that
 an engineer makes on a busy day and a reviewer overlooks: none changes more than a few lines of one file.
 
 `old` is there exactly once in the file; when the code around it moves, lint says so, and whoever moved it brings the
-entry up to date. `quick` are those that `./dev test --all` runs. `always` are faults that each run has
+entry up to date. mutant_catches.txt has the seed that catches each. `always` are faults that each run has
 then, and `nodes` how many there are, since few runs draw that. Seeds with many counters take most of the time, and are
 passed over unless the mistake is one that only `large` runs show."""
 from typing import NamedTuple
@@ -19,7 +19,6 @@ class Mutant(NamedTuple):
     file: str
     old: str
     new: str
-    quick: bool = False
     always: tuple[str, ...] = ()
     nodes: int = 0
     large: bool = False
@@ -53,8 +52,7 @@ MUTANTS = (
         "of two entries the one with the higher seq is the newer, not the one with the higher net",
         "src/keyspace/merge/merge.c",
         "    ret_result->is_new = seq > before;\n",
-        "    ret_result->is_new = before == 0 || entry->net > old.net;\n    (void)seq;\n",
-        quick=True),
+        "    ret_result->is_new = before == 0 || entry->net > old.net;\n    (void)seq;\n"),
     Mutant(
         "last_one_wins",
         "an entry that comes late never takes the place of a newer one",
@@ -107,8 +105,7 @@ MUTANTS = (
         "a peer's newer entry takes the place of its older one, and adds only what is more",
         "src/keyspace/store/in_place.c",
         "entry_sum(&writer->entry) - entry_sum(&old);",
-        "entry_sum(&writer->entry);",
-        quick=True),
+        "entry_sum(&writer->entry);"),
     Mutant(
         "serialized_seals_what_is_durable",
         "a commit takes the increments since the one before along, also where they are not in the share so far",
@@ -130,8 +127,7 @@ MUTANTS = (
         "a reset says how much of each other share it has seen",
         "src/crdt/reset.c",
         "        if (entry->seq == 0) continue;\n",
-        "        if (entry->seq > 0) continue;\n",
-        quick=True),
+        "        if (entry->seq > 0) continue;\n"),
     Mutant(
         "base_beyond_the_entry_counts",
         "a share whose known entry is older than what a reset has seen counts nothing",
@@ -255,7 +251,7 @@ MUTANTS = (
         "src/node/gc/watermarks.c",
         "    return here == members;\n",
         "    return here <= members;\n",
-        quick=True, scenario="SIM-50b"),
+        scenario="SIM-50b"),
     Mutant(
         "none_goes_early",
         "\"none\" stays while somebody may write what it has to beat",
@@ -280,23 +276,20 @@ MUTANTS = (
         "a durable entry keeps its seq, and is sent, until the commit that supersedes it is durable",
         "src/keyspace/merge/merge.c",
         "    if (now.seq == seq) return now;\n",
-        "    if (now.seq == seq && !(c->pending && c->replica == replica)) return now; /* it has a new one */\n",
-        quick=True),
+        "    if (now.seq == seq && !(c->pending && c->replica == replica)) return now; /* it has a new one */\n"),
     Mutant(
         "claim_at_update",
         "a seq counts once it is on disk, not when it is given",
         "src/node/commit.c",
         "    if (err == ERR_OK) n->own_seq = c->seq_to;\n",
         "    if (err == ERR_OK) n->own_seq = c->seq_to;\n"
-        "    replicas_raise_known(n->replicas, n->own, c->seq_to, n->incarnation_id);\n",
-        quick=True),
+        "    replicas_raise_known(n->replicas, n->own, c->seq_to, n->incarnation_id);\n"),
     Mutant(
         "publish_before_sync",
         "own entries leave the node, and become durable, when they are synced and not when they are written",
         "src/node/node.c",
         "        take_written(n, event->as.done.append);\n",
-        "        take_synced(n, event->as.done.append);\n",
-        quick=True),
+        "        take_synced(n, event->as.done.append);\n"),
     Mutant(
         "reply_waits_for_last_commit",
         "a reply waits for the commit that takes the change, not for the one before it",
@@ -314,8 +307,7 @@ MUTANTS = (
         "no seq is given before the record of the boot is on disk",
         "src/node/commit.c",
         "(FORCE(COMMIT_WAITS) || c->synced == 0)",
-        "FORCE(COMMIT_WAITS)",
-        quick=True),
+        "FORCE(COMMIT_WAITS)"),
     Mutant(
         "one_slice_of_the_list",
         "a commit takes the whole dirty list, however long it is",
@@ -335,7 +327,7 @@ MUTANTS = (
         "src/cluster/digest.c",
         "        .durable = version->filling > 0 ? 0 : version->durable,\n",
         "        .durable = version->known,\n",
-        quick=True, scenario="SIM-18"),
+        scenario="SIM-18"),
     Mutant(
         "durability_not_told",
         "a peer hears when its entries have become durable here",
@@ -351,16 +343,14 @@ MUTANTS = (
         "a block that begins beyond what is known is refused",
         "src/node/replication/gossip.c",
         "    if (header->from > accepted) return false;\n",
-        "",
-        quick=True),
+        ""),
     Mutant(
         "claim_before_journal",
         "a peer's block is claimed when it is in the journal, not when it has come in",
         "src/node/replication/gossip.c",
         "    if (item->header.to > sync->accepted) sync->accepted = item->header.to;\n",
         "    if (item->header.to > sync->accepted) sync->accepted = item->header.to;\n"
-        "    replicas_raise_known(n->replicas, item->replica, item->header.to, item->header.incarnation_id);\n",
-        quick=True),
+        "    replicas_raise_known(n->replicas, item->replica, item->header.to, item->header.incarnation_id);\n"),
     Mutant(
         "full_disk_drops_and_claims",
         "what a full disk makes a node drop counts as never come",
@@ -375,8 +365,7 @@ MUTANTS = (
         "a dead node's entries reach everybody by those who have them",
         "src/node/replication/pull.c",
         "    if (!is_time_to_ask(n, sync, owner != NULL)) return;\n",
-        "    if (!owner || !is_time_to_ask(n, sync, true)) return;\n",
-        quick=True),
+        "    if (!owner || !is_time_to_ask(n, sync, true)) return;\n"),
 
     # --- What goes out
 
@@ -386,16 +375,14 @@ MUTANTS = (
         "src/cluster/backlog.c",
         "            to = position->seq;\n"
         "            break;\n",
-        "            break;\n",
-        quick=True),
+        "            break;\n"),
     Mutant(
         "forgotten_places_keep_the_floor",
         "when a recent place is forgotten, the floor rises",
         "src/cluster/backlog.c",
         "    b->floor = position_at(b, count - 1)->seq;\n"
         "    b->first",
-        "    b->first",
-        quick=True),
+        "    b->first"),
     Mutant(
         "cursor_is_sent_again",
         "a delta holds what lies above its beginning",
@@ -451,14 +438,13 @@ MUTANTS = (
         "src/journal/journal.c",
         "active->bytes, j->block_written + 1, j->block_synced);\n",
         "active->bytes, j->block_written + 1, j->block_synced + 1);\n",
-        quick=True, often=("POWER_IN_DISK", "POWER"), nodes=2),
+        often=("POWER_IN_DISK", "POWER"), nodes=2),
     Mutant(
         "rotation_without_sync",
         "a segment is synced before the next one gets its name",
         "src/journal/journal.c",
         "    return is_empty ? j->storage.ops->sync(j->active) : journal_sync(j);\n",
-        "    return is_empty ? j->storage.ops->sync(j->active) : ERR_OK;\n",
-        quick=True),
+        "    return is_empty ? j->storage.ops->sync(j->active) : ERR_OK;\n"),
     Mutant(
         "failed_sync_is_tried_again",
         "a sync that failed is never repeated: the cache has forgotten what it should have written",

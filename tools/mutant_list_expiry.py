@@ -73,7 +73,7 @@ EXPIRY_MUTANTS = (
         "src/crdt/reset.c",
         "(struct part){ own->generation, x->add_seq, own->net, x->is_decimal };",
         "(struct part){ GENERATION_DISCARDED, x->add_seq, own->net, x->is_decimal };",
-        scenario="SIM-80", quick=True),
+        scenario="SIM-80"),
     Mutant(
         "set_nx_resets",
         "SET NX resets nothing, and yields to a value that it did not see",

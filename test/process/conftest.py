@@ -19,15 +19,7 @@ from waiting import eventually
 signal.signal(signal.SIGINT, signal.default_int_handler)
 signal.signal(signal.SIGHUP, signal.SIG_DFL)
 
-# These start first, so that no suite ends with one long file running alone.
-LONG_FILES = {f"test_{name}" for name in """
-    backup bad_links chaos cli_shards expiry_faults failing_calls hostile members pitfalls recipes stateful_set
-    versions web""".split()}
 FAILED = pytest.StashKey[bool]()
-
-
-def pytest_collection_modifyitems(items):
-    items.sort(key=lambda item: item.path.stem not in LONG_FILES)
 
 
 @pytest.hookimpl(hookwrapper=True)

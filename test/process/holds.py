@@ -39,7 +39,7 @@ return reply
 
 def released_source(commit=RELEASE):
     """A shallow clone has to fetch the commit."""
-    git = [needs("git"), "-c", f"safe.directory={ROOT}", "-C", ROOT]
+    git = [needs("git"), "-c", f"safe.directory={ROOT}", f"--git-dir={ROOT}/.git"]
     show = [*git, "show", f"{commit}:{SCRIPT.relative_to(ROOT)}"]
     if subprocess.run(show, capture_output=True).returncode != 0:
         if subprocess.run([*git, "fetch", "--depth=1", "origin", commit], capture_output=True).returncode != 0:

@@ -93,7 +93,8 @@ def needs_traefik() -> Path:
 
 
 def needs_build(configuration: str, target: str) -> Path:
-    """Builds a program in one of ./dev's configurations, and returns its path."""
+    """Builds a program in one of ./dev's configurations, and returns its path. Call it in the test file itself, with
+    string literals: the suites find these calls there, build the program first and count it among the file's inputs."""
     dev("compile", configuration, target)
     return ROOT / "build" / configuration / target
 

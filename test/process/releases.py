@@ -4,7 +4,7 @@
 Usage: releases.py previous | all | NAME...
 
 Prints the path of each program on a line of its own. The exit status is 1 if a build fails, and 3 if this folder lacks
-the git history. ./dev runs it before pytest; a test that runs alone builds what it lacks.
+the git history. The suites run it first; a test that runs alone builds what it lacks.
 """
 import fcntl
 import io
@@ -119,8 +119,8 @@ def previous_release() -> Path:
 
 
 def main(words: list[str]) -> int:
-    listed = list(listed_commits())
-    choices = {"previous": [listed_versions()[-1][0]], "all": listed, **{name: [name] for name in listed}}
+    listed, versions = list(listed_commits()), list(dict(listed_versions()))
+    choices = {"previous": versions[-1:], "all": versions, **{name: [name] for name in listed}}
     if not words or not set(words) <= set(choices):
         print(f"usage: releases.py NAME..., where NAME is one of: {', '.join(choices)}", file=sys.stderr)
         return 2

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The rules of the process tests: missing dependencies, which files stay, seeds, what CI runs, and the index."""
+import importlib
 import os
 import re
 import subprocess
@@ -41,9 +42,11 @@ def test_random_numbers_repeat_unless_another_seed_is_given(tmp_path):
     assert first == again != other
 
 
-def test_ci_runs_every_test_of_a_guarantee_once():
+def test_ci_runs_every_test_of_a_guarantee_once(monkeypatch):
     """CI runs all scenarios, and the unit tests outside the slow modules."""
-    selected = subprocess.check_output([sys.executable, ROOT / "tools/ci_tests.py"], text=True).split()
+    monkeypatch.chdir(ROOT)
+    monkeypatch.syspath_prepend(ROOT / "tools")
+    selected = [f"test/process/{test}" for test in importlib.import_module("verify.suites").ci_tests()]
     slow = re.findall(r"\w+", re.search(r"slow_tests = (.*)", (ROOT / "test/unit/meson.build").read_text())[1])
     modules = [path for path in ROOT.glob("test/unit/*/*.[ch]") if path.stem.removeprefix("test_") not in slow]
     whole = [ROOT / path for path in selected if "::" not in path]

@@ -40,6 +40,8 @@ def test_a_seed_repeats_itself():
     ("--nodes 70", "--nodes 70"),
     ("--scenario SIM-26", "SIM-26"),
     ("--scenario SIM-3 --nodes 9", "--nodes"),
+    ("--steps 0", "--steps 0"),
+    ("--check-tallies file --seed 1", "no seeds"),
     ("--speed --nodes 9", "--speed"),
 ])
 def test_what_would_test_something_else_is_refused(arguments, named):
@@ -53,6 +55,26 @@ def test_a_range_that_is_cut_short_fails_and_the_log_says_so(tmp_path, inherited
     run = simulate("--seeds", "1..100000", "--jobs", "1", "--log", log, before=f"ulimit -t 1; {inherited}")
     assert run.returncode == 1 and "died of a signal" in run.stderr, run
     assert log.read_text().endswith("; FAILED\n")
+
+
+def test_the_step_limit_is_exact():
+    options = "--seed", "1", "--length", "2"
+    steps = int(re.search(r"(\d+) steps", simulate(*options).stdout)[1])
+    assert simulate(*options, "--steps", str(steps)).returncode == 0
+    run = simulate(*options, "--steps", str(steps - 1))
+    assert run.returncode == 1 and ": STEPS: " in run.stderr, run
+
+
+def test_tallies_add_up_and_a_missing_row_fails(tmp_path):
+    tally = tmp_path / "tally"
+    assert simulate("--seed", "1", "--scenario", "SIM-1a", "--write-tally", tally).returncode == 0
+    tally.write_bytes(tally.read_bytes() * 2)
+    run = simulate("--check-tallies", tally)
+    assert run.returncode == 1 and "never occurred" in run.stderr, run
+    assert re.search(r"SIM-1a +2 ", run.stdout) and re.search(r"SIM-1b +0 .*<-- never", run.stdout)
+    tally.write_bytes(tally.read_bytes()[:-1])
+    run = simulate("--check-tallies", tally)
+    assert run.returncode == 1 and "whole tallies" in run.stderr, run
 
 
 def test_small_clusters_are_measured_with_real_and_with_played_nodes():

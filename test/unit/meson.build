@@ -2,7 +2,7 @@
 # A unit test is <folder>/test_<name>.c and one line in that folder's meson.build. Names are unique across folders.
 #   link      what it needs: node is the whole core, sim the core with the simulator, then any library of src/
 #   needs     optional: external libraries whose headers it includes, or counts_allocations
-#   threaded  it starts threads, so `./dev test --all` runs it under ThreadSanitizer as well
+#   threaded  it starts threads, so `./dev verify` runs it under ThreadSanitizer as well
 
 threads = dependency('threads')
 counts_allocations = declare_dependency(sources: files('allocations.c'),
@@ -11,6 +11,9 @@ threaded_programs = [quipu] # test_races.py runs it under ThreadSanitizer
 
 # Each takes over ten seconds even without sanitizers, so the quick suite leaves them out.
 slow_tests = ['block', 'node', 'server_threads']
+
+# These do no I/O. Unless a test starts threads, it has no timeout: the simulator limits its steps (sim/world/steps.h).
+deterministic_folders = ['base', 'crdt', 'keyspace', 'journal', 'cluster', 'node', 'replication', 'sim']
 
 # The parsers and the journal, as folders or single tests. CI runs these and the fuzz corpora under the sanitizers.
 sanitized_folders = ['journal', 'disk', 'access', 'http', 'os', 'config', 'net', 'cli']
@@ -32,7 +35,7 @@ foreach folder : ['base', 'crdt', 'keyspace', 'journal', 'cluster', 'node', 'rep
         (is_sanitized ? ['sanitized'] : [])),
       protocol: 'tap',
       env: ['CMOCKA_MESSAGE_OUTPUT=TAP'],
-      timeout: 300)
+      timeout: folder in deterministic_folders and not how['threaded'] ? 0 : 600)
     threaded_programs += how['threaded'] ? [test_program] : []
     sanitized_programs += is_sanitized ? [test_program] : []
   endforeach

@@ -1,0 +1,67 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A pytest plugin that logs each test's outcome, and each source file that the process reads, as lines of JSON.
+
+It writes them at once, so that the failures of an interrupted run are not lost. Python's audit events reveal the reads.
+They do not cover child processes, so a path among a child's arguments counts as read too."""
+import json
+import os
+import sys
+import time
+from typing import Any
+
+from .tree import NOT_SOURCES
+
+
+class Recorder:
+    def __init__(self, path: str) -> None:
+        self.file = open(path, "a", buffering=1)
+        self.root = os.getcwd()
+        self.seen: set[str] = set()
+
+    def write(self, kind: str, text: str) -> None:
+        self.file.write(json.dumps([time.monotonic(), kind, text]) + "\n")
+
+    def note_read(self, path: object, prefix: str = "") -> None:
+        if not isinstance(path, (str, bytes, os.PathLike)):
+            return
+        absolute = os.path.normpath(os.path.join(self.root, os.fsdecode(path)))
+        if not (absolute + "/").startswith(self.root + "/") or not os.path.exists(absolute):
+            return
+        name = os.path.relpath(absolute, self.root)
+        if NOT_SOURCES.isdisjoint(name.split("/")) and prefix + name not in self.seen:
+            self.seen.add(prefix + name)
+            self.write("read", prefix + name)
+
+    def audit(self, event: str, arguments: tuple[Any, ...]) -> None:
+        if event == "open" and arguments[1] is not None:  # os.open has no mode, and may be relative to another folder
+            self.note_read(arguments[0])
+        elif event == "exec":  # an import need not open the source
+            self.note_read(getattr(arguments[0], "co_filename", None))
+        elif event in ("os.listdir", "os.scandir") and "importlib" not in sys._getframe(1).f_code.co_filename:
+            self.note_read(arguments[0], "names:")
+        elif event == "subprocess.Popen":
+            for word in filter(os.path.isabs, arguments[1]):
+                self.note_read(word)
+
+    def pytest_runtest_logreport(self, report: Any) -> None:
+        name = report.nodeid.removeprefix("test/process/")
+        if report.skipped:
+            reason = report.wasxfail if hasattr(report, "wasxfail") else report.longrepr[2]
+            self.write("skipped", f"{name}: {reason.removeprefix('Skipped: ')}")
+        elif report.failed or report.when == "call":
+            self.write(report.outcome, name)
+
+    pytest_collectreport = pytest_runtest_logreport
+
+    def pytest_sessionfinish(self) -> None:
+        self.write("finished", "")
+
+
+def pytest_addoption(parser: Any) -> None:
+    parser.addoption("--events", help="the file that gets the outcomes and the files read")
+
+
+def pytest_load_initial_conftests(early_config: Any) -> None:
+    recorder = Recorder(early_config.known_args_namespace.events)
+    early_config.pluginmanager.register(recorder)
+    sys.addaudithook(recorder.audit)
