@@ -108,7 +108,7 @@ def test_damaged_backups_are_refused(cluster, node):
         backup.write_bytes(data)
         run = run_quipu("export", "--from", backup, "--format", "csv")
         assert (run.returncode, run.stdout) == (1, "") and message in run.stderr, run
-    for path, message in ((cluster.folder / "absent", "No such file"), (ROOT / "docs", "no journal")):
+    for path, message in ((cluster.folder / "absent", "No such file"), (ROOT / "web", "no journal")):
         assert message in run_quipu("export", "--from", path).stderr
 
 

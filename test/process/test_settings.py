@@ -3,8 +3,10 @@
 import ctypes
 import json
 import os
+import shutil
 import socket
 import subprocess
+import tempfile
 
 import pytest
 
@@ -169,15 +171,15 @@ def test_directory_that_is_a_file_or_has_no_parent(cluster):
     assert_refused(serve_as(cluster, node, "--data-dir", cluster.folder / "no" / "such"), "no/such")
 
 
-def test_unreadable_directory(cluster):
+def test_unreadable_directory(cluster, stack):
     """As root nothing is unreadable, so then the program runs as nobody."""
     node = cluster.new()
     node.data.mkdir(mode=0o700)
     words = [str(word) for word in (QUIPU, "serve", *node.flags)]
     if os.geteuid() == 0:
-        words = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", *words]
-        if subprocess.run([*words[:4], "test", "-x", QUIPU], check=False).returncode != 0:
-            pytest.skip(f"nobody may not run {QUIPU}")
+        folder = stack.enter_context(tempfile.TemporaryDirectory())  # the clone may be in root's home
+        os.chmod(folder, 0o755)
+        words = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", shutil.copy(QUIPU, folder), *words[1:]]
     else:
         node.data.chmod(0)
     run = subprocess.run(words, capture_output=True, text=True, timeout=20, check=False, env=clean_environment(),

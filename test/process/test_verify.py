@@ -111,11 +111,21 @@ def test_a_failure_stays_until_its_inputs_change(project):
     assert project.verify() == ("PASS", {"flaky"})
 
 
+def test_adding_a_missing_file_reruns_the_jobs_that_failed_for_it(project):
+    project.commit(opens="def test(): open('docs/N.md')", imports="import helper\ndef test(): pass")
+    assert project.verify() == ("FAIL", {"opens", "imports"})
+    project.commit({"docs/N.md": "", "test/process/helper.py": ""})
+    assert project.verify() == ("PASS", {"opens", "imports"}) and "it failed before" in project.output
+    damaged = next(project.root.glob("build/verify/results/*/*/result.json"))
+    damaged.write_text("{")
+    assert project.verify()[0] == "INCOMPLETE" and f"delete {damaged.parent}" in project.output
+
+
 def test_a_file_that_does_not_finish_its_tests_fails(project):
     project.commit(empty="", syntax="def test(", crashes="def test(): os.abort()",
-                   exits="def test_a(): pass\ndef test_b(): os._exit(0)",
+                   exits="def test_a(): pass\ndef test_b(): os._exit(0)", quits="def test(): pytest.exit('', 0)",
                    teardown="@pytest.fixture\ndef f(): yield; assert False\ndef test(f): pass")
-    assert project.verify()[0] == "FAIL" and "0 of 5 jobs ok, 5 failing" in project.output
+    assert project.verify()[0] == "FAIL" and "0 of 6 jobs ok, 6 failing" in project.output
 
 
 def test_only_a_listed_skip_passes(project):
@@ -142,6 +152,17 @@ def has_ended(pid):
     return not stat.exists() or stat.read_text().split()[2] == "Z"
 
 
+def test_a_killed_run_keeps_its_failures_and_ends_pytest(project):
+    project.commit(long="def test_fails(): assert (OUTSIDE / 'go').exists()\n"
+                        "def test_waits(): (OUTSIDE / 'child').write_text(str(os.getpid())); signal.pause()")
+    with project.start() as run:
+        child = project.waiting_child()
+        run.kill()
+    eventually(lambda: has_ended(child), 30)
+    (project.outside / "go").touch()
+    assert project.verify() == ("FAIL", set())
+
+
 def test_a_stopped_run_keeps_its_failures_and_leaves_no_process(project):
     project.commit(long="def test_fails(): assert (OUTSIDE / 'go').exists()" + WAITS)
     run = project.start()
@@ -157,6 +178,7 @@ def test_work_and_settings_beside_a_run_do_not_affect_it(project):
     commit = project.commit(long=WAITS + "def test_seed(): assert 'QUIPU_TEST_SEED' not in os.environ")
     project.variables["QUIPU_TEST_SEED"] = "7"
     (project.root / "docs/A.md").write_text("uncommitted")
+    (project.root / "pytest.ini").write_text("[pytest]\naddopts = -k nothing")
     run = project.start()
     project.waiting_child()
     project.commit({"docs/A.md": "committed"})

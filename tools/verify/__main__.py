@@ -73,10 +73,15 @@ def run_suite(options: argparse.Namespace, report: Report, results: Path) -> Non
     with tempfile.NamedTemporaryFile(prefix="quipu-build-") as log:
         jobs = select_jobs(options, Suites(report, Path(log.name), options.pytest))
     store = Store(results, describe_system())
-    run_jobs(jobs, store, report)
+    try:
+        run_jobs(jobs, store, report)
+    finally:
+        if options.record:
+            record_catches(report)
     store.prune()
-    if options.record:
-        record_catches(report)
+    files = [result for name, result in report.results.items() if name.endswith(".py")]
+    if options.pytest and not any(result.passed or result.failed or result.skipped for result in files):
+        raise ValueError(f"no process test ran with {' '.join(options.pytest)}")
 
 
 def main() -> int:

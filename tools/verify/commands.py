@@ -14,6 +14,7 @@ from typing import Mapping, NamedTuple, Optional, Sequence
 WATCHDOG_SECONDS = 3600
 CLEANUP_SECONDS = 20
 POLL_SECONDS = 0.2
+END_WITH_RUNNER = ("setpriv", "--pdeathsig", "INT")
 LOW_PRIORITY = ("nice", "-n", "10")  # for deterministic jobs, so that they do not make timed ones miss a deadline
 
 stopping = threading.Event()
@@ -64,8 +65,8 @@ def run(words: Sequence[str], log: Path, variables: Optional[Mapping[str, str]] 
     with log.open("a+b", buffering=0) as file:
         file.write(os.fsencode(f"$ {shlex.join(words)}\n"))
         start = file.tell()
-        process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=file, stderr=file, cwd=cwd,
-                                   env={**os.environ, **(variables or {})}, process_group=0)
+        process = subprocess.Popen([*END_WITH_RUNNER, *words], stdin=subprocess.DEVNULL, stdout=file, stderr=file,
+                                   cwd=cwd, env={**os.environ, **(variables or {})}, process_group=0)
         try:
             wait_for(process, seconds)
         except Interrupted:

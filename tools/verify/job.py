@@ -3,7 +3,7 @@
 import enum
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Callable
+from typing import Callable, Optional
 
 
 class Status(str, enum.Enum):
@@ -25,7 +25,7 @@ class Result:
     passed: int = 0  # test cases
     failed: int = 0
     skipped: list[str] = field(default_factory=list)  # each is "CASE: REASON"
-    reads: list[str] = field(default_factory=list)    # further inputs, which were discovered during the run
+    reads: dict[str, str] = field(default_factory=dict)  # the digest of each input that the run discovered
     folder: Path = Path()  # holds the file `log`, and whatever else the job wrote
     seconds: float = 0
     is_reused: bool = False
@@ -47,3 +47,4 @@ class Job:
     inputs: list[str]  # paths, in the notation of Tree.digest
     settings: str = ""  # whatever else decides the result
     needs: list["Job"] = field(default_factory=list)  # these must pass first
+    recover: Optional[Callable[[Path], Optional[Result]]] = None  # finds a failure in the folder of a killed run

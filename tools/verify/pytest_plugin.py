@@ -9,7 +9,7 @@ import sys
 import time
 from typing import Any
 
-from .tree import NOT_SOURCES
+from .tree import NOT_SOURCES, Tree
 
 
 class Recorder:
@@ -25,18 +25,19 @@ class Recorder:
         if not isinstance(path, (str, bytes, os.PathLike)):
             return
         absolute = os.path.normpath(os.path.join(self.root, os.fsdecode(path)))
-        if not (absolute + "/").startswith(self.root + "/") or not os.path.exists(absolute):
+        if not (absolute + "/").startswith(self.root + "/"):
             return
         name = os.path.relpath(absolute, self.root)
         if NOT_SOURCES.isdisjoint(name.split("/")) and prefix + name not in self.seen:
             self.seen.add(prefix + name)
-            self.write("read", prefix + name)
+            self.write("read", f"{Tree().digest(prefix + name)} {prefix}{name}")
 
     def audit(self, event: str, arguments: tuple[Any, ...]) -> None:
         if event == "open" and arguments[1] is not None:  # os.open has no mode, and may be relative to another folder
             self.note_read(arguments[0])
         elif event == "exec":  # an import need not open the source
-            self.note_read(getattr(arguments[0], "co_filename", None))
+            if (source := getattr(arguments[0], "co_filename", "")).endswith(".py"):
+                self.note_read(source)
         elif event in ("os.listdir", "os.scandir") and "importlib" not in sys._getframe(1).f_code.co_filename:
             self.note_read(arguments[0], "names:")
         elif event == "subprocess.Popen":
@@ -51,10 +52,19 @@ class Recorder:
         elif report.failed or report.when == "call":
             self.write(report.outcome, name)
 
-    pytest_collectreport = pytest_runtest_logreport
+    def pytest_collectreport(self, report: Any) -> None:
+        self.pytest_runtest_logreport(report)
 
-    def pytest_sessionfinish(self) -> None:
-        self.write("finished", "")
+    def pytest_exception_interact(self, call: Any) -> None:
+        if "ImportError" in str(call.excinfo.value) or call.excinfo.errisinstance(ImportError):
+            self.note_read("test/process")  # the missing module may be added anywhere in it
+
+    def pytest_collection_finish(self, session: Any) -> None:
+        for item in session.items:
+            self.write("selected", item.nodeid)
+
+    def pytest_runtest_logfinish(self, nodeid: str) -> None:
+        self.write("finished", nodeid)
 
 
 def pytest_addoption(parser: Any) -> None:

@@ -36,6 +36,9 @@ def attempt(job: Job, needed: list[Result], store: Store) -> Result:
     except commands.Interrupted as interruption:
         return Result(Status.INCOMPLETE, str(interruption), folder=folder)
     result.folder, result.seconds = folder, time.monotonic() - began
+    for earlier in store.attempts(job):
+        if earlier.status == Status.FAIL and result.status == Status.PASS:
+            result.message = f"it failed before a helper or page that it reads was changed; see {earlier.folder}/log"
     store.save(job, result)
     return result
 

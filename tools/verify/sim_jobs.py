@@ -14,7 +14,10 @@ from .tree import listed_lines
 def simulate(program: str, options: Sequence[str], folder: Path) -> commands.Finished:
     """./dev provides the allocator's settings, which only affect the speed."""
     variables = {"GLIBC_TUNABLES": os.environ.get("SIM_HEAP", ""), "MALLOC_PERTURB_": "165"}
-    return commands.run([*commands.LOW_PRIORITY, program, *options, "--jobs", "1"], folder / "log", variables)
+    run = commands.run([*commands.LOW_PRIORITY, program, *options, "--jobs", "1"], folder / "log", variables)
+    if re.search(r"died of a signal: (Killed|Terminated)", run.output):
+        raise commands.Interrupted("another process or the kernel killed the simulator")
+    return run
 
 
 def result_of(run: commands.Finished) -> Result:

@@ -53,8 +53,10 @@ def ci_tests() -> list[str]:
 
 def lint_job(step: str) -> Job:
     def run(folder: Path, _: list[Result]) -> Result:
-        status, _output = commands.run(["./dev", "lint", step], folder / "log")
-        return success() if status == 0 else failure(f"./dev lint {step} has findings")
+        status, output = commands.run(["./dev", "lint", step], folder / "log")
+        result = success() if status == 0 else failure(f"./dev lint {step} has findings")
+        result.skipped = [f"lint {step}: {why}" for why in re.findall(r"^skipped: (.*)", output, re.MULTILINE)]
+        return result
 
     return Job(f"lint {step}", Kind.EXCLUSIVE, run, ["." if step == "rules" else "code:."])
 
