@@ -190,7 +190,7 @@ def test_a_step_back_over_a_change_of_plan_grants_the_new_allowance_once(host):
     assert [host.spend_all(f"2031-01-15T{time}") for time in ("15:10", "13:50", "15:20")] == [10, 3, 0]
 
 
-def test_the_previous_release_does_not_renew_at_a_scheduled_change(host):
+def test_release_0_7_does_not_renew_at_a_scheduled_change(host):
     host.api.set("a", 5, "month")
     host.api.set("a", 10, "month", start="2031-01-20")
     host.api.charge("a", "all", 5)

@@ -188,7 +188,7 @@ def restart_under_load(node: Node, program: Path, nodes: list[Node]) -> None:
         counting.progress()
         node.program = program
         node.start().wait_ready()
-        (wait_probes if program == QUIPU else wait_strict)([node])
+        wait_probes([node])
     with Counting(nodes):
         pass
 
