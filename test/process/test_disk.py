@@ -474,19 +474,21 @@ def segments_of(node) -> list[Path]:
     return sorted(node.data.glob("journal-*"))
 
 
-def two_with_segments(cluster, count: int) -> tuple[list, int]:
-    """The first of two nodes is killed with so many segments and no snapshot under way; how many rounds it counted."""
+def two_with_segments(cluster) -> tuple[list, int]:
+    """Kills the first of two nodes when it has records in two segments. Returns the nodes and the number of rounds.
+
+    A round takes under 0.5 MiB and is written before it is acknowledged, so the journal ends just past the first
+    segment's 8 MiB. A snapshot is due only at 16 MiB."""
     nodes = cluster.start(2, *Cluster.QUICK, "--durability", "async")
-    rounds = fill_until(nodes[0], lambda: len(segments_of(nodes[0])) >= count)
+    rounds = fill_until(nodes[0], lambda: any(used_bytes(path) > 4096 for path in segments_of(nodes[0])[1:]))
     wait_digests(nodes)
     nodes[0].kill()
-    if len(segments_of(nodes[0])) < 2:
-        pytest.skip("a snapshot replaced the segments before the kill")
+    assert len(segments_of(nodes[0])) == 2 and not any(nodes[0].data.glob("snapshot*")), os.listdir(nodes[0].data)
     return nodes, rounds
 
 
 def test_missing_segment_of_one_of_two(cluster):
-    nodes, rounds = two_with_segments(cluster, 2)
+    nodes, rounds = two_with_segments(cluster)
     segments_of(nodes[0])[0].unlink()
     nodes[0].start()
     assert_said_loudly(nodes[0], "")
@@ -496,7 +498,7 @@ def test_missing_segment_of_one_of_two(cluster):
 
 
 def test_truncated_segment_of_one_of_two(cluster):
-    nodes, rounds = two_with_segments(cluster, 2)
+    nodes, rounds = two_with_segments(cluster)
     segment = segments_of(nodes[0])[-1]
     os.truncate(segment, used_bytes(segment) // 2)
     nodes[0].start()
