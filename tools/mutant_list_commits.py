@@ -36,3 +36,10 @@ COMMIT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-66") for fields in (
      "send_delta(n, l, range->replica, range->from,",
      "send_delta(n, l, range->replica, range->from == range->to ? UINT64_MAX : range->from,"),
 ))
+
+COMMIT_MUTANTS += tuple(Mutant(*fields, scenario="SIM-66b") for fields in (
+    ("joined_blocks_are_unmarked", "each block of a reassembled delta but the last is marked as continued",
+     "src/node/replication/gossip.c", "body, reader_left(&blocks) > 0);", "body, false);"),
+    ("merge_step_splits_a_delta", "the blocks of a reassembled delta are merged in one step",
+     "src/node/replication/merge_queue.c", "        if (!item->is_continued) break;\n", "        break;\n"),
+))

@@ -6,6 +6,7 @@
 
 #include "node/context.h"
 #include "sim/run.h"
+#include "sim/scenarios/scenario_common.h"
 #include "sim/world/session.h"
 #include "sim/world/world.h"
 
@@ -14,6 +15,7 @@
 #define ACCOUNTS 24u
 #define SCRIPTS 6u /* that may run at once, in the whole cluster */
 #define CREDITS_MAX 4u
+#define RESTARTS 12u /* enough merge steps to outlast the millisecond between two checks */
 #define TICK_MS_MAX 20u
 #define IDLE_TICK_MS 500u
 #define LONG_SCRIPT_MS_MAX (SIM_PEER_TIMEOUT_MS + 1000u)
@@ -145,4 +147,31 @@ void scenario_transfers(uint64_t seed, struct tally *tally)
 {
     struct transfers t = { 0 };
     run_seed(&(struct run_options){ .seed = seed, .length_s = 10, .tally = tally, .shape = shape, .extension = &t });
+}
+
+/* SIM-66b: n0 makes one transfer from account 0 in each incarnation, and then n2 joins. Each block of the delta has one
+ * credit and fills a merge slice, but only the last has the debits. n1 is there to finalize the incarnations, whose
+ * before-images would otherwise complete each block. */
+void scenario_transfers_across_restarts(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = { .nodes = 2, .seed = seed, .slice_cells = 1, .backoff_ms_max = 1000 };
+    const struct transfers no_scripts = { 0 };
+    struct sim *s = scenario_begin(&options, tally);
+    char name[24];
+    for (uint32_t account = 1; account <= RESTARTS; account++) {
+        scenario_add(s, 0, "account:0", -1);
+        scenario_add(s, 0, account_name(account, name), 1);
+        snprintf(name, sizeof name, "padding:%u:", account);
+        scenario_add_many(s, 0, name, 10);
+        sim_run_ms(s, 20000);
+        sim_kill(s, 0);
+        sim_start(s, 0);
+    }
+    sim_start(s, sim_add_node(s));
+    for (uint32_t ms = 0; ms < 5000; ms++) {
+        sim_run_ms(s, 1);
+        check_sum(s, &no_scripts, 2);
+    }
+    scenario_expect(s, sim_value(s, 2, "account:0") == -(int64_t)RESTARTS, "n2 has received every transfer");
+    scenario_end(s);
 }

@@ -6,6 +6,7 @@
 #include "sim/report.h"
 
 void scenario_transfers(uint64_t seed, struct tally *tally);
+void scenario_transfers_across_restarts(uint64_t seed, struct tally *tally);
 
 static inline bool transfers_has_seed(uint64_t seed)
 {

@@ -268,6 +268,7 @@ static const struct scenario scenarios[] = {
     { "SIM-65e", "a node rejoins while the only member that finalized its writes is down",
       scenario_rejoin_after_finalization },
     { "SIM-66", "a script's writes survive and replicate whole or not at all", scenario_transfers },
+    { "SIM-66b", "... also in a large delta that spans restarts of the writer", scenario_transfers_across_restarts },
     { "SIM-70", "expired and deleted entries of a replaced disk are freed", scenario_retirement },
     { "SIM-70b", "... not while their TTL can be extended", scenario_retirement_awaits_extensions },
     { "SIM-70c", "a forgotten node returns after its entries were retired", scenario_retired_owner_returns },

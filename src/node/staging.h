@@ -13,6 +13,7 @@ struct incoming {
     struct shared *bytes; /* the block */
     uint32_t replica;
     struct block_header header;
+    bool is_continued; /* the next block belongs to the same delta (replication/reassembly.h) */
     bool raised_known; /* it has raised the replica's `known` */
 };
 

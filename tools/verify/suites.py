@@ -24,7 +24,7 @@ QUICK_SCENARIOS = [f"SIM-{name}" for name in (
     "8", "8b", "8d", "50", "50f", "52", "60", "70", "70f",  # deletes and GC
     "25", "25f", "25h",  # ids and meters
     "28", "41", "41o", "41q", "80", "81", "82",  # TTLs, exact consistency and all types
-    "66", "83",  # whole transactions, and cursors
+    "66", "66b", "83",  # whole transactions, and cursors
     "43", "43c", "43j", "43m", "43o", "43p", "43q",  # strict consistency
     "90", "90b", "90c", "91")]  # budgets and rate limits
 SMALL_SEEDS = ("--seeds", "1001..1020", "--small", "--no-scenarios")

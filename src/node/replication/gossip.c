@@ -107,11 +107,11 @@ static bool stage_block(struct node *n, struct incoming *item, struct bytes body
     return true;
 }
 
-static void accept_block(struct node *n, struct peer_link *l, uint32_t replica, struct bytes body)
+static void accept_block(struct node *n, struct peer_link *l, uint32_t replica, struct bytes body, bool is_continued)
 {
     struct block_reader reader;
     REQUIRE(block_open(&reader, body) == ERR_OK);
-    struct incoming item = { .replica = replica, .header = reader.header };
+    struct incoming item = { .replica = replica, .header = reader.header, .is_continued = is_continued };
     struct replica_sync *sync = &n->syncs[replica];
     if (!block_is_accepted(n, l, &item, sync->accepted)) return;
     if (!stage_block(n, &item, body)) return;
@@ -125,13 +125,15 @@ static void reassemble(struct node *n, struct peer_link *l, const struct receive
 {
     struct buffer ready;
     if (must_come_from_owner(n, l, block->replica) || !reassembly_take(n, l, block, &ready)) {
-        accept_block(n, l, block->replica, block->bytes);
+        accept_block(n, l, block->replica, block->bytes, false);
         return;
     }
     if (ready.len == 0 && block->replica == link_replica(n, l)) l->entries_ms = n->now_ms;
     struct reader blocks = reader_of(buffer_view(&ready));
-    while (reader_left(&blocks) > 0 && l->stage == LINK_ESTABLISHED && !n->failed)
-        accept_block(n, l, block->replica, reader_bytes(&blocks, reader_u32(&blocks)));
+    while (reader_left(&blocks) > 0 && l->stage == LINK_ESTABLISHED && !n->failed) {
+        const struct bytes body = reader_bytes(&blocks, reader_u32(&blocks));
+        accept_block(n, l, block->replica, body, reader_left(&blocks) > 0);
+    }
     buffer_release(&ready);
 }
 

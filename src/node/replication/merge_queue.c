@@ -85,19 +85,20 @@ static void request_dropped(struct node *n)
     }
 }
 
-/* One block, since an append that follows a pause of the journal may have megabytes of them. */
+/* One delta, by rule (5), since an append that follows a pause of the journal may have megabytes of them. */
 static void merge_next(struct node *n)
 {
     struct merge_queue *q = n->merge_queue;
     struct queued_blocks *queued = q->unmerged;
     struct incoming_list *blocks = &queued->blocks;
     n->commits.merged = queued->append;
-    if (queued->merged < blocks->count) {
+    while (queued->merged < blocks->count) {
         struct incoming *item = &blocks->items[queued->merged++];
         unsynced_note_merge(n, item, queued->append);
         node_fail(n, apply_block(n, item));
         queued->merged_bytes += item->bytes->len;
         q->unmerged_bytes -= item->bytes->len;
+        if (!item->is_continued) break;
     }
     if (queued->merged < blocks->count) return;
     if (blocks->discards.len > 0) node_fail(n, discards_remove(n, buffer_view(&blocks->discards)));

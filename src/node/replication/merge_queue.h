@@ -9,7 +9,9 @@
  *  (3) The queue is bounded: while a script keeps it full, the node drops new blocks and asks for them again later. It
  *      keeps reading its links, which also carry heartbeats and lock requests. Blocks whose append waits for a script
  *      count as queued.
- *  (4) A backlog is merged over several steps. The gate stays closed for what was written when the first began. */
+ *  (4) A backlog is merged over several steps. The gate stays closed for what was written when the first began.
+ *  (5) The blocks of a reassembled delta are merged in one step. Between steps the node serves its version to peers as
+ *      a commit boundary, and only the last block ends at one. Rule (3) of reassembly.h limits their size. */
 #ifndef QUIPU_NODE_REPLICATION_MERGE_QUEUE_H
 #define QUIPU_NODE_REPLICATION_MERGE_QUEUE_H
 

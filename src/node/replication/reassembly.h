@@ -6,7 +6,8 @@
  *
  *  (1) Such blocks are held in memory. They are not accepted yet, so nothing is journaled, merged or confirmed, and
  *      they are dropped with their link.
- *  (2) At the boundary they become one block for each incarnation, and thus one journal record and one merge.
+ *  (2) At the boundary they become one block for each incarnation, and thus one journal record. These blocks are
+ *      written in one append and merged in one step (merge_queue.h).
  *  (3) A link holds about config.held_bytes_max at most, and blocks that have been arriving for config.held_ms_max.
  *      Beyond either the node is catching up: it accepts the blocks as they arrive, until the boundary. So a transfer
  *      that is interrupted again and again makes progress. One pause of the sender does not exceed the time. The time
@@ -18,7 +19,7 @@
 #include "crdt/block.h"
 #include "node/part.h"
 
-#define HELD_BYTES_MAX_DEFAULT (1u << 20) /* one block is merged in one step, which must stay well below a timeout */
+#define HELD_BYTES_MAX_DEFAULT (1u << 20) /* one delta is merged in one step, which must stay well below a timeout */
 #define HELD_MS_MAX_DEFAULT 1000u
 
 /* The blocks of one replica, on their way to a boundary. */
