@@ -2,7 +2,6 @@
 #include "sim/run.h"
 
 #include "keyspace/receipts/receipts.h"
-#include "node/strict/announcer.h"
 #include "sim/world/faults.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
@@ -18,7 +17,8 @@
 #define LINK_BYTES_PER_MS_MIN 6u
 #define APART_MS_MAX 60000u
 #define STOPPED_AFTER_MS 2000u
-#define AWAITED_MS 40000u /* how long a node waits for a peer that may have entries lost to corruption */
+#define SHUTDOWN_MS_MAX 10000u /* includes handing over a vote, and a sync that is already stalled */
+#define AWAITED_MS 40000u      /* how long a node waits for a peer that may have entries lost to corruption */
 #define HOT_COUNTERS 3u
 #define SMALL_COUNTERS_MAX 20u
 #define BUSY_MS_MAX 8000u
@@ -272,12 +272,24 @@ static void heal_participants(struct sim *s)
     network_healed(s);
 }
 
-/* For a shutdown or a leave, which may begin with a vote that removes the node from the voters. */
-static bool is_stopping(struct sim *s, uint32_t node)
+static bool is_leaving(struct sim *s, uint32_t node)
 {
-    if (!sim_is_up(s, node)) return false;
-    struct node *n = sim_node(s, node);
-    return keyspace_writes_refused(node_keyspace(n)) == ERR_CLOSED || announcer_own_report(n)->flags & REPORT_RETIRING;
+    const struct machine *m = sim_machine(s, node);
+    return m->up && !m->is_stopping && keyspace_writes_refused(node_keyspace(m->node)) == ERR_CLOSED;
+}
+
+/* After SIGTERM, a node with a working disk must exit, whichever peers it reaches. It is then restarted. */
+static void finish_shutdowns(struct sim *s)
+{
+    const uint64_t deadline_ms = s->now_ms + SHUTDOWN_MS_MAX;
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        const struct machine *m = sim_machine(s, i);
+        if (m->is_excluded) continue;
+        while (m->is_stopping && s->now_ms < deadline_ms) sim_run_ms(s, 10);
+        if (m->is_stopping)
+            oracle_fail(s, i, "SHUTDOWN_ENDS", "it had SIGTERM, and still runs %u ms after healing", SHUTDOWN_MS_MAX);
+        if (!m->up) sim_start(s, i);
+    }
 }
 
 /* Heals the nodes that are not excluded. The others stay down or are isolated. */
@@ -295,10 +307,11 @@ void run_heal(struct run *r)
         m->stalls = false;
         disk_clear_faults(m->disk);
         sim_resume(s, i);
-        if (is_stopping(s, i) || disk_has_lost_power(m->disk)) sim_kill(s, i); /* it is about to exit anyway */
+        if (is_leaving(s, i) || disk_has_lost_power(m->disk)) sim_kill(s, i); /* it is about to exit anyway */
         if (!m->up) sim_start(s, i);
     }
     heal_participants(s);
+    finish_shutdowns(s);
     introduce(r);
 }
 

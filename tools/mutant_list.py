@@ -887,4 +887,14 @@ MUTANTS = (
         "src/node/replication/acks.c",
         "    n->acks->marks[commit % ACK_MARKS] = (struct ack_mark){ n->own, seq };\n",
         "    n->acks->marks[(commit + 1) % ACK_MARKS] = (struct ack_mark){ n->own, seq };\n"),
+
+    # --- Shutdown
+
+    Mutant(
+        "stop_awaits_vote_forever",
+        "a node exits after SIGTERM even if it cannot hand over its vote",
+        "src/node/peers/admin_requests.c",
+        "(n->now_ms >= retire_by_ms || !reconfiguration_is_awaited(n))",
+        "!reconfiguration_is_awaited(n)",
+        scenario="SIM-43y"),
 )

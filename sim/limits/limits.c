@@ -397,6 +397,10 @@ static void run_round(struct limits *l)
     l->run.faults_stopped = true;
     if (kind == 0) bad_link_end(s, &link);
     if (kind == 1) stalled_disk_end(s, node);
+    /* The clients do not run while run_heal waits for a shutdown, so one in a strict turn would block it. */
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        if (sim_machine(s, i)->is_stopping) disconnect_all(l);
+    }
     run_heal(&l->run);
     if (draw(l, 2) == 0) serve(l, 0, 3000, NULL);
     forces_end();

@@ -217,3 +217,23 @@ void scenario_random_removals(uint64_t seed, struct tally *tally)
     run_seed(&(struct run_options){
         .seed = seed, .nodes = 3 + (uint32_t)(seed % 3), .tally = tally, .shape = shape_removal });
 }
+
+/* SIM-43y: one of two voters gets SIGTERM, and tries to hand over its vote. In half of the runs, its peer has just
+ * become unreachable and stays so. run_heal checks that the node exits. */
+void scenario_shutdown_of_a_voter(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = { .nodes = 2, .seed = seed, .has_gc = true, .forget_after_ms = 600000 };
+    struct sim *s = scenario_begin(&options, tally);
+    struct run r = { .sim = s };
+    sim_run_ms(s, 20000);
+    scenario_add(s, 0, "k", 1);
+    sim_machine(s, 1)->is_excluded = seed % 2 == 0;
+    sim_stop(s, 0);
+    scenario_expect(s, sim_is_up(s, 0) && keyspace_writes_refused(node_keyspace(sim_node(s, 0))) == ERR_OK,
+                    "the node serves clients while it hands over its vote");
+    run_heal(&r);
+    sim_machine(s, 1)->is_excluded = false;
+    run_heal(&r);
+    scenario_converge(s, RUN_CONVERGE_MS);
+    scenario_end(s);
+}

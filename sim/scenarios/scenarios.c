@@ -185,6 +185,7 @@ static const struct scenario scenarios[] = {
     { "SIM-43v", "a new name, region or directory loses no vote", scenario_strict_identity },
     { "SIM-43w", "a complete query waits for undecided strict writes", scenario_strict_complete_queries },
     { "SIM-43x", "all levels see a strict write after a power loss of all nodes", scenario_strict_deferred_sync },
+    { "SIM-43y", "a voter exits after SIGTERM, even if it cannot hand over its vote", scenario_shutdown_of_a_voter },
     { "SIM-44", "a random run under the region lock, in which bulk work takes time", scenario_exact_with_bursts },
     { "SIM-44b", "exact and strict clients do not wait for a mass expiry", scenario_mass_expiry },
     { "SIM-44c", "... nor for a flush", scenario_large_flush },

@@ -205,6 +205,7 @@ void sim_slow_disk(struct sim *s, uint32_t node, uint32_t extra_ms)
 
 void sim_stop(struct sim *s, uint32_t node)
 {
+    sim_machine(s, node)->is_stopping = sim_is_up(s, node);
     sim_event(s, node, &(struct event){ .kind = EVENT_STOP });
 }
 

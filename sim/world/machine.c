@@ -174,7 +174,7 @@ void machine_end(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
     if (!m->up) return;
-    m->up = m->paused = false;
+    m->up = m->paused = m->is_stopping = false;
     m->incarnation++;
     flush_release(&m->flush);
     journal_close(m->journal);

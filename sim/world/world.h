@@ -49,6 +49,7 @@ enum crash { CRASH_NONE, CRASH_KILL, CRASH_POWER, CRASH_IN_DELTA };
 struct machine {
     bool up, paused, disk_held, is_diskless, is_removed;
     bool has_left;        /* its leave request has completed */
+    bool is_stopping;     /* the running process has had SIGTERM */
     uint64_t ended_ms;    /* when its last incarnation ended */
     bool is_excluded;     /* excluded from healing and from convergence checks */
     uint32_t incarnation; /* rises with each start and each exit */
