@@ -103,4 +103,10 @@ REVERSALS = tuple(Mutant(*fields, scenario="SIM-90g") for fields in (
      "left - terms_sum_later_topups(&l->terms, topup)", "left"),
 ))
 
-BUDGET_MUTANTS = ORDERED + MINORITY + PERIOD_ENDS + REVERSALS + FORWARDING_MUTANTS
+LEAKS = (
+    Mutant("incomplete_replica_stops_gc", "an incomplete replica does not keep other replicas' records in memory",
+           "src/node/gc/watermarks.c", "(peer.known == version->known && peer.fingerprint",
+           "(peer.known == version->complete && peer.fingerprint", scenario="SIM-90h"),
+)
+
+BUDGET_MUTANTS = ORDERED + MINORITY + PERIOD_ENDS + REVERSALS + LEAKS + FORWARDING_MUTANTS

@@ -5,6 +5,7 @@
 #include "node/context.h"
 #include "sim/budgets/attempts.h"
 #include "sim/budgets/budget_model.h"
+#include "sim/budgets/leaks.h"
 #include "sim/budgets/minority.h"
 #include "sim/world/world.h"
 
@@ -16,7 +17,6 @@
 #define GRANT_PAUSE_MS 150u /* so that at most 32 are used up at a time, which is all that a refund can go back to */
 #define FINAL_READS (1 + MODEL_BUDGETS)
 #define FINAL_READS_MS_MAX 30000u
-#define COLLECTION_MS_MAX 300000u
 
 /* What the clients know of a request. */
 struct client_request {
@@ -678,44 +678,12 @@ void budget_clients_conclude(struct budget_clients *c)
     check_steps(c);
 }
 
-static void find_record(void *context, const struct visit *visit)
-{
-    if (visit->name.len == 0) return;
-    for (struct bytes rest = name_decode(visit->name).key; rest.len > 0; rest = bytes_after(rest, 1))
-        *(bool *)context |= bytes_starts_with(rest, ":request:") || bytes_starts_with(rest, ":ended:");
-}
-
-static bool stores_no_record(struct sim *s)
-{
-    bool is_found = false;
-    for (uint32_t i = 0; i < s->options.nodes; i++) {
-        struct walk walk = { 0 };
-        while (!is_found && keyspace_walk(node_keyspace(sim_node(s, i)), &walk, 4, find_record, &is_found)) continue;
-    }
-    return !is_found;
-}
-
-/* Entries above `complete` are never removed once their owner has lost them (docs/internals/GC.md). */
-static bool has_incomplete_replica(const struct node *n)
-{
-    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        const struct replica_version *version = replicas_version(n->replicas, i);
-        if (version->complete < version->known && i != n->own && !link_of_owner(n, i)) return true;
-    }
-    return false;
-}
-
 void budget_clients_check_idle(struct budget_clients *c)
 {
     struct sim *s = c->sim;
     minority_check(&c->minority, s);
     c->minority_checked = c->minority.count;
-    for (uint32_t waited_ms = 0; !stores_no_record(s); waited_ms += 2000) {
-        if (waited_ms > COLLECTION_MS_MAX && has_incomplete_replica(sim_node(s, 0))) return;
-        if (waited_ms > COLLECTION_MS_MAX) oracle_fail(s, 0, "BUDGET_FORGETS", "requests still take memory");
-        sim_run_ms(s, 2000);
-    }
-    s->tally->checks[CHECK_BUDGET_FORGETS]++;
+    leaks_check(s);
 }
 
 void budget_clients_resume(struct budget_clients *c)

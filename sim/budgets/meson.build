@@ -6,6 +6,7 @@ sim_sources += files(
   'budget_step.c',
   'credit_model.c',
   'forwarding.c',
+  'leaks.c',
   'minority.c',
   'period_ends.c',
   'usage_model.c',

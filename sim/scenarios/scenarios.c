@@ -8,6 +8,7 @@
 #include "sim/application/stalled_disk.h"
 #include "sim/application/transfers.h"
 #include "sim/budgets/forwarding.h"
+#include "sim/budgets/leaks.h"
 #include "sim/budgets/period_ends.h"
 #include "sim/bulk/events.h"
 #include "sim/exact/exact.h"
@@ -305,6 +306,7 @@ static const struct scenario scenarios[] = {
     { "SIM-90f", "... never run after their answer, and survive a power loss of all nodes",
       scenario_forwarding_faults },
     { "SIM-90g", "refunds, revocations, replaced plans and deletions follow the reference", scenario_budget_reversals },
+    { "SIM-90h", "an incomplete replica keeps only its own records of requests in memory", scenario_pinned_records },
     { "SIM-91", "rate limits admit and count what an application expects, at every level", scenario_limits },
     { "SIM-91b", "... and wait for a stuck disk, however seldom a client calls", scenario_limits_with_pauses },
     { "SIM-91c", "forced costs keep a rate limit's key small", scenario_limits_with_forced_costs },
