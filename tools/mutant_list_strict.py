@@ -278,6 +278,14 @@ DEFERRED_SYNC = tuple(Mutant(*fields, scenario="SIM-43x") for fields in (
      "src/node/replication/acks.c", "if (n->config.durability_sync) staging_expedite(n, n->commits.published);", ""),
 ))
 
+REPLICA_IDS = (
+    Mutant("turn_abandoned_repeatedly", "a failed proposal costs one replica id, whatever the node's statistics say",
+           "src/node/strict/turns.c", "        divergence_abandon_replica(n);\n",
+           "        divergence_abandon_replica(n);\n"
+           "        stats_add(n->stats, STAT_strict_abandoned, 1);\n"
+           "        if (stats_get(n->stats, STAT_strict_abandoned) % 5 != 0) return;\n", scenario="SIM-43p"),
+)
+
 STRICT_MUTANTS = (SAFETY + PROPOSALS + FAILED_TURNS + SICK_MEMBERS + LOST_COPY + TAKEOVERS + RACES + JOINS +
                   MEMBERS + MACHINES + NEW_VOTERS + VOTERS + IDENTITY + PARTIAL_DELTA + UNDONE_VALUES + UNDONE_EFFECTS +
-                  COMPLETE_QUERIES + DEFERRED_SYNC)
+                  COMPLETE_QUERIES + DEFERRED_SYNC + REPLICA_IDS)

@@ -274,19 +274,59 @@ void oracle_note_marker(struct sim *s, uint32_t node, const struct action *actio
     }
 }
 
+static struct reader record_reader(const struct record *r)
+{
+    return reader_of(bytes_of(r->bytes->ptr + r->skip, r->bytes->len - r->skip));
+}
+
+static bool is_own_replica(const struct node *n, const struct id128 *id)
+{
+    return id128_equal(id, replicas_id(n->replicas, n->own));
+}
+
+/* The writes at the end of a `voters` record (docs/internals/FORMATS.md), which may be empty. */
+static struct bytes accepted_writes(const struct record *voters)
+{
+    struct reader r = record_reader(voters);
+    struct configuration skipped;
+    (void)reader_bytes(&r, 2 * sizeof(uint64_t) + 1); /* name hash, token, whether strict is in use */
+    REQUIRE(configuration_read(&r, &skipped));
+    for (uint32_t regions = reader_u8(&r); regions > 0; regions--) REQUIRE(configuration_read(&r, &skipped));
+    REQUIRE(configuration_read(&r, &skipped));
+    (void)reader_bytes(&r, 2 * sizeof(uint64_t)); /* promised, accepted */
+    REQUIRE(!r.failed);
+    return reader_bytes(&r, reader_left(&r));
+}
+
+/* A node proposes writes by journaling its own vote for them. Later records may repeat that vote. */
+static void note_proposal(struct sim *s, uint32_t node, struct bytes writes)
+{
+    struct ledger *l = &sim_machine(s, node)->ledger;
+    const struct node *n = sim_node(s, node);
+    struct reader r = reader_of(writes);
+    struct block_reader first;
+    if (writes.len == 0) return;
+    REQUIRE(block_open(&first, writes_next_block(&r)) == ERR_OK);
+    const struct block_header *header = &first.header;
+    if (header->incarnation_id != n->incarnation_id || !is_own_replica(n, &header->replica)) return;
+    if (id128_equal(&header->replica, &l->proposed_id) && header->from < l->proposed_from) return;
+    l->proposed_id = header->replica;
+    l->proposed_from = header->from + 1;
+    op_log_propose(s, node, writes);
+    oracle_diverged(s, node);
+    l->has_proposed = true;
+}
+
 /* The ledger cannot follow a commit that may be undone; op_log.h can. Until the node journals that commit as its own,
  * it may take a new replica ID for it. */
 static void log_append(struct sim *s, uint32_t node, const struct action *action)
 {
     struct ledger *l = &sim_machine(s, node)->ledger;
-    const struct node *n = sim_node(s, node);
     bool has_own_block = false;
-    for (uint32_t i = 0; i < action->as.append.count; i++)
-        has_own_block |= action->as.append.records[i].kind == RECORD_OWN;
-    if (!l->has_proposed && !has_own_block && n->commits.proposed > 0) {
-        op_log_propose(s, node, writes_view(&acceptor_state(n)->writes));
-        oracle_diverged(s, node);
-        l->has_proposed = true;
+    for (uint32_t i = 0; i < action->as.append.count; i++) {
+        const struct record *r = &action->as.append.records[i];
+        has_own_block |= r->kind == RECORD_OWN;
+        if (r->kind == RECORD_VOTERS) note_proposal(s, node, accepted_writes(r));
     }
     op_log_append(s, node, action);
     if (l->has_proposed) l->proposal_append = has_own_block ? action->as.append.number : UINT64_MAX;
@@ -563,7 +603,7 @@ void oracle_ended(struct sim *s, uint32_t node, enum end how)
     if (how == END_LOST) op_log_lose_data(s, node, NULL);
     if (how == END_POWER && s->options.async) op_log_lose_data(s, node, &m->op_log.disk);
     s->ids_forced += m->written < l->proposal_append;
-    l->proposal_append = 0;
+    l->proposal_append = l->proposed_from = 0;
     l->appends_count = 0;
     m->boots += how != END_KILL;
     m->has_marked = false;

@@ -92,6 +92,8 @@ struct ledger {
     uint32_t past_versions_count, past_versions_cap;
     bool is_behind;           /* and whether it has yet to regain them */
     uint64_t proposal_append; /* that holds the latest strict turn as its own; UINT64_MAX: none does yet */
+    struct id128 proposed_id; /* the replica of the latest proposal that this process has journaled, */
+    uint64_t proposed_from;   /* ... and its first seq */
     bool has_proposed;        /* its next own blocks are those of a strict turn */
     bool is_corrupted;        /* its disk: the next start may lack acknowledged writes */
     /* oracle_divergence.c: its own replica, and its durable seq after the last sync and the one before. */

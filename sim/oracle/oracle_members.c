@@ -249,18 +249,15 @@ bool oracle_is_excused(struct sim *s, uint32_t peer)
     return false;
 }
 
-/* A busy incarnation that has excused a member may take one new replica id. */
+/* A busy incarnation that has excused a member may take one new replica id. So may a node that has journaled a
+ * proposal and not its commit. */
 static void note_rotated(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
     const uint64_t entries = stats_get(&m->stats, STAT_commit_entries) - m->outage.entries_before;
     s->ids_forced += m->outage.has_excused && !m->outage.has_rotated && entries >= FINALIZE_BUSY_ENTRIES;
-    /* The ledger does not see a proposal that loses its vote in the step that makes it. */
-    const uint64_t abandoned = stats_get(&m->stats, STAT_strict_abandoned);
-    const bool has_lost_vote = m->ledger.has_proposed || abandoned > m->turns_abandoned;
-    m->turns_abandoned = abandoned;
-    m->outage.has_rotated |= !has_lost_vote;
-    s->ids_forced += has_lost_vote;
+    m->outage.has_rotated |= !m->ledger.has_proposed;
+    s->ids_forced += m->ledger.has_proposed;
     m->ledger.has_proposed = false;
     m->ledger.proposal_append = 0;
     /* As after a reassignment, the ledger cannot follow a running node to another id; op_log.h can. */

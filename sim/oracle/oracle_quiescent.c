@@ -241,6 +241,12 @@ uint32_t oracle_ids_max(const struct sim *s)
     return count;
 }
 
+void oracle_check_ids(struct sim *s, uint32_t node)
+{
+    const uint32_t ids = replicas_count(node_replicas(sim_node(s, node))) - 1, ids_max = oracle_ids_max(s);
+    if (ids > ids_max) oracle_fail(s, node, "IDS_BOUNDED", "%u replica ids, at most %u", ids, ids_max);
+}
+
 void oracle_check_quiescent(struct sim *s)
 {
     char problem[PROBLEM_BYTES] = "";
@@ -248,7 +254,6 @@ void oracle_check_quiescent(struct sim *s)
     if (!oracle_is_quiescent(s, problem)) oracle_fail(s, 0, "CONVERGED", "%s", problem);
     uint64_t hash = 0;
     bool first = true;
-    const uint32_t ids_max = oracle_ids_max(s);
     const bool is_whole = are_all_present(s); /* otherwise a node that has collected something may be absent */
     s->is_quiescent = is_whole || !s->options.catches_up;
     for (uint32_t i = 0; i < s->options.nodes; i++) {
@@ -257,8 +262,7 @@ void oracle_check_quiescent(struct sim *s)
         if (is_whole) sim_machine(s, i)->catches_up = false;
         if (!s->options.unchecked) check_origins(s, i);
         reset_oracle_check_quiescent(s, i);
-        uint32_t ids = replicas_count(node_replicas(sim_machine(s, i)->node)) - 1;
-        if (ids > ids_max) oracle_fail(s, i, "IDS_BOUNDED", "%u replica ids, at most %u", ids, ids_max);
+        oracle_check_ids(s, i);
         uint64_t mine = entries_hash_of(s, i, false);
         s->tally->checks[CHECK_QUIESCENT_EQUAL]++;
         if (!first && mine != hash) oracle_fail(s, i, "QUIESCENT_EQUAL", "it holds other entries than the first");

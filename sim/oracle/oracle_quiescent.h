@@ -40,5 +40,6 @@ bool oracle_catches_up(const struct sim *s, uint32_t node);
 
 /* How many replica ids the run can have used so far. */
 uint32_t oracle_ids_max(const struct sim *s);
+void oracle_check_ids(struct sim *s, uint32_t node);
 
 #endif

@@ -20,6 +20,9 @@ void increments_start(struct strict_clients *c, struct sim_options options, stru
 void increments_finish(struct strict_clients *c)
 {
     strict_clients_conclude(c);
+    for (uint32_t node = 0; node < c->sim->options.nodes; node++) {
+        if (sim_is_up(c->sim, node)) oracle_check_ids(c->sim, node);
+    }
     strict_clients_release(c);
     sim_free(c->sim);
 }

@@ -76,7 +76,6 @@ struct machine {
     struct node *node;
     struct journal *journal;
     struct stats stats;
-    uint64_t turns_abandoned; /* that statistic when it last took a new replica id while running */
     struct flusher flush;
     uint64_t written, synced; /* as reported to the node */
     uint64_t flush_due_ms;    /* of the next SIM_TASK_RETRY */
