@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/run.h"
 
-#include "keyspace/receipts/receipts.h"
 #include "sim/world/faults.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
@@ -32,7 +31,7 @@
 #define SIM_ID_BYTES_MAX 128u
 #define POSITION_BYTES_MAX 40u            /* one backlog position, allowing for array doubling */
 #define POLL_BYTES_PER_SECOND_MAX 1200u   /* per peer: reports of receipts */
-#define POLL_BYTES_PER_LOG 128u           /* ... which list a log for each restart, four times a second */
+#define POLL_BYTES_PER_LOG 128u           /* ... which list a log for each writer, four times a second */
 #define CONTROL_BYTES_PER_SECOND_MAX 400u /* per peer: heartbeats, replies and occasional probes */
 
 uint32_t run_draw(struct run *r, uint32_t below)
@@ -408,13 +407,11 @@ static void check_memory(struct run *r)
 /* Receipts do not expire while a member is down, and the corrector polls for as long as there are any (IDS.md). */
 static uint64_t poll_bytes_per_second(struct sim *s)
 {
-    uint64_t bytes = 0;
     for (uint32_t i = 0; i < s->options.nodes && sim_nodes_left(s) < s->options.nodes; i++) {
-        if (!sim_is_up(s, i) || keyspace_id_stats(node_keyspace(sim_node(s, i))).count == 0) continue;
-        const uint64_t logs = keyspace_receipts(node_keyspace(sim_node(s, i)))->logs_count;
-        bytes = greater(bytes, POLL_BYTES_PER_SECOND_MAX + logs * POLL_BYTES_PER_LOG);
+        if (sim_is_up(s, i) && keyspace_id_stats(node_keyspace(sim_node(s, i))).count > 0)
+            return POLL_BYTES_PER_SECOND_MAX + (uint64_t)s->receipt_writers * POLL_BYTES_PER_LOG;
     }
-    return bytes;
+    return 0;
 }
 
 /* Invariant (10): idle traffic does not grow with the amount of past traffic. */

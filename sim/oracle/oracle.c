@@ -333,11 +333,26 @@ static void log_append(struct sim *s, uint32_t node, const struct action *action
     l->has_proposed &= !has_own_block;
 }
 
+static void note_receipt_writer(struct sim *s, uint32_t node, const struct action *action)
+{
+    struct machine *m = sim_machine(s, node);
+    for (uint32_t i = 0; i < action->as.append.count; i++) {
+        if (action->as.append.records[i].kind != RECORD_RECEIPTS) continue;
+        struct reader r = record_reader(&action->as.append.records[i]);
+        (void)reader_u64(&r); /* the horizon */
+        const struct id128 writer = reader_id(&r);
+        if (!is_own_replica(m->node, &writer) || id128_equal(&writer, &m->receipt_writer)) continue;
+        m->receipt_writer = writer;
+        s->receipt_writers++;
+    }
+}
+
 void oracle_append(struct sim *s, uint32_t node, const struct action *action)
 {
     struct ledger *l = &sim_machine(s, node)->ledger;
     oracle_note_marker(s, node, action);
     log_append(s, node, action);
+    note_receipt_writer(s, node, action);
     if (s->corruptions) oracle_note_incomplete(s, node, action);
     if (s->options.unchecked) l->append_last = action->as.append.number;
     if (s->options.unchecked) return;
@@ -607,6 +622,7 @@ void oracle_ended(struct sim *s, uint32_t node, enum end how)
     l->appends_count = 0;
     m->boots += how != END_KILL;
     m->has_marked = false;
+    m->receipt_writer = (struct id128){ 0 };
     if (how > l->ended) l->ended = how;
     if (how == END_LOST || how == END_OLD || (how == END_POWER && s->options.async)) s->lossy = true;
     if (how != END_KILL || m->is_diverged) oracle_lost_data(s, node); /* a diverged disk may have been corrupted */

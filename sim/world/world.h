@@ -100,6 +100,7 @@ struct machine {
     uint32_t *dialled; /* wire index + 1, by link id / 2; 0: none */
     uint32_t dialled_cap;
     uint64_t bytes_sent;
+    struct id128 receipt_writer; /* the replica id under which this process last journaled its own receipts */
     uint32_t notices[NOTICE_COUNT];
     struct notice notice_last[NOTICE_COUNT];
     char *peers;
@@ -131,11 +132,12 @@ struct sim {
     uint64_t operations; /* the last operation id; ids start at 1 */
     uint64_t queries;    /* peer queries requested so far */
     uint32_t disks_lost, disks_old, tails_lost, disks_copied, ids_forced;
-    bool is_quiescent;    /* the cluster is converged and quiescent */
-    bool has_op_log;      /* the op log is kept: in all runs that do not start `unchecked` */
-    uint32_t corruptions; /* corruptions so far; above 0, corrupt ranges are expected */
-    uint32_t guessed;     /* NOTICE_GUESSED count: entries lost their history (salvage.h, (6)) */
-    uint64_t *incomplete; /* oracle_lower_bound.c: incarnations for which a version covers lost entries */
+    uint32_t receipt_writers; /* processes that have journaled their own receipts, once for each replica id */
+    bool is_quiescent;        /* the cluster is converged and quiescent */
+    bool has_op_log;          /* the op log is kept: in all runs that do not start `unchecked` */
+    uint32_t corruptions;     /* corruptions so far; above 0, corrupt ranges are expected */
+    uint32_t guessed;         /* NOTICE_GUESSED count: entries lost their history (salvage.h, (6)) */
+    uint64_t *incomplete;     /* oracle_lower_bound.c: incarnations for which a version covers lost entries */
     uint32_t incomplete_count, incomplete_cap;
     bool has_removed_member;
     bool has_started_ahead; /* some node has, by a wall_error, so timestamps may be in the future */
