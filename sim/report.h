@@ -74,6 +74,7 @@
     X(INCARNATION_FIRST, "4: no own entry precedes the durable record of its incarnation")                             \
     X(COMMIT_WHOLE, "5: a commit holds every change since the previous one")                                           \
     X(MERGE_SLICED, "5: a merge that takes several steps advances in each, and keeps scripts out")                     \
+    X(COMMIT_IN_MERGE, "... and a commit between them records only the resets merged so far")                          \
     X(READ_EXACT, "5: a read is exactly the node's own writes plus the entries it holds")                              \
     X(RECOVERED, "5: a restart recovers all acknowledged writes")                                                      \
     X(QUIESCENT_VALUE, "6: at quiescence a value includes all acknowledged writes")                                    \

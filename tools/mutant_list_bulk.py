@@ -31,6 +31,8 @@ BULK_MUTANTS = tuple(Mutant(*fields[:5], scenario=fields[5]) for fields in (
      "if (!has_staged_slice(n) ||", "if (!n->failed ||", "SIM-44g"),
     ("slice_awaits_sync", "a slow sync does not keep a node from merging", PACING,
      "(has_staged_slice(n) || receipt_sync_needs_append(n))", "(has_staged_slice(n) && n->failed)", "SIM-44l"),
+    ("commit_awaits_merge", "a client's write does not wait until a backlog is merged", "src/node/commit.c",
+     "return c->written == c->appended &&", "return c->merged == c->appended &&", "SIM-8k"),
     ("new_id_decodes_all", "a new replica ID decodes few counters", "src/keyspace/merge/reassign.c",
      "return reassignment->has_later_entries ||", "return reassignment->k ||", "SIM-44h"),
     ("former_id_needs_a_scan", "a former ID's last entries are sent without a scan",

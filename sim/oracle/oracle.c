@@ -176,6 +176,7 @@ static void append_own(struct sim *s, uint32_t node, struct bytes block, struct 
         fact_add(&m->ledger, a, &(struct fact){ origin, entry.counter, seq, 0 });
     }
     a->own_count = a->facts_count;
+    s->tally->checks[CHECK_COMMIT_IN_MERGE] += s->options.commands && merge_queue_is_merging(m->node);
     const struct origin_log *l = &s->registry.origins[origin];
     if (reader.header.incarnation_id != l->incarnations[l->incarnations_count - 1].incarnation_id)
         oracle_fail(s, node, "INCARNATION_VALID", "its own block lacks this incarnation's id");

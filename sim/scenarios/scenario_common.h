@@ -70,6 +70,7 @@ void scenario_corruption_after_rollback(uint64_t seed, struct tally *tally);
 
 /* scenario_reset.c */
 void scenario_resets_in_partitions(uint64_t seed, struct tally *tally);
+void scenario_commit_in_merge(uint64_t seed, struct tally *tally);
 void scenario_gc(uint64_t seed, struct tally *tally);
 void scenario_reset_by_removed_member(uint64_t seed, struct tally *tally);
 void scenario_repeated_removals(uint64_t seed, struct tally *tally);

@@ -552,3 +552,31 @@ void scenario_crash_after_ack_with_resets(uint64_t seed, struct tally *tally)
     await_nothing_left(s, 0, ROUNDS, "the deleted counters are collected");
     scenario_end(s);
 }
+
+/* SIM-8k: a peer's deletes queue up behind a stalled disk, and then take many steps to merge. Meanwhile a client
+ * increments the same counters. Its commits must not wait for the end of the merge, and its increments must survive. */
+void scenario_commit_in_merge(uint64_t seed, struct tally *tally)
+{
+    enum { COUNTERS = 200 };
+    const struct sim_options options = { .nodes = 2, .seed = seed, .commands = true, .slice_cells = 1 };
+    struct sim *s = scenario_begin(&options, tally);
+    for (uint32_t i = 0; i < COUNTERS; i++) scenario_add(s, 0, absences_name('d', i), 5);
+    scenario_converge(s, RUN_CONVERGE_MS);
+    sim_hold_disk(s, 0, true);
+    for (uint32_t i = 0; i < COUNTERS; i++) {
+        scenario_delete(s, 1, absences_name('d', i));
+        sim_run_ms(s, 10);
+    }
+    sim_hold_disk(s, 0, false);
+    const uint64_t before = tally->checks[CHECK_COMMIT_IN_MERGE];
+    for (uint32_t i = 0; i < COUNTERS; i++) {
+        /* From both ends of the backlog, to reach counters before and after their delete is merged. */
+        scenario_add(s, 0, absences_name('d', i % 2 == 0 ? i : COUNTERS - i), 1);
+        sim_run_ms(s, 1);
+    }
+    scenario_expect(s, tally->checks[CHECK_COMMIT_IN_MERGE] > before, "a node commits between the steps of a merge");
+    scenario_converge(s, RUN_CONVERGE_MS);
+    for (uint32_t i = 0; i < COUNTERS; i++)
+        scenario_expect(s, sim_value(s, 1, absences_name('d', i)) == 1, "only the later increment remains");
+    scenario_end(s);
+}

@@ -66,6 +66,7 @@ static const struct scenario scenarios[] = {
     { "SIM-8i", "... the owner is away and a new node has a partial copy: deletes still hold", scenario_owner_away },
     { "SIM-8j", "... or random faults occur while members are removed and resets continue",
       scenario_resets_with_removed_members },
+    { "SIM-8k", "a node commits its own writes while it merges a backlog of resets", scenario_commit_in_merge },
     { "SIM-9", "replaying records twice and in any order gives the same state", scenario_everything_twice },
     { "SIM-10", "a bulk transfer on a slow link does not starve heartbeats", scenario_bulk_and_heartbeats },
     { "SIM-10b", "... and a node that missed many restarts catches up in bounded time",
