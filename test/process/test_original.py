@@ -5,6 +5,7 @@ import socket
 import pytest
 
 from cluster import Cluster, Node, free_port, wait_counts
+from test_names import with_own
 from waiting import eventually
 
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}  # what `curl -d` says by itself
@@ -137,16 +138,16 @@ def test_join_with_a_bad_id_is_refused(single, body):
     assert single.peers() == []
 
 
-def test_both_loopback_addresses_answer(single):
-    for family, address in ((socket.AF_INET, "127.0.0.1"), (socket.AF_INET6, "::1")):
-        if family == socket.AF_INET6 and not socket.has_ipv6:
-            continue
-        with socket.socket(family) as connection:
-            try:
-                connection.connect((address, single.port))
-            except OSError:
-                if family == socket.AF_INET6:
-                    pytest.skip("this machine has no ::1")
-                raise
+def test_both_loopback_addresses_answer(cluster):
+    """The node binds what localhost resolves to, and not every machine's hosts file lists both addresses."""
+    try:
+        socket.create_server(("::1", 0), family=socket.AF_INET6).close()
+    except OSError:
+        pytest.skip("this machine has no ::1")
+    hosts = cluster.folder / "hosts"
+    hosts.write_text("127.0.0.1 localhost\n::1 localhost\n")
+    node = cluster.new(prefix=with_own(hosts, "/etc/hosts")).start()
+    for address in ("127.0.0.1", "::1"):
+        with socket.create_connection((address, node.port)) as connection:
             connection.sendall(b"PING\r\n")
             assert connection.recv(100) == b"+PONG\r\n"
