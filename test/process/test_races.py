@@ -63,7 +63,9 @@ def have_snapshots(nodes):
 
 
 def start(cluster, durability, peers):
-    node = cluster.new("--durability", durability, peers=peers, environment={"TSAN_OPTIONS": "halt_on_error=1"})
+    shim = needs_build("tsan", "test/preload/libvisible_close.so")
+    node = cluster.new("--durability", durability, peers=peers,
+                       environment={"TSAN_OPTIONS": "halt_on_error=1", "LD_PRELOAD": str(shim)})
     node.program = needs_build("tsan", "src/quipu")
     if durability == "sync":
         node.with_default_workers()  # so that connections move
