@@ -12,7 +12,7 @@ permissions:
 jobs:
   full:
     uses: ./.github/workflows/debian.yml
-    with: {command: ./dev test --all, timeout-minutes: 150}
+    with: {command: ./dev test --all --mutants, timeout-minutes: 150}
 
   # The suites have fixed seeds. These runs try new ones, so a release does not depend on them.
   soak:

@@ -26,7 +26,7 @@ jobs:
   full:
     needs: check
     uses: ./.github/workflows/debian.yml
-    with: {command: ./dev test --all, timeout-minutes: 150}
+    with: {command: ./dev test --all --mutants, timeout-minutes: 150}
 
   archives:
     needs: check

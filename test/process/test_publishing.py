@@ -164,14 +164,15 @@ def test_the_release_workflow_publishes_only_after_every_other_job():
 
 def test_publishing_needs_lint_and_the_full_suite_but_no_new_seeds():
     jobs = workflow("release.yml")["jobs"]
-    assert suites(jobs[name] for name in ["publish", *jobs["publish"]["needs"]]) == {".ci/run", "./dev test --all"}
+    required = suites(jobs[name] for name in ["publish", *jobs["publish"]["needs"]])
+    assert required == {".ci/run", "./dev test --all --mutants"}
     assert "./dev lint" in (ROOT / ".ci/run").read_text()
 
 
 @pytest.mark.parametrize("name, triggers, commands", [
     ("ci.yml", {"push", "pull_request"}, {".ci/run"}),
     ("nightly.yml", {"schedule", "workflow_dispatch"},
-     {"./dev test --all", "./dev soak --minutes 20", "./dev soak --minutes 20 --scenario all",
+     {"./dev test --all --mutants", "./dev soak --minutes 20", "./dev soak --minutes 20 --scenario all",
       "QUIPU_TEST_SEED=${{ github.run_id }} ./dev test --ci"})])
 def test_each_tier_has_its_triggers(name, triggers, commands):
     assert set(workflow(name)["on"]) == triggers and suites(workflow(name)["jobs"].values()) == commands
