@@ -27,6 +27,7 @@ QUICK_SCENARIOS = [f"SIM-{name}" for name in (
     "66", "66b", "83",  # whole transactions, and cursors
     "43", "43c", "43j", "43m", "43o", "43p", "43q",  # strict consistency
     "90", "90b", "90c", "91")]  # budgets and rate limits
+SLOW_SCENARIOS = ["SIM-17b"]  # these take minutes, so only the full suite runs them
 SMALL_SEEDS = ("--seeds", "1001..1020", "--small", "--no-scenarios")
 RANDOM_SEEDS = range(1, 301)
 # These start first, so that no suite ends with one long file running alone.
@@ -110,8 +111,8 @@ class Suites:
         """What CI runs after the quick suite."""
         self.build_releases("previous")
         sim = self.simulator("debug")
-        return [*self.sanitized_parsers(), *self.process_tests("release", ci_tests()),
-                *sim.scenarios([name for name in sim.scenario_names() if name not in QUICK_SCENARIOS])]
+        scenarios = [name for name in sim.scenario_names() if name not in QUICK_SCENARIOS + SLOW_SCENARIOS]
+        return [*self.sanitized_parsers(), *self.process_tests("release", ci_tests()), *sim.scenarios(scenarios)]
 
     def mutants(self, mutants: Sequence[Mutant]) -> list[Job]:
         sim, builder, catches = self.simulator("sim"), MutantBuilder(), read_catches()
