@@ -150,6 +150,8 @@ VOTERS = tuple(Mutant(*fields, scenario="SIM-43u") for fields in (
      " || (n->config.gc_enabled && membership_has_members(&n->members))", ""),
     ("strict_unused_region_locks", "a region without strict clients changes its voters without the lock", TURNS,
      "    if (!acceptor_is_used(n)) {\n        proposer_probe", "    if (n->failed) {\n        proposer_probe"),
+    ("strict_founding_delays_command", "the rounds that choose the first voters delay no command", VOTER,
+     "has_accepted_turn |= request->next.number == 0;", "has_accepted_turn = true;"),
     ("strict_surplus_refuses", "a member beyond the limit of voters serves", TURNS,
      "c->count == VOTERS_MAX &&", "n->failed &&"),
     ("strict_old_voters_suffice", "the next voters begin once a quorum of them holds the floor", PROPOSER,

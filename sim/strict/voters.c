@@ -9,6 +9,7 @@
 #include "sim/world/world.h"
 
 #define DOWN_MS (2 * SIM_PEER_TIMEOUT_MS) /* until a member can be forgotten */
+#define EARLY_COMMAND_RUNS 64u
 
 static struct strict_clients *start(uint64_t seed, struct tally *tally, uint32_t nodes)
 {
@@ -82,6 +83,33 @@ static void run_unused(uint64_t seed, struct tally *tally)
     c->is_resting = false;
     scripted_expect_service(c, 0, true, "the voter that has left does not block the override");
     scripted_finish(c);
+}
+
+/* The region's first command reaches a node just after it has voted in the round that chooses the first voters. */
+static void send_during_founding(struct sim_options options, struct tally *tally)
+{
+    struct strict_clients *c = scripted_prepare(options, tally);
+    struct sim *s = c->sim;
+    const uint32_t node = sim_random(s, options.nodes - 1);
+    c->idle_nodes = ~(1u << node);
+    sim_start_all(s);
+    while (acceptor_state(sim_node(s, node))->promised == 0) {
+        scenario_expect(s, s->now_ms < REPAIR_MS_MAX, "the region begins to choose its voters");
+        sim_run_ms(s, 1);
+    }
+    sim_run_ms(s, sim_random(s, 3));
+    scenario_expect(s, scripted_serves(c, node, sim_node(s, node)->config.barrier_timeout_ms / 2),
+                    "a command that competes with the founding round waits for no timeout");
+    scripted_finish(c);
+}
+
+static void run_early_command(uint64_t seed, struct tally *tally)
+{
+    for (uint32_t i = 0; i < EARLY_COMMAND_RUNS; i++) {
+        const uint32_t nodes = 2 + i % 2;
+        const struct sim_options options = { .seed = seed * EARLY_COMMAND_RUNS + i, .nodes = nodes, .seeds = nodes };
+        send_during_founding(options, tally);
+    }
 }
 
 /* A round takes longer than a client would wait, and the nodes compete for it. */
@@ -361,6 +389,7 @@ void scenario_strict_voters(uint64_t seed, struct tally *tally)
     static void (*const runs[])(uint64_t, struct tally *) = {
         run_founding,
         run_unused,
+        run_early_command,
         run_slow_region,
         run_merge,
         run_large_region,

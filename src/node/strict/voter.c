@@ -12,6 +12,7 @@ struct voter {
     uint64_t voted_for, voted_ms; /* the incarnation that got the latest vote, and when */
     uint64_t heard, highest;      /* numbers: of the peers' requests; also of own ones and those that replies reveal */
     struct vote_id proposal;      /* the latest, of this node or a peer */
+    bool has_accepted_turn;       /* rule (2): a value other than a stop, since this node has started */
     bool has_work;                /* a link has an open request, or a floor that this node lacks */
     bool is_urgent, is_timed;
 };
@@ -54,6 +55,7 @@ static enum vote_message vote(struct node *n, const struct vote_request *request
         return VOTE_PROMISE;
     }
     acceptor_accept(n, request->id.number, &request->floor, &request->writes, &request->next);
+    n->voter->has_accepted_turn |= request->next.number == 0;
     return VOTE_ACCEPT;
 }
 
@@ -62,7 +64,7 @@ static bool would_displace(const struct node *n, const struct peer_link *l)
 {
     const struct voter *v = n->voter;
     const struct vote_request *request = &l->votes.request;
-    const bool is_contested = v->voted_for != 0 && n->now_ms - v->voted_ms < n->config.barrier_timeout_ms / 2;
+    const bool is_contested = v->has_accepted_turn && n->now_ms - v->voted_ms < n->config.barrier_timeout_ms / 2;
     return request->kind != VOTE_PROPOSE && is_contested && l->incarnation_id != v->voted_for &&
            request->follows < acceptor_state(n)->promised;
 }

@@ -3,7 +3,8 @@
  *
  *  (1) It votes only in its current electorate, and answers a peer only once the vote is on disk.
  *  (2) A request to take over waits while another node is taking turns that its sender has not heard of. So a node
- *      that returns from a partition does not displace that one. */
+ *      that returns from a partition does not displace that one. The rounds that choose the first voters are no
+ *      turns, and delay no request. */
 #ifndef QUIPU_NODE_STRICT_VOTER_H
 #define QUIPU_NODE_STRICT_VOTER_H
 
