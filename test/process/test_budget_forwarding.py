@@ -22,7 +22,6 @@ from support.forwarding import (ALL_STEPS, FORWARDED, SERVED, OtherRoute, by_nam
 from support.levels import PATIENT, ask, connect, wait_strict
 from support.voters import EAST, WEST, new_nodes, start_together
 
-SHORTER = (*PATIENT, "--barrier-timeout-ms", 10000)  # for nodes that start_voters cannot start
 CHARGED = b"*1\r\n$7\r\ncharged\r\n"
 
 
@@ -316,7 +315,7 @@ def test_a_node_of_release_0_7_takes_no_part(cluster):
 
 @needs_route
 def test_steps_stay_in_their_region(cluster):
-    runner, origin, far_runner, far_origin = nodes = by_name(new_nodes(cluster, 4, *SHORTER))
+    runner, origin, far_runner, far_origin = nodes = by_name(new_nodes(cluster, 4, *PATIENT))
     for node, region in zip(nodes, (EAST, EAST, WEST, WEST)):
         node.flags += region
     wait_mesh(start_together(nodes))
@@ -335,7 +334,7 @@ def test_steps_stay_in_their_region(cluster):
 
 @needs_route
 def test_steps_stay_in_their_shard(cluster):
-    shards = start_shards(cluster, 2, 2, *Cluster.QUICK, *SHORTER)
+    shards = start_shards(cluster, 2, 2, *Cluster.QUICK, *PATIENT)
     for shard, foreign in shards, shards[::-1]:
         runner, origin = by_name(shard.nodes)
         name, api = f"{{{shard.key()}}}", RespBudgets(origin)

@@ -41,12 +41,8 @@ def by_name(nodes):
 
 
 def start_voters(nodes):
-    """Nodes that propose voters at the same time wait for a part of the timeout, which is long in these tests."""
     wait_mesh(start_together(nodes))
-    try:
-        return wait_voters(wait_strict(nodes))
-    except AssertionError as error:
-        raise OtherRoute from error
+    return wait_voters(wait_strict(nodes))
 
 
 def start_three(cluster, *flags, **options):
