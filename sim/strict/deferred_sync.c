@@ -4,15 +4,25 @@
 
 #include "sim/scenarios/scenario_common.h"
 #include "sim/strict/increments.h"
+#include "sim/strict/scripted.h"
+#include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 
 #define NODES 3u
+
+static void expect_write(struct strict_clients *c, uint32_t node, enum consistency level)
+{
+    struct sim_session reader = { 0 };
+    increments_admit_session(c, &reader, node, level);
+    scenario_expect(c->sim, sim_value(c->sim, node, INCREMENTS_KEY) == 2, "the first read sees the acknowledged write");
+    sim_session_end_feed(&reader);
+    sim_session_close(&reader);
+}
 
 /* The node `absent` stays down, unless that is NODES. The reader's node starts last, so that it finds a majority. */
 static void run_power_loss(uint64_t seed, struct tally *tally, enum consistency level, uint32_t absent)
 {
     struct strict_clients c;
-    struct sim_session reader = { 0 };
     increments_start(&c, (struct sim_options){ .seed = seed, .nodes = NODES, .sync_ms_max = 8 + level + absent },
                      tally);
     struct sim *s = c.sim;
@@ -25,10 +35,34 @@ static void run_power_loss(uint64_t seed, struct tally *tally, enum consistency 
     sim_run_ms(s, sim_random(s, 1) * sim_random(s, 50));
     sim_start(s, node);
     sim_trace(s, node, "read: level, absent", level, absent);
-    increments_admit_session(&c, &reader, node, level);
-    scenario_expect(s, sim_value(s, node, INCREMENTS_KEY) == 2, "the first read sees the acknowledged write");
-    sim_session_end_feed(&reader);
-    sim_session_close(&reader);
+    expect_write(&c, node, level);
+    increments_finish(&c);
+}
+
+/* n0 has missed the turn, and restarts alone. It is read as soon as n1 has returned, which has only its vote. */
+static void run_late_majority(uint64_t seed, struct tally *tally, enum consistency level)
+{
+    struct strict_clients c;
+    increments_start(&c, (struct sim_options){ .seed = seed, .nodes = NODES }, tally);
+    struct sim *s = c.sim;
+    sim_run_ms(s, 1000);
+    sim_isolate(s, 0);
+    sim_slow_disk(s, 1, 20);
+    const struct strict_client *client = increments_send(&c, PROPOSER);
+    while (client->stage != CLIENT_THINKING && !increments_are_accepted(s, 1)) increments_step(&c);
+    sim_partition_one_way(s, PROPOSER, 1);
+    scenario_expect(s, increments_await_reply(&c, client) == REQUEST_ACKNOWLEDGED, "two votes are a majority");
+    for (uint32_t i = 0; i < NODES; i++) sim_power_cut(s, i);
+    sim_heal_all(s);
+    sim_start(s, 0);
+    sim_run_ms(s, 1000);
+    sim_start(s, 1);
+    const uint64_t deadline_ms = s->now_ms + RECOVERY_MS;
+    while (scripted_status(s, 0).reachable < 2) {
+        scenario_expect(s, s->now_ms < deadline_ms, "the two nodes meet");
+        sim_run_ms(s, 1);
+    }
+    expect_write(&c, 0, level);
     increments_finish(&c);
 }
 
@@ -70,5 +104,6 @@ void scenario_strict_deferred_sync(uint64_t seed, struct tally *tally)
     run_copies(seed, tally);
     for (enum consistency level = CONSISTENCY_LOCAL; level < CONSISTENCY_STRICT; level++) {
         for (uint32_t absent = 0; absent <= NODES; absent++) run_power_loss(seed, tally, level, absent);
+        run_late_majority(seed, tally, level);
     }
 }

@@ -197,11 +197,12 @@ bool turns_awaits_recovery(struct node *n)
 {
     struct turns *t = n->turns;
     if (t->recovery_ends_ms > 0 && n->now_ms >= t->recovery_ends_ms) return false;
+    if (!may_probe(n)) return false; /* only a quorum can show that there is nothing to recover */
     bool has_orphan = acceptor_has_orphan(n);
     FOR_EACH_PEER (n, l)
         has_orphan |= l->votes.report.flags & REPORT_ORPHAN && region_includes(&n->members.members[l->member]);
     if (!has_orphan && catch_up_state(n) == CATCH_UP_DONE) t->recovery_ends_ms = n->now_ms;
-    if (!has_orphan || !may_probe(n)) return false;
+    if (!has_orphan) return false;
     if (t->recovery_ends_ms == 0) t->recovery_ends_ms = n->now_ms + timeouts_ms(n, CATCH_UP_TIMEOUTS);
     return true;
 }

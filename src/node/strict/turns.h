@@ -17,7 +17,8 @@
  *  (7) The wait to become a voter, for a probe and for the votes is bounded, so that clients get an error within a
  *      second.
  *  (8) A reply does not wait for the sync of the published commit, so after a power loss only acceptors may have its
- *      writes. A node that has restarted holds its other clients for a limited time, while a probe can recover them.
+ *      writes. When a restarted node first reaches a quorum, it holds its other clients for a limited time, while a
+ *      probe recovers those writes.
  *
  * A node that is alone in its region publishes its writes at once; rules (1) to (3) do not apply. */
 #ifndef QUIPU_NODE_STRICT_TURNS_H
