@@ -19,7 +19,7 @@ from support.full_disk import fill_until_refused
 from support.hosts import cut, cut_inbound, new_host, start_hosts  # noqa: F401 (fixture)
 from support.levels import PATIENT, connect, wait_strict
 from support.meters import usage
-from support.voters import EAST, WEST, forget, list_each_other, start_together, wait_voters
+from support.voters import EAST, WEST, forget, list_each_other, start_together, strict_status, wait_voters
 from test_partition import network  # noqa: F401 (fixture)
 from waiting import eventually, pass_time
 
@@ -320,12 +320,15 @@ def test_reads_after_a_power_loss_wait_until_the_step_is_recovered(cluster, leve
     """A majority returns, and a stuck disk delays its vote."""
     machines, nodes = start_powered(cluster, "--barrier-timeout-ms", 5000)
     wait_forwarding(nodes[2], nodes[0])
-    assert CHARGE.send(prepare(RespBudgets(nodes[2]))) == "charged"
-    lose_power(machines)
+    api = prepare(RespBudgets(nodes[2]))
+    lose_power([machines[1]])  # so that the first node to return has stored its vote
+    assert CHARGE.send(api) == "charged"
+    lose_power([machines[0], machines[2]])
     nodes[0].start()
     with ThreadPoolExecutor(3) as pool:
         with machines[0].stuck("stuck-sync"):
-            wait_mesh([nodes[0], nodes[1].start()])
+            nodes[1].start()
+            eventually(lambda: all(strict_status(node)["reachable"] == 2 for node in nodes[:2]), 10)
             found = pool.map(lambda node: RespBudgets(node).balance("a", consistency=level), nodes[:2])
             pass_time(0.3)
         assert list(found) == [(12, 5, 83)] * 2
