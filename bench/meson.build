@@ -19,7 +19,9 @@ foreach name, needs : bench_programs
     build_by_default: get_option('tests').allowed())
 endforeach
 
-shared_library('slow_sync', 'slow_sync.c',
-  c_args: '-D_GNU_SOURCE',
-  build_by_default: get_option('tests').allowed(),
-  override_options: ['b_sanitize=none', 'b_lto=false'])
+foreach name : ['skip_clock', 'slow_sync']
+  shared_library(name, name + '.c',
+    c_args: '-D_GNU_SOURCE',
+    build_by_default: get_option('tests').allowed(),
+    override_options: ['b_sanitize=none', 'b_lto=false'])
+endforeach

@@ -57,6 +57,7 @@ class Config:
     barrier_timeout_ms: int = 0  # likewise
     users_file: str = ""  # Quipu only
     token: Optional[str] = None  # of a user in that file
+    flags: tuple[str, ...] = ()  # further arguments of quipu serve
 
 
 class LinkDelay:
@@ -132,7 +133,7 @@ class Server(Process):
                        *(["--id-window-ms", str(config.id_window_s * 1000)] if config.id_window_s else []),
                        *(["--barrier-timeout-ms", str(config.barrier_timeout_ms)] if config.barrier_timeout_ms else []),
                        *(["--users-file", config.users_file] if config.users_file else []),
-                       "--peers", f"{HOST}:{primary.peer_port}" if primary else ""]
+                       "--peers", f"{HOST}:{primary.peer_port}" if primary else "", *config.flags]
         else:
             options = ["--bind", HOST, "--port", str(self.port), "--dir", str(folder), "--save", "",
                        "--appendonly", "yes" if config.aof else "no", "--repl-diskless-sync-delay", "0",

@@ -56,6 +56,25 @@ def test_nginx_script_compares_requests_with_and_without_the_check():
     assert re.findall(r"^\| (\w+)(?: \| -?\d\S* \S+){3} \|$", result.stdout, re.MULTILINE) == ["Median", "p99"]
 
 
+def paid_api(*arguments):
+    """The cells of the table's rows."""
+    result = subprocess.run([sys.executable, ROOT / "bench" / "paid_api.py", "--program", QUIPU, "--scale", "0.001",
+                             "--seconds", "0.2", *arguments], capture_output=True, text=True, timeout=120,
+                            env={**os.environ, "BENCH_HELPERS": HELPERS})
+    assert result.returncode == 0, result.stderr
+    return [line.strip("| ").split(" | ") for line in result.stdout.splitlines()[2:]]
+
+
+def test_paid_api_starts_on_the_data_of_its_day(tmp_path):
+    assert paid_api("day", "--data", tmp_path / "data")[1][:2] == ["Ended requests", "8,640"]
+    assert len(paid_api("start", "--data", tmp_path / "data", "--runs", "2")) == 2
+
+
+def test_paid_api_runs_in_two_regions_and_through_an_outage():
+    assert [row[0] for row in paid_api("ids")] == ["1", "2"]
+    assert [row[1] for row in paid_api("outage")] == ["3"] * 2 + ["2"] * 10
+
+
 def test_cloud_selects_its_group_of_rows():
     names = [line.split()[0] for line in bench("cloud", "--list").stdout.splitlines()]
     assert "cloud-strict-slow" in names and all(name.startswith("cloud-") for name in names)

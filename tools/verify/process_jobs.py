@@ -16,7 +16,7 @@ from .job import Job, Kind, Result, Status
 
 FOLDER = Path("test/process")
 PROGRAMS = ("src/quipu", "test/preload/libpower.so", "test/preload/libclock.so", "bench/integer_load",
-            "bench/link_delay", "bench/libslow_sync.so")
+            "bench/link_delay", "bench/libskip_clock.so", "bench/libslow_sync.so")
 # Child processes find these by themselves, unseen by pytest_plugin.py. Every job therefore depends on them.
 SHARED_INPUTS = ("bench", "docs/clients", "examples", "packaging", "test/clients", "test/model", "tools/node_state.py",
                  "web")
