@@ -26,6 +26,7 @@ command_sources = files(
   'listing.c',
   'members.c',
   'memory.c',
+  'memory_report.c',
   'metric.c',
   'prefix_counts.c',
   'ranking.c',

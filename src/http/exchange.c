@@ -3,6 +3,7 @@
 
 #include "base/random.h"
 #include "command/memory.h"
+#include "command/memory_report.h"
 
 #include <stdarg.h>
 #include <stdatomic.h>
@@ -107,6 +108,8 @@ bool exchange_refuse(struct exchange *x, const char *format, ...)
 
 bool exchange_succeeded(struct exchange *x, enum err err)
 {
+    if (err == ERR_NOMEM)
+        return exchange_fail(x, FAULT_MEMORY, memory_report_refusal(x->service, fault_title(FAULT_MEMORY)));
     return err == ERR_OK || exchange_fail(x, fault_of_err(err), NULL);
 }
 

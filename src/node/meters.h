@@ -5,6 +5,7 @@
 
 #include "keyspace/meter/meter.h"
 #include "keyspace/meter_reserve.h"
+#include "keyspace/ops/memory_contents.h"
 #include "keyspace/ops/receipt_transfer.h"
 
 #endif

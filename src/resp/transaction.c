@@ -3,6 +3,7 @@
 
 #include "base/alloc_guard.h"
 #include "command/atomic.h"
+#include "command/memory_report.h"
 #include "resp/call.h"
 #include "resp/claims.h"
 #include "resp/commands/counter.h"
@@ -461,6 +462,12 @@ void transaction_resume(struct resp_session *s)
     end(s);
 }
 
+static void reply_discarded(struct resp_session *s, enum err err)
+{
+    const char *cause = err == ERR_NOMEM ? memory_report_refusal(s->service, refusal_text(err)) : refusal_text(err);
+    reply_errorf(&s->reply, "EXECABORT Transaction discarded because of: %s", cause);
+}
+
 void command_exec(struct resp_session *s, const struct request *q)
 {
     (void)q;
@@ -480,14 +487,14 @@ void command_exec(struct resp_session *s, const struct request *q)
     const enum err refused = command_atomic_begin(&s->context, t->locks, t->writes ? preflight : NULL, s);
     if (refused == ERR_FENCED && consistency_retries_fenced(s)) return;
     if (refused != ERR_OK) {
-        reply_errorf(&s->reply, "EXECABORT Transaction discarded because of: %s", refusal_text(refused));
+        reply_discarded(s, refused);
     } else if (claims_defer(s, list_keys, t)) {
         command_atomic_end(&s->context);
         if (s->pause.waits) return;
     } else if (watched_has_changed(s)) {
         reply_null_array(&s->reply);
     } else if (t->writes && !requests_are_admitted(s, list_requests, t)) {
-        reply_errorf(&s->reply, "EXECABORT Transaction discarded because of: %s", refusal_text(ERR_NOMEM));
+        reply_discarded(s, ERR_NOMEM);
     } else {
         t->out_len_max = s->reply.out->len + TRANSACTION_REPLY_BYTES_MAX;
         reply_array(&s->reply, t->queued_count);

@@ -16,6 +16,7 @@ cli_sources += files(
   'restore.c',
   'saving.c',
   'status.c',
+  'status_memory.c',
   'top.c',
   'top_changes.c',
   'verify.c',

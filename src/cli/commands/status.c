@@ -3,6 +3,7 @@
 #include "cli/commands/status.h"
 
 #include "cli/ask.h"
+#include "cli/commands/status_memory.h"
 #include "cli/commands/voters.h"
 #include "cli/dispatch.h"
 #include "cli/fan_out.h"
@@ -198,11 +199,13 @@ static bool warn_of_limits(const struct output *out, const char *node, const jso
     const bool has_high_memory = json_is_true(json_object_get(report, "memory_high"));
     const bool has_high_ids = json_is_true(json_object_get(report, "id_memory_high"));
     const bool has_high_connections = json_is_true(json_object_get(report, "connections_high"));
+    const char *advice = ask_text(json_object_get(report, "memory"), "advice");
     const char *zone = ask_text(report, "missing_zone");
     if (zone) output_error(out, "%s lacks the time zone %s, which a budget uses; install or update tzdata", node, zone);
     if (has_full_disk) output_error(out, "the disk of %s is full, so it refuses writes", node);
     if (has_high_memory)
-        output_error(out, "%s uses over 90 %% of --max-memory; at the limit it refuses new keys", node);
+        output_error(out, "%s uses over 90 %% of --max-memory; at the limit it refuses new keys%s%s", node,
+                     advice ? ". " : "", advice ? advice : "");
     if (has_high_ids)
         output_error(out,
                      "%s uses over 90 %% of --id-memory; at the limit it refuses new ids. Restore any absent member, "
@@ -381,6 +384,7 @@ static int show_status(const struct options *o, struct output *out, const json_t
     sheet_end(&sheet, out);
     if (out->table) show_levels(out, members);
     if (out->table) voters_show(out, cluster);
+    if (out->table) status_memory_show(out, cluster);
     return EXIT_OK;
 }
 

@@ -2,6 +2,7 @@
 /* This node's view of the cluster, membership changes, the digest for verify, and health checks. */
 #include "command/admin.h"
 #include "command/admission.h"
+#include "command/memory_report.h"
 #include "http/exchange.h"
 
 #include <inttypes.h>
@@ -117,6 +118,21 @@ static void write_figures(struct buffer *out, const struct service *service, con
                   sync_state_text(view->sync_state), view->sync_percent);
 }
 
+static void write_memory(struct buffer *out, const struct service *service)
+{
+    struct service_info info = { 0 };
+    service->ops->info(service->server, &info);
+    const struct memory_contents contents = memory_report_contents(service);
+    const struct id_stats ids = keyspace_id_stats(service->keyspace);
+    buffer_printf(out, ",\"memory\":{\"limit_bytes\":%" PRIu64, info.max_memory);
+    for (enum memory_kind kind = 0; kind < MEMORY_KINDS; kind++)
+        buffer_printf(out, ",\"%s_bytes\":%" PRIu64, memory_kind_name(kind), contents.bytes[kind]);
+    buffer_printf(out, ",\"ids_bytes\":%" PRIu64 ",\"ids_limit_bytes\":%" PRIu64, ids.bytes, ids.bytes_max);
+    const char *advice = memory_report_advice(&contents);
+    if (advice) write_text(out, "advice", advice);
+    buffer_u8(out, '}');
+}
+
 static void write_strict(struct buffer *out, const struct view_strict *strict, const char *obstacle)
 {
     buffer_printf(out, ",\"strict\":{\"available\":%s,\"voters_chosen\":%s,\"used\":%s", obstacle ? "false" : "true",
@@ -152,6 +168,7 @@ void cluster_get(struct exchange *x)
     if (is_skewed) buffer_printf(body, ",\"clock_effect\":\"%s\"", view_clock_effect(view->clock));
     write_waits(body, view);
     write_strict(body, &view->strict, command_strict_obstacle(x->service, view));
+    write_memory(body, x->service);
     buffer_u8(body, '}');
     view_drop(view);
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Prometheus text, format 0.0.4. Base units; one label per peer, never one per counter. */
+#include "command/memory_report.h"
 #include "command/meter/meters.h"
 #include "command/metric.h"
 #include "http/exchange.h"
@@ -38,6 +39,8 @@ static void write_ids(struct buffer *out, const struct service *service)
     const struct id_stats ids = keyspace_id_stats(service->keyspace);
     metric_gauge(out, "quipu_ids", ids.count, "Recent ids that the node keeps to recognize retries.");
     metric_gauge(out, "quipu_ids_memory_bytes", ids.bytes, "Memory used by recent ids.");
+    metric_gauge(out, "quipu_ids_memory_exempt_bytes", ids.exempt_bytes,
+                 "Part of the ids' memory that does not count toward refusing new ids.");
     metric_gauge(out, "quipu_ids_memory_limit_bytes", ids.bytes_max,
                  "Memory at which the node drops old ids or refuses new ones.");
     metric_gauge(out, "quipu_duplicates_waiting", ids.waiting,
@@ -60,6 +63,16 @@ static void write_expiry(struct buffer *out, const struct service *service)
     metric_gauge(out, "quipu_tombstones", tombstones.count, "Deleted or expired counters awaiting garbage collection.");
     metric_gauge(out, "quipu_tombstones_memory_bytes", tombstones.bytes,
                  "Estimated part of the counters' memory that awaits garbage collection.");
+}
+
+static void write_memory_contents(struct buffer *out, const struct service *service)
+{
+    const struct memory_contents contents = memory_report_contents(service);
+    metric_header(out, "quipu_memory_contents_bytes", "gauge",
+                  "Estimated parts of the counters' memory, by kind of data.");
+    for (enum memory_kind kind = 0; kind < MEMORY_KINDS; kind++)
+        buffer_printf(out, "quipu_memory_contents_bytes{kind=\"%s\"} %" PRIu64 "\n", memory_kind_name(kind),
+                      contents.bytes[kind]);
 }
 
 static void write_stats(struct buffer *out, const struct service *service)
@@ -251,6 +264,7 @@ void metrics_get(struct exchange *x)
     write_stats(body, x->service);
     write_ids(body, x->service);
     write_expiry(body, x->service);
+    write_memory_contents(body, x->service);
     write_cluster(body, x->service);
     if (x->service->ops->metrics) x->service->ops->metrics(x->service->server, body);
 }

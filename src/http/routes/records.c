@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* records: events for meters, one or many in a request. */
+#include "command/memory_report.h"
 #include "http/routes/meters.h"
 
 #include "command/meter/meters.h"
@@ -114,6 +115,8 @@ static enum fault record(struct exchange *x, struct item *item, struct record_re
         err = command_record(x->context, key, &item->event, result);
     }
     *ret_detail = err == ERR_STALE ? result->detail : record_memory_detail(x->context, err);
+    if (err == ERR_NOMEM)
+        *ret_detail = memory_report_refusal(x->service, *ret_detail ? *ret_detail : fault_title(FAULT_MEMORY));
     if (err != ERR_OK) return err == ERR_STALE ? FAULT_INVALID : fault_of_err(err);
     if (!item->event.has_id) exchange_ignore_key(x);
     if (item->lacks_offset) stats_add(x->service->stats, STAT_times_without_offset, 1);

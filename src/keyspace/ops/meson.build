@@ -6,6 +6,7 @@ keyspace_sources += files(
   'key_type.c',
   'keyspace.c',
   'list.c',
+  'memory_contents.c',
   'named_members.c',
   'receipt_transfer.c',
   'snapshot_blocks.c',

@@ -1,23 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/ops/tombstones.h"
 
-#include "keyspace/store/collection.h"
+#include "keyspace/store/cell_tombstone.h"
 
 #define SAMPLE_STRIDE UINT64_C(2654435761) /* a prime: visits cells without following a pattern in their use */
-
-static bool is_garbage(const struct stripe *s, const struct cell *c)
-{
-    if (!cell_is_in_collection(c)) return !cell_exists(c);
-    const struct collection *coll = collection_of(s, c);
-    return cell_is_member(c) ? collection_group(coll, c).state >= GROUP_ENDED : coll->length == 0;
-}
 
 static void sample_stripe(const struct stripe *s, struct tombstones *sample)
 {
     for (uint32_t i = 0; i < SLICE_ITEMS && i < s->cells.used; i++) {
         const uint32_t number = 1 + (uint32_t)(i * SAMPLE_STRIDE % s->cells.used);
         const struct cell *c = stripe_cell(s, number);
-        if (cell_is_free(c) || !is_garbage(s, c)) continue;
+        if (cell_is_free(c) || !cell_is_tombstone(s, c)) continue;
         sample->count++;
         sample->bytes += stripe_counter_bytes(s, number);
     }

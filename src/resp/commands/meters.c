@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "command/bucket_text.h"
+#include "command/memory_report.h"
 #include "command/meter/meters.h"
 #include "resp/commands/counter.h"
 #include "resp/commands/scan.h"
@@ -74,7 +75,7 @@ void quipu_record(struct resp_session *s, const struct request *q)
     if (err == ERR_OK && lacks_offset) stats_add(s->service->stats, STAT_times_without_offset, 1);
     const char *no_memory = record_memory_detail(&s->context, err);
     if (no_memory)
-        reply_errorf(&s->reply, "OOM %s", no_memory);
+        reply_errorf(&s->reply, "OOM %s", memory_report_refusal(s->service, no_memory));
     else if (meter_succeeded(s, err, result.detail))
         reply_integer(&s->reply, !result.is_replay);
 }

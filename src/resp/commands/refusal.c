@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The error replies for refused commands on keys. */
 #include "command/memory.h"
+#include "command/memory_report.h"
 #include "resp/commands/counter.h"
 #include "resp/consistency.h"
 
@@ -49,6 +50,8 @@ void reply_refused(struct resp_session *s, enum err err)
     if (err == ERR_FENCED && consistency_retries_fenced(s)) return;
     if (err == ERR_INVALID)
         reply_error(&s->reply, "ERR key must be 1 to " TEXT(NAME_BYTES_MAX) " bytes long");
+    else if (err == ERR_NOMEM)
+        reply_error(&s->reply, memory_report_refusal(s->service, refusal_text(err)));
     else
         reply_errorf(&s->reply, "%s%s", has_code ? "" : "ERR ", refusal_text(err));
 }

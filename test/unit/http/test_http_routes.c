@@ -350,8 +350,11 @@ static void test_batch_size_is_limited(void **state)
 static void test_cluster_lists_members_with_their_state(void **state)
 {
     (void)state;
-    expect_get(
-        "/v1/cluster",
+    struct world w;
+    world_init(&w);
+    char expected[2048];
+    snprintf(
+        expected, sizeof expected,
         "200 {\"node\":\"localhost:8000\",\"replica\":\"01000000000000000000000000000000\",\"cluster\":\"quipu\","
         "\"clock_ahead_ms\":0,\"clock\":\"ok\","
         "\"members\":[{\"node\":\"localhost:8000\",\"state\":\"alive\",\"address\":\"127.0.0.1:8000\","
@@ -367,7 +370,12 @@ static void test_cluster_lists_members_with_their_state(void **state)
         "\"id_memory_high\":false,\"connections_high\":false,"
         "\"initial_sync\":{\"state\":\"idle\",\"percent\":0},\"clock_skew_ms\":0,\"waits\":[],"
         "\"strict\":{\"available\":true,\"voters_chosen\":false,\"used\":false,\"voters\":0,\"reachable\":0,"
-        "\"failures_tolerated\":0}}\n");
+        "\"failures_tolerated\":0},\"memory\":{\"limit_bytes\":0,\"ended_requests_bytes\":0,\"meter_minutes_bytes\":0,"
+        "\"meter_hours_bytes\":0,\"meter_days_bytes\":0,\"meter_ids_bytes\":0,\"tombstones_bytes\":0,"
+        "\"other_bytes\":%llu,\"ids_bytes\":0,\"ids_limit_bytes\":268435456}}\n",
+        (unsigned long long)keyspace_bytes(w.service.keyspace));
+    world_release(&w);
+    expect_get("/v1/cluster", expected);
 }
 
 static const char verify_answer[] = "200 {\"digest\":\"0000000000000abc0000000000000def\",\"counters\":7,"

@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/ops/memory_contents.h"
+
+#include "base/random.h"
+#include "keyspace/meter/id_blocks.h"
+#include "keyspace/store/cell_tombstone.h"
+#include "keyspace/store/table.h"
+
+#define SAMPLE_CELLS 4096u
+
+struct memory_sample {
+    bool (*holds_ended_requests)(struct bytes);
+    struct random random;
+    uint64_t stride; /* one cell is drawn from each run of this length */
+    struct memory_contents contents;
+};
+
+static enum memory_kind kind_of_meter_member(struct bytes name)
+{
+    static const enum memory_kind kinds[RESOLUTIONS] = { MEMORY_METER_MINUTES, MEMORY_METER_HOURS, MEMORY_METER_DAYS };
+    struct bucket bucket;
+    if (bucket_decode(name, &bucket)) return kinds[bucket.resolution];
+    return name.len == ID_BLOCK_NAME_BYTES ? MEMORY_METER_IDS : MEMORY_OTHER;
+}
+
+static enum memory_kind kind_of_cell(const struct memory_sample *sample, const struct stripe *s, const struct cell *c)
+{
+    if (cell_is_tombstone(s, c)) return MEMORY_TOMBSTONES;
+    if (!cell_is_in_collection(c)) return MEMORY_OTHER;
+    if (cell_name_kind(c) == NAME_BUCKET) return kind_of_meter_member(cell_stored_bytes(c));
+    const struct key_ref key = collection_key(collection_of(s, c));
+    return sample->holds_ended_requests(key.name) ? MEMORY_ENDED_REQUESTS : MEMORY_OTHER;
+}
+
+/* The size of `count` such cells, with their shares of the table's empty slots and of their collection. */
+static uint64_t bytes_of_cells(const struct stripe *s, uint32_t number, uint64_t count)
+{
+    const struct cell *c = stripe_cell(s, number);
+    const uint64_t bytes =
+        count * (stripe_counter_bytes(s, number) - sizeof(uint32_t)) + count * table_bytes(s) / s->cells.used;
+    if (!cell_is_in_collection(c)) return bytes;
+    const struct collection *coll = collection_of(s, c);
+    const uint64_t shared = sizeof *coll + coll->key_len + cell_set_bytes(&coll->members);
+    return bytes + count * shared / (cell_set_count(&coll->members) + (coll->head > 0));
+}
+
+/* Samples the run that begins at this cell. False if that is beyond the stripe's last. */
+static bool sample_run(struct memory_sample *sample, const struct stripe *s, uint64_t first)
+{
+    if (first > s->cells.used) return false;
+    const uint64_t left = s->cells.used - first + 1, length = left < sample->stride ? left : sample->stride;
+    const uint32_t number = (uint32_t)(first + random_below(&sample->random, length));
+    const struct cell *c = stripe_cell(s, number);
+    if (!cell_is_free(c)) sample->contents.bytes[kind_of_cell(sample, s, c)] += bytes_of_cells(s, number, length);
+    return true;
+}
+
+static void sample_stripe(struct memory_sample *sample, struct stripe *s)
+{
+    bool has_more = true;
+    for (uint64_t first = 1; has_more; first += sample->stride) {
+        spinlock_take(&s->lock);
+        has_more = sample_run(sample, s, first);
+        spinlock_give(&s->lock);
+    }
+}
+
+static uint64_t count_cells(const struct keyspace *k)
+{
+    uint64_t count = 0;
+    for (struct stripe *s = k->stripes; s < k->stripes + k->count; s++) {
+        spinlock_take(&s->lock);
+        count += s->cells.used;
+        spinlock_give(&s->lock);
+    }
+    return count;
+}
+
+struct memory_contents keyspace_memory_contents(const struct keyspace *k, bool (*holds_ended_requests)(struct bytes))
+{
+    struct memory_sample sample = { .holds_ended_requests = holds_ended_requests,
+                                    .stride = count_cells(k) / SAMPLE_CELLS + 1 };
+    random_init(&sample.random, k->hash_seed); /* the same data gives the same figures */
+    for (struct stripe *s = k->stripes; s < k->stripes + k->count; s++) sample_stripe(&sample, s);
+
+    uint64_t *bytes = sample.contents.bytes, rest = keyspace_bytes(k);
+    for (enum memory_kind kind = 0; kind < MEMORY_OTHER; kind++) {
+        if (bytes[kind] > rest) bytes[kind] = rest;
+        rest -= bytes[kind];
+    }
+    bytes[MEMORY_OTHER] = rest;
+    return sample.contents;
+}

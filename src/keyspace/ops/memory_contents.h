@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* memory_contents: what the keyspace's memory holds, for monitoring. Any thread.
+ *
+ *  (1) The sizes come from a stratified sample of bounded size, so writes need no bookkeeping for them.
+ *  (2) MEMORY_OTHER is the rest of the exact total, because a sample would miss a few large values among many keys. */
+#ifndef QUIPU_KEYSPACE_OPS_MEMORY_CONTENTS_H
+#define QUIPU_KEYSPACE_OPS_MEMORY_CONTENTS_H
+
+#include "keyspace/keyspace.h"
+
+enum memory_kind {
+    MEMORY_ENDED_REQUESTS,
+    MEMORY_METER_MINUTES,
+    MEMORY_METER_HOURS,
+    MEMORY_METER_DAYS,
+    MEMORY_METER_IDS,
+    MEMORY_TOMBSTONES,
+    MEMORY_OTHER,
+    MEMORY_KINDS
+};
+
+struct memory_contents {
+    uint64_t bytes[MEMORY_KINDS]; /* they add up to keyspace_bytes */
+};
+
+/* holds_ended_requests gets the key of a collection, under a stripe's lock. */
+struct memory_contents keyspace_memory_contents(const struct keyspace *k, bool (*holds_ended_requests)(struct bytes));
+
+#endif
