@@ -257,6 +257,9 @@ tests:
       - { series: 'quipu_ids_memory_limit_bytes{instance="bad"}', values: '100x60' }
       - { series: 'quipu_ids_memory_bytes{instance="good"}', values: '70x60' }
       - { series: 'quipu_ids_memory_limit_bytes{instance="good"}', values: '100x60' }
+      - { series: 'quipu_ids_memory_bytes{instance="outage"}', values: '100x60' }
+      - { series: 'quipu_ids_memory_exempt_bytes{instance="outage"}', values: '90x60' }
+      - { series: 'quipu_ids_memory_limit_bytes{instance="outage"}', values: '100x60' }
     alert_rule_test:
       - alertname: QuipuIdMemoryHigh
         eval_time: 1h
@@ -277,6 +280,7 @@ tests:
           - exp_labels: { instance: bad, severity: warning }
             exp_annotations:
               summary: Counters use over 90 % of --max-memory. Raise it or delete counters.
+              description: Delete unused keys or give them a TTL.
   - interval: 1m
     input_series:
       - { series: 'quipu_counters_memory_bytes{instance="bad"}', values: '110x60' }
@@ -292,6 +296,7 @@ tests:
           - exp_labels: { instance: bad, severity: critical }
             exp_annotations:
               summary: Meters will refuse events once their reserve is used up. Raise --max-memory or delete keys.
+              description: Delete unused keys or give them a TTL.
   - interval: 1m
     input_series:
       - { series: 'quipu_memory_refusals_total{instance="bad"}', values: '0x54 1x5' }
@@ -303,6 +308,7 @@ tests:
           - exp_labels: { instance: bad, severity: critical }
             exp_annotations:
               summary: New counters are refused for lack of memory. Raise --max-memory or delete counters.
+              description: Delete unused keys or give them a TTL.
   - interval: 1m
     input_series:
       - { series: 'quipu_tombstones_memory_bytes{instance="bad"}', values: '600000000x60' }

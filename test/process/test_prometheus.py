@@ -4,36 +4,26 @@ import json
 import math
 import re
 import signal
-import subprocess
 from urllib.parse import urlencode
 
 import pytest
 
 from certificates import Authority
-from cluster import ROOT, Process, free_port
+from cluster import Process, free_port
 from http_client import Http
 from programs import needs, needs_module
 from raw_resp import Raw
+from support.alert_rules import FOLDER, promtool, rules
 from waiting import eventually
 
-FOLDER = ROOT / "packaging" / "monitoring"
 DASHBOARD = json.loads((FOLDER / "grafana-dashboard.json").read_text())
 METRIC = r"\b(?:quipu|process)_\w+"
 
 
-def rules():
-    groups = needs_module("yaml").safe_load((FOLDER / "alerts.yml").read_text())["groups"]
-    return [rule for group in groups for rule in group["rules"]]
-
-
-def promtool(*words, stdin=None):
-    run = subprocess.run([needs("promtool"), *words], cwd=FOLDER, input=stdin, capture_output=True, timeout=60)
-    assert run.returncode == 0, (run.stdout + run.stderr).decode()
-
-
 def test_every_rule_has_a_passing_test():
-    promtool("test", "rules", "alerts_test.yml")
-    tested = re.findall(r"alertname: (\w+)", (FOLDER / "alerts_test.yml").read_text())
+    files = sorted(FOLDER.glob("*_test.yml"))
+    promtool("test", "rules", *files)
+    tested = re.findall(r"alertname: (\w+)", "".join(file.read_text() for file in files))
     assert set(tested) == {rule["alert"] for rule in rules()}
 
 

@@ -136,7 +136,10 @@ groups:
         annotations:
           summary: Increments with new ids are refused. Raise --id-memory or shorten --id-window-ms.
       - alert: QuipuIdMemoryHigh
-        expr: quipu_ids_memory_bytes / (quipu_ids_memory_limit_bytes > 0) > 0.8
+        # Releases up to 0.8.0 do not export the exempt bytes.
+        expr: >-
+          (quipu_ids_memory_bytes - quipu_ids_memory_exempt_bytes or quipu_ids_memory_bytes)
+          / (quipu_ids_memory_limit_bytes > 0) > 0.8
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -149,17 +152,31 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Counters use over 90 % of --max-memory. Raise it or delete counters.
+          description: &memory_advice >-
+            {{ $kind := "" }}
+            {{- $contents := printf "quipu_memory_contents_bytes{job=%q,instance=%q}" $labels.job $labels.instance }}
+            {{- range printf "topk(1, %s)" $contents | query }}{{ $kind = .Labels.kind }}{{ end }}
+            {{- if eq $kind "ended_requests" }}Ended requests are the largest part; shorten --budget-id-retention.
+            {{- else if eq $kind "meter_minutes" }}Meters' minutes are the largest part;
+            shorten --meter-minute-retention.
+            {{- else if eq $kind "meter_hours" }}Meters' hours are the largest part; shorten --meter-hour-retention.
+            {{- else if eq $kind "meter_days" }}Meters' days are the largest part; shorten --meter-day-retention.
+            {{- else if eq $kind "meter_ids" }}Meters' ids are the largest part; shorten --meter-id-retention.
+            {{- else if eq $kind "tombstones" }}Tombstones are the largest part; restore or forget any absent member.
+            {{- else }}Delete unused keys or give them a TTL.{{ end }}
       - alert: QuipuMeterReserveLow
         expr: >-
           (quipu_counters_memory_bytes - quipu_counters_memory_limit_bytes) / (quipu_meters_reserve_bytes > 0) > 0.25
         labels: { severity: critical }
         annotations:
           summary: Meters will refuse events once their reserve is used up. Raise --max-memory or delete keys.
+          description: *memory_advice
       - alert: QuipuOutOfMemory
         expr: increase(quipu_memory_refusals_total[10m]) > 0
         labels: { severity: critical }
         annotations:
           summary: New counters are refused for lack of memory. Raise --max-memory or delete counters.
+          description: *memory_advice
       - alert: QuipuTombstonesAccumulating
         expr: >-
           quipu_tombstones_memory_bytes > 64 * 2^20 > quipu_counters_memory_bytes / 2
@@ -190,6 +207,44 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The node found corruption at startup. Run quipu verify and check the disk; see RECOVERY.md.
+  # Ended requests and meters' buckets are freed in batches, so both forecasts follow the daily peak. The quantiles
+  # ignore a single step, such as an import. The interval is long because the rules read many samples.
+  - name: quipu-forecast
+    interval: 2m
+    rules:
+      - alert: QuipuMemoryFullInHours
+        expr: >-
+          quipu_counters_memory_bytes
+          + 6 * 3600 * quantile_over_time(0.5, deriv(quipu_counters_memory_bytes[5m])[1h:5m])
+          > (quipu_counters_memory_limit_bytes > 0)
+          unless max_over_time(quipu_counters_memory_bytes[1d]) + 6 * (
+            max_over_time(quipu_counters_memory_bytes[1d]) - max_over_time(quipu_counters_memory_bytes[1d] offset 1h)
+          ) < quipu_counters_memory_limit_bytes
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: At this rate, the memory is full within six hours. Raise --max-memory or keep less data.
+          description: *memory_advice
+      - alert: QuipuMemoryFullInWeeks
+        # Either the peak grows on most of at least five days, or it has grown in each of the last two weeks. The second
+        # form covers traffic that falls at weekends.
+        expr: >-
+          max_over_time(quipu_counters_memory_bytes[1d]) + 14 * quantile_over_time(0.25, (
+            max_over_time(quipu_counters_memory_bytes[1d]) - max_over_time(quipu_counters_memory_bytes[1d] offset 1d)
+          )[7d:1d]) > (quipu_counters_memory_limit_bytes > 0)
+          and count_over_time(present_over_time(quipu_counters_memory_bytes[1d])[7d:1d]) > 5
+          or max_over_time(quipu_counters_memory_bytes[7d]) + 2 * (
+            max_over_time(quipu_counters_memory_bytes[1d]) - max_over_time(quipu_counters_memory_bytes[1d] offset 7d)
+          ) > (quipu_counters_memory_limit_bytes > 0)
+          and max_over_time(quipu_counters_memory_bytes[7d]) + 2 * (
+            max_over_time(quipu_counters_memory_bytes[1d] offset 7d)
+            - max_over_time(quipu_counters_memory_bytes[1d] offset 14d)
+          ) > quipu_counters_memory_limit_bytes
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: At this rate, the memory is full within two weeks. Raise --max-memory or keep less data.
+          description: *memory_advice
   - name: quipu-clients
     rules:
       - alert: QuipuConnectionsHigh
