@@ -138,7 +138,7 @@ static enum err scan_source(struct combiner *c, struct step *step)
     struct read_result key;
     const struct open_key o = step_open(c, step, &c->sources[c->source].key, &key);
     const bool is_readable = key.exists && combination_accepts(&c->what, key.type);
-    for (struct key_member m; is_readable && key_member_next(&o, &c->cursor, &m);) {
+    for (struct key_member m; is_readable && key_member_scan(&o, &c->cursor, &m);) {
         double score;
         const bool exists = m.type == key.type && read_score(&o, &m, step, &score);
         if (exists && take_member(c, step, m.name, score) != ERR_OK) return ERR_NOMEM;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/keys/field_order.h"
 
-#define STORED_MEMBERS_MAX (64u << 10) /* deleted fields are visited too, until they are collected */
+#define STORED_MEMBERS_MAX (64u << 10) /* a scan may have to visit the deleted fields too */
 
 bool hash_is_ordered(const struct open_key *o, const struct read_result *key)
 {
@@ -20,7 +20,7 @@ uint32_t hash_order_fields(const struct open_key *o, struct ordered_field ret_fi
                            uint64_t *commit)
 {
     uint32_t count = 0, cursor = 0;
-    for (struct ordered_field field; key_member_next(o, &cursor, &field.member);) {
+    for (struct ordered_field field; key_member_scan(o, &cursor, &field.member);) {
         key_member_read(o, &field.member, &field.reading);
         if (field.reading.commit > *commit) *commit = field.reading.commit;
         if (!field.reading.exists || field.member.type != KEY_HASH || count == ORDERED_FIELDS_MAX) continue;

@@ -26,10 +26,10 @@ static struct member_value member_value_of(const struct open_key *o, const struc
     return member;
 }
 
-/* As key_member_next. A name is consumed only once the cursor is past it, because the caller may step back. */
+/* As key_member_scan. A name is consumed only once the cursor is past it, because the caller may step back. */
 static bool next_stored(struct scan *scan, struct key_member *ret_member)
 {
-    if (!scan->listed) return key_member_next(&scan->key, &scan->cursor, ret_member);
+    if (!scan->listed) return key_member_scan(&scan->key, &scan->cursor, ret_member);
     for (struct reader rest = scan->listed->names; reader_left(&rest) > 0; scan->listed->names = rest) {
         const uint32_t cell = (uint32_t)reader_varint(&rest);
         (void)reader_u8(&rest);

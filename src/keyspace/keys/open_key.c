@@ -214,11 +214,22 @@ enum err key_member_delete(struct open_key *o, struct key_member *m)
     return m->cell > 0 && cell_exists(stripe_cell(o->s, m->cell)) ? key_member_assign(o, m, &deletion) : ERR_OK;
 }
 
+static inline bool member_at(const struct open_key *o, uint32_t cell, struct key_member *ret_member)
+{
+    if (cell == 0) return false;
+    const struct cell *c = stripe_cell(o->s, cell);
+    *ret_member = (struct key_member){ key_type_of_member(cell_name_kind(c)), cell_stored_bytes(c), 0, cell };
+    return true;
+}
+
 bool key_member_next(const struct open_key *o, uint32_t *cursor, struct key_member *ret_member)
 {
     *cursor = o->collection > 0 ? cell_set_next(&key_collection(o)->members, *cursor) : 0;
-    if (*cursor == 0) return false;
-    const struct cell *c = stripe_cell(o->s, *cursor);
-    *ret_member = (struct key_member){ key_type_of_member(cell_name_kind(c)), cell_stored_bytes(c), 0, *cursor };
-    return true;
+    return member_at(o, *cursor, ret_member);
+}
+
+bool key_member_scan(const struct open_key *o, uint32_t *cursor, struct key_member *ret_member)
+{
+    *cursor = o->collection > 0 ? collection_scan_next(o->s, key_collection(o), *cursor) : 0;
+    return member_at(o, *cursor, ret_member);
 }

@@ -99,5 +99,7 @@ MUST_USE enum err key_member_assign(struct open_key *o, struct key_member *m, co
 /* Advances *cursor, which starts at 0, to the next stored member, whether or not it exists. After the last it returns
  * false, and the cursor is 0. The name is valid until the next write to the stripe. */
 bool key_member_next(const struct open_key *o, uint32_t *cursor, struct key_member *ret_member);
+/* The same for a reader: it may skip deleted members, whose deletion the commit of key_read covers. */
+bool key_member_scan(const struct open_key *o, uint32_t *cursor, struct key_member *ret_member);
 
 #endif

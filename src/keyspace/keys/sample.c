@@ -53,7 +53,7 @@ static bool sample_in_one_pass(struct sampling *x)
     for (struct key_member m; needs_more(x);) {
         struct read_result reading;
         if (slice_is_exceeded(&x->slice)) return false;
-        if (!key_member_next(&x->key, &x->page->cursor, &m)) break;
+        if (!key_member_scan(&x->key, &x->page->cursor, &m)) break;
         if (!member_exists(x, &m, &reading)) continue;
         if (random_below(sample->random, sample->left--) < sample->wanted - x->page->count) take(x, &m, &reading);
     }

@@ -177,14 +177,15 @@ void cell_set_remove(struct cell_set *set, uint32_t number)
         *set = (struct cell_set){ 0 };
         return;
     }
-    remove_from_run(set, number);
+    remove_from_run(set, cell_set_is_hidden(set, number) ? number | CELL_SET_HIDDEN : number);
     if (cell_set_count(set) > 1) return;
     struct cell_run *last = set->only;
-    *set = set_of_one(last->cells[0]);
+    *set = set_of_one(last->cells[0] & ~CELL_SET_HIDDEN);
     mem_free(last);
 }
 
-uint32_t cell_set_next(const struct cell_set *set, uint32_t after)
+/* In the stored order, and with the bit of a hidden number. */
+static inline uint32_t next_stored(const struct cell_set *set, uint32_t after)
 {
     if (cell_set_runs(set) == 0) return cell_set_single(set) > after ? cell_set_single(set) : 0;
     if (after == UINT32_MAX) return 0;
@@ -194,13 +195,57 @@ uint32_t cell_set_next(const struct cell_set *set, uint32_t after)
     return at < run->count ? run->cells[at] : 0;
 }
 
+static inline bool has_hidden(const struct cell_set *set)
+{
+    const uint32_t runs = cell_set_runs(set);
+    if (runs == 0) return false;
+    const struct cell_run *last = run_at(set, runs - 1);
+    return last->cells[last->count - 1] & CELL_SET_HIDDEN;
+}
+
+uint32_t cell_set_next_visible(const struct cell_set *set, uint32_t after)
+{
+    const uint32_t next = next_stored(set, after);
+    return next & CELL_SET_HIDDEN ? 0 : next;
+}
+
+uint32_t cell_set_next(const struct cell_set *set, uint32_t after)
+{
+    const uint32_t visible = cell_set_next_visible(set, after);
+    if (!has_hidden(set) || after >= CELL_SET_HIDDEN) return visible;
+    const uint32_t hidden = next_stored(set, after | CELL_SET_HIDDEN) & ~CELL_SET_HIDDEN;
+    return hidden == 0 || (visible > 0 && visible < hidden) ? visible : hidden;
+}
+
+bool cell_set_is_hidden(const struct cell_set *set, uint32_t number)
+{
+    return has_hidden(set) && next_stored(set, (number - 1) | CELL_SET_HIDDEN) == (number | CELL_SET_HIDDEN);
+}
+
+static enum err toggle_hidden(struct cell_set *set, uint32_t stored)
+{
+    const enum err err = cell_set_add(set, stored ^ CELL_SET_HIDDEN);
+    if (err == ERR_OK) remove_from_run(set, stored);
+    return err;
+}
+
+enum err cell_set_hide(struct cell_set *set, uint32_t number)
+{
+    return cell_set_runs(set) > 0 ? toggle_hidden(set, number) : ERR_OK;
+}
+
+enum err cell_set_show(struct cell_set *set, uint32_t number)
+{
+    return cell_set_is_hidden(set, number) ? toggle_hidden(set, number | CELL_SET_HIDDEN) : ERR_OK;
+}
+
 uint32_t cell_set_at(const struct cell_set *set, uint32_t rank)
 {
     REQUIRE(rank < cell_set_count(set));
     if (cell_set_runs(set) == 0) return cell_set_single(set);
     uint32_t index = 0;
     for (; rank >= run_at(set, index)->count; index++) rank -= run_at(set, index)->count;
-    return run_at(set, index)->cells[rank];
+    return run_at(set, index)->cells[rank] & ~CELL_SET_HIDDEN;
 }
 
 void cell_set_release(struct cell_set *set)

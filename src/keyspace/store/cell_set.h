@@ -1,13 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* cell_set: an ordered set of cell numbers, at about 4 bytes each. It is a sorted array, cut into runs so that an
- * insertion or removal moves little memory. A single number needs no run. */
+ * insertion or removal moves little memory. A single number needs no run.
+ *
+ * A number can be hidden. It stays in the set, but is sorted after the visible ones, so cell_set_next_visible does not
+ * pay for it. Numbers are below CELL_SET_HIDDEN. */
 #ifndef QUIPU_KEYSPACE_STORE_CELL_SET_H
 #define QUIPU_KEYSPACE_STORE_CELL_SET_H
 
 #include "base/err.h"
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+#define CELL_SET_HIDDEN (1u << 31)
 
 /* Zero-initialised is empty. */
 struct cell_set {
@@ -33,9 +39,17 @@ void cell_set_release(struct cell_set *set);
 /* The number is above 0 and not in the set. After ERR_NOMEM the set holds the same numbers as before. */
 MUST_USE enum err cell_set_add(struct cell_set *set, uint32_t number);
 void cell_set_remove(struct cell_set *set, uint32_t number);
-/* The number with that rank, which is below the count. Takes time in proportion to the number of runs. */
+/* The number with that rank, which is below the count; hidden ones come last. Takes time in proportion to the number of
+ * runs. */
 uint32_t cell_set_at(const struct cell_set *set, uint32_t rank);
 /* The lowest number above `after`, or 0. */
 uint32_t cell_set_next(const struct cell_set *set, uint32_t after);
+uint32_t cell_set_next_visible(const struct cell_set *set, uint32_t after);
+
+/* For a visible number. The only number of a set is never hidden. After ERR_NOMEM, these two have changed nothing. */
+MUST_USE enum err cell_set_hide(struct cell_set *set, uint32_t number);
+/* Does nothing unless the number is hidden. */
+MUST_USE enum err cell_set_show(struct cell_set *set, uint32_t number);
+bool cell_set_is_hidden(const struct cell_set *set, uint32_t number);
 
 #endif

@@ -103,6 +103,14 @@ static void enter_groups(const struct stripe *s, struct collection *coll, struct
     coll->is_ungrouped = true;
 }
 
+/* Rule (6). */
+static void show_if_in_use(struct collection *coll, const struct cell *member, uint32_t number)
+{
+    if (cell_generation(member).kind == HOLDS_NOTHING || cell_set_show(&coll->members, number) == ERR_OK) return;
+    mem_tolerate_failure();
+    coll->is_ungrouped = true;
+}
+
 /* Only the ids of overlaps change in the cells, whose serialized entries are relative to any other mark. */
 static void regroup_all(struct stripe *s, struct collection *coll)
 {
@@ -116,6 +124,7 @@ static void regroup_all(struct stripe *s, struct collection *coll)
         struct replica_entry only = { .entry = { .seq = 1, .generation = mark.only } };
         if (mark.kind == HOLDS_ONE) enter_groups(s, coll, member, (struct counter_view){ &only, 1 }, &change);
         if (mark.kind == HOLDS_SEVERAL) enter_groups(s, coll, member, cell_view(s, member, &room), &change);
+        show_if_in_use(coll, member, number);
     }
 }
 
@@ -197,8 +206,9 @@ static bool is_counted(const struct collection *coll, const struct cell *member)
     return has_type && collection_group(coll, member).state < GROUP_ENDED;
 }
 
-void collection_regroup(struct stripe *s, struct cell *member, struct counter_view view, struct reader_view by)
+void collection_regroup(struct stripe *s, uint32_t number, struct counter_view view, struct reader_view by)
 {
+    struct cell *member = stripe_cell(s, number);
     struct collection *coll = collection_of(s, member);
     collection_update(s, coll, by);
     collection_drop_estimate(coll);
@@ -207,6 +217,7 @@ void collection_regroup(struct stripe *s, struct cell *member, struct counter_vi
     const bool was_grouped = !coll->is_ungrouped, was_counted = is_counted(coll, member);
     struct groups_change change = { .heap_bytes = &stripe_index(s->keyspace, s)->heap_bytes };
     enter_groups(s, coll, member, view, &change);
+    if (old_mark.kind == HOLDS_NOTHING) show_if_in_use(coll, member, number);
     if (was_grouped) groups_leave(&coll->groups, member_type(member), old_mark, &change);
     if (change.needs_evaluation || coll->is_ungrouped) {
         evaluate(s, coll, by);
@@ -230,6 +241,15 @@ void collection_shadow(struct stripe *s, struct collection *coll, bool is_shadow
 }
 
 /* Reading */
+
+uint32_t collection_scan_next(const struct stripe *s, struct collection *coll, uint32_t after)
+{
+    if (coll->is_ungrouped) return cell_set_next(&coll->members, after);
+    const uint32_t number = cell_set_next_visible(&coll->members, after);
+    const bool is_deleted = number > 0 && cell_generation(stripe_cell(s, number)).kind == HOLDS_NOTHING;
+    if (is_deleted && cell_set_hide(&coll->members, number) != ERR_OK) mem_tolerate_failure();
+    return number;
+}
 
 void collection_cache_estimate(struct collection *coll, uint32_t estimate)
 {
@@ -297,7 +317,10 @@ const char *collection_check(const struct stripe *s, const struct collection *co
         const struct cell *member = stripe_cell(s, number);
         if (!cell_is_member(member) || collection_of(s, member) != coll) return "a collection lists a foreign cell";
         if (!coll->is_ungrouped && !member_is_grouped(s, coll, member)) return "a member is in the wrong group";
-        grouped += cell_generation(member).kind != HOLDS_NOTHING;
+        const bool is_in_use = cell_generation(member).kind != HOLDS_NOTHING;
+        if (!coll->is_ungrouped && is_in_use && cell_set_is_hidden(&coll->members, number))
+            return "scans would skip a member that is in use";
+        grouped += is_in_use;
         length += is_counted(coll, member);
     }
     if (coll->is_ungrouped) return NULL;

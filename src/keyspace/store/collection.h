@@ -12,7 +12,8 @@
  *  (4) After a generation ends, a sweep hands this node's entries in it to garbage collection.
  *  (5) A meter's floors, anchor and blocks of ids are metadata. Nodes write those in the background, so a deletion can
  *      miss them. Their generation is the key's only if it ends with the data, or never ends while there is no data.
- *      Otherwise it gives the key no TTL, no write joins it, and no new TTL has to cover it. */
+ *      Otherwise it gives the key no TTL, no write joins it, and no new TTL has to cover it.
+ *  (6) A member that is hidden in `members` holds nothing, unless the collection is ungrouped. */
 #ifndef QUIPU_KEYSPACE_STORE_COLLECTION_H
 #define QUIPU_KEYSPACE_STORE_COLLECTION_H
 
@@ -179,7 +180,9 @@ void cell_read_uncached(const struct stripe *s, const struct cell *c, struct rea
 void collection_read_member(struct stripe *s, const struct cell *member, struct reader_view by,
                             struct read_result *reading);
 /* Moves the member to the groups for its new entries, and records that in its cell. */
-void collection_regroup(struct stripe *s, struct cell *member, struct counter_view view, struct reader_view by);
+void collection_regroup(struct stripe *s, uint32_t number, struct counter_view view, struct reader_view by);
+/* The next member after that cell, or 0. It hides a deleted member as it returns it, so later scans skip that one. */
+uint32_t collection_scan_next(const struct stripe *s, struct collection *coll, uint32_t after);
 /* A counter of the same name has come to exist, or ceased to. */
 void collection_shadow(struct stripe *s, struct collection *coll, bool is_shadowed);
 /* Frees its groups and its derived indexes. */

@@ -265,7 +265,7 @@ static bool collection_cell_refresh(struct stripe *s, uint32_t number, struct re
         return cell_set_count(&coll->members) > 0;
     }
     (void)expanded_refresh(c->expanded, ROLE_MEMBER, by);
-    collection_regroup(s, c, expanded_view(c->expanded), by);
+    collection_regroup(s, number, expanded_view(c->expanded), by);
     return collection_group(coll, c).state < GROUP_MIXED;
 }
 
@@ -290,7 +290,7 @@ void stripe_created_plain(struct stripe *s, uint32_t number, generation_id gener
     struct cell *c = stripe_cell(s, number);
     if (cell_is_in_collection(c)) {
         struct replica_entry writer = { .entry = { .seq = 1, .generation = generation, .position = position } };
-        collection_regroup(s, c, (struct counter_view){ &writer, 1 }, by);
+        collection_regroup(s, number, (struct counter_view){ &writer, 1 }, by);
     } else {
         index_counter_changed(s, c, (struct counter_transition){ .exists = true });
     }

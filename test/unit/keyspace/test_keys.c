@@ -108,7 +108,7 @@ static void check_and_release(struct fixture *f)
 static void test_a_cell_set_matches_a_bitmap(void **state)
 {
     (void)state;
-    static bool has[NUMBERS + 1];
+    static bool has[NUMBERS + 1], is_hidden[NUMBERS + 1];
     struct cell_set set = { 0 };
     struct random random;
     random_init(&random, 1);
@@ -118,12 +118,20 @@ static void test_a_cell_set_matches_a_bitmap(void **state)
         if (adds && !has[number]) assert_ok(cell_set_add(&set, number));
         if (!adds && has[number]) cell_set_remove(&set, number);
         has[number] = adds;
+        const bool hides = adds && !is_hidden[number] && step % 2 == 0 && cell_set_count(&set) > 1;
+        assert_ok((hides ? cell_set_hide : cell_set_show)(&set, number));
+        is_hidden[number] = hides;
+        if (cell_set_count(&set) == 1) is_hidden[cell_set_at(&set, 0)] = false;
         if (step % 100 != 0) continue;
-        uint32_t at = 0, count = 0;
+        uint32_t at = 0, visible = 0, count = 0;
         for (uint32_t i = 1; i <= NUMBERS; i++) {
             if (has[i]) assert_int_equal(at = cell_set_next(&set, at), i);
+            if (has[i] && !is_hidden[i]) assert_int_equal(visible = cell_set_next_visible(&set, visible), i);
             count += has[i];
         }
+        assert_int_equal(cell_set_next_visible(&set, visible), 0);
+        assert_int_equal(cell_set_next(&set, CELL_SET_HIDDEN), 0);
+        if (count > 0) assert_true(has[cell_set_at(&set, count - 1)]);
         assert_int_equal(cell_set_count(&set), count);
         assert_int_equal(cell_set_next(&set, at), 0);
     }
@@ -146,6 +154,38 @@ static void test_a_cell_set_of_one_number_allocates_nothing(void **state)
     assert_int_equal(cell_set_next(&set, NUMBERS), 0);
     cell_set_remove(&set, NUMBERS);
     assert_int_equal(cell_set_next(&set, 0), 0);
+}
+
+/* Returns how many stored fields a scan of the whole hash visits. */
+static uint64_t scan_work(struct fixture *f, uint32_t expected_fields)
+{
+    const struct key_ref key = key_of(f, "h");
+    struct member_page page = { 0 };
+    struct read_result reading;
+    assert_ok(keyspace_scan_members(f->keyspace, &key, KEY_HASH, UINT32_MAX, &page, &reading));
+    assert_int_equal(page.count, expected_fields);
+    assert_true(reading.commit > f->commit); /* the caller's writes are not durable yet */
+    buffer_release(&page.bytes);
+    return page.work.members;
+}
+
+static void test_only_the_first_scan_visits_a_deleted_field(void **state)
+{
+    (void)state;
+    struct fixture f = with_hash("h", NUMBERS, 0);
+    for (uint32_t i = 1; i < NUMBERS; i++)
+        assert_ok(write_field(&f, "h", i, (struct member_write){ .kind = CHANGE_DELETE }));
+    assert_int_equal(scan_work(&f, 1), NUMBERS);
+    assert_int_equal(scan_work(&f, 1), 1);
+    uint32_t fields = 1;
+    for (uint32_t i = 1; i < NUMBERS; i++) { /* they return, even if that lacks memory */
+        mem_fail_at(1 + i % 3);
+        fields += write_field(&f, "h", i, (struct member_write){ .kind = CHANGE_ADD }) == ERR_OK;
+        mem_fail_at(0);
+        (void)scan_work(&f, fields);
+    }
+    assert_true(fields > 1);
+    check_and_release(&f);
 }
 
 /* Groups */
@@ -678,6 +718,7 @@ int main(void)
         cmocka_unit_test(test_a_cell_set_matches_a_bitmap),
         cmocka_unit_test(test_interrupted_sweeps_do_not_start_again),
         cmocka_unit_test(test_a_cell_set_of_one_number_allocates_nothing),
+        cmocka_unit_test(test_only_the_first_scan_visits_a_deleted_field),
         cmocka_unit_test(test_length_and_database_size_follow_expiry_and_return),
         cmocka_unit_test(test_fields_of_concurrent_generations_end_separately),
         cmocka_unit_test(test_any_of_many_generations_can_return),
