@@ -181,6 +181,25 @@ static void feed_shared(struct bench *b, entry_maker *make_entry, uint32_t count
     feed(b, write_incr, COMMIT_EACH_PIPELINE, count);
 }
 
+static void write_limit(struct buffer *out, uint32_t i)
+{
+    (void)i;
+    buffer_text(out, "*4\r\n$11\r\nQUIPU.LIMIT\r\n$3\r\nrps\r\n$7\r\n1000000\r\n$2\r\n1s\r\n");
+}
+
+/* First opens buckets 100 ms apart. The last ten are live, and the others are deleted but not collected. */
+static void feed_limit(struct bench *b, uint32_t buckets, uint32_t count)
+{
+    for (uint32_t i = 0; i < buckets; i++) {
+        struct session_result result;
+        keyspace_set_clock(b->keyspace, keyspace_clock_us(b->keyspace) + 100000);
+        resp_session_feed(b->session, bytes_of_text("QUIPU.LIMIT rps 1000000 1s COST 60000\r\n"), &b->out, &result);
+        take_and_publish(b);
+    }
+    REQUIRE(keyspace_count(b->keyspace) == COUNTERS + lesser(buckets, 10));
+    feed(b, write_limit, COMMIT_EACH_PIPELINE, count);
+}
+
 /* False if the path is unknown. */
 static bool run(struct bench *b, const char *path, uint32_t count)
 {
@@ -202,6 +221,12 @@ static bool run(struct bench *b, const char *path, uint32_t count)
         feed_shared(b, make_increment, count);
     else if (strcmp(path, "shared-ttl-commit") == 0)
         feed_shared(b, make_increment_with_ttl, count);
+    else if (strcmp(path, "limit-one-bucket") == 0)
+        feed_limit(b, 1, count);
+    else if (strcmp(path, "limit-ten-buckets") == 0)
+        feed_limit(b, 10, count);
+    else if (strcmp(path, "limit-tombstones") == 0)
+        feed_limit(b, 1000, count);
     else if (strcmp(path, "encode") == 0)
         encode(b, count);
     else if (strcmp(path, "join") == 0)

@@ -60,9 +60,7 @@ static void ask(struct command_context *c, struct key key, struct bytes line)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct resp_fixture f;
-    struct limit_cache cache = { 0 };
     resp_fixture_init(&f);
-    f.service.limit_cache = &cache;
     struct command_context c = { .service = &f.service, .peer = &f.peer };
     command_set_user(&c, &user_default);
     const struct key key = command_key(&c, bytes_of_text("k"));

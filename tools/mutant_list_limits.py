@@ -96,10 +96,6 @@ READING = mutants_of(
      "if (b.window_ms != h->window_ms) return", "if (b.window_ms > h->window_ms) return"),
     ("limit_buckets_reversed", "the buckets are ordered by time, the oldest first",
      "live.items[at - 1].start_ms > b.start_ms;", "live.items[at - 1].start_ms < b.start_ms;"),
-    ("limit_cache_misses_new", "cached names are used only if the hash has no more fields",
-     "h->key.value == count;", "h->key.value >= count;"),
-    ("limit_cache_misses_replaced", "cached names are used only if they all exist",
-     "is_whole &= fields[i].exists;", "is_whole &= i == 0 || fields[i].exists;"),
 )
 
 SYNCS = mutants_of(

@@ -61,7 +61,6 @@ struct limits {
     uint32_t skips_in_four; /* how many calls skip the sync */
     struct unsynced_call *unsynced;
     uint32_t unsynced_count, unsynced_cap;
-    struct limit_cache *caches; /* one for each node */
     atomic_bool has_legacy_limits[CLIENT_NODES_MAX];
     uint64_t legacy_until_ms[CLIENT_NODES_MAX];
 };
@@ -178,7 +177,6 @@ static void open_session(struct limits *l, uint32_t node, struct limit_client *c
 {
     sim_session_open(&c->session, l->run.sim, node);
     c->session.service.has_legacy_limits = &l->has_legacy_limits[node];
-    c->session.service.limit_cache = &l->caches[node];
     c->opened_ms = l->run.sim->now_ms;
 }
 
@@ -465,8 +463,6 @@ void scenario_limits(uint64_t seed, struct tally *tally)
     s->options.segment_bytes = STALLED_DISK_SEGMENT_BYTES << draw(&l, 4);
     l.think_ms_max = 20u << draw(&l, 5);
     for (uint32_t i = 0; i < CLIENTS_PER_NODE * nodes; i++) l.clients[i].habit = draw(&l, HABIT_COUNT);
-    l.caches = calloc(nodes, sizeof *l.caches);
-    REQUIRE(l.caches);
     sim_plan(s, planned, &l.run);
     sim_start_all(s);
     sim_run_ms(s, FOUNDED_MS);
@@ -475,7 +471,6 @@ void scenario_limits(uint64_t seed, struct tally *tally)
     for (struct limit_key *key = l.keys; key < l.keys + SHARED_KEYS + nodes; key++) {
         for (uint32_t i = 0; i < key->logs_count; i++) limit_log_conclude(&key->logs[i]);
     }
-    free(l.caches);
     free(l.unsynced);
     cluster_expect_memory_freed(s);
     run_converge(&l.run, "the limits have expired");
@@ -492,8 +487,6 @@ static void begin_on_one_node(struct limits *l, uint64_t seed, struct tally *tal
         draw_key(l, i, 2 * wrong_clocks_tolerance_ms(&l->clocks));
         l->keys[i].level = CONSISTENCY_LOCAL;
     }
-    l->caches = calloc(1, sizeof *l->caches);
-    REQUIRE(l->caches);
     sim_start_all(s);
     sim_run_ms(s, FOUNDED_MS);
 }
@@ -504,7 +497,6 @@ static void finish_on_one_node(struct limits *l)
     for (struct limit_key *key = l->keys; key <= l->keys + SHARED_KEYS; key++) {
         for (uint32_t i = 0; i < key->logs_count; i++) limit_log_conclude(&key->logs[i]);
     }
-    free(l->caches);
     free(l->unsynced);
     sim_free(l->run.sim);
 }

@@ -2,7 +2,6 @@
 #include "command/limit_hash.h"
 
 #include "command/listing.h"
-#include "command/members.h"
 
 #define DAY_MS INT64_C(86400000)
 #define WINDOW_MS_MAX (366 * DAY_MS)
@@ -136,49 +135,19 @@ static enum err read_field(struct limit_hash *h, const struct member_value *fiel
     return insert_live(h, b);
 }
 
-/* ERR_STALE, with no bucket read, if the hash has other fields by now. */
-static enum err read_cached(struct limit_hash *h, struct command_context *c, struct key key, struct limit_scan *scan)
-{
-    struct member_page page = { .bytes = { .ptr = scan->page, .len = scan->len } };
-    struct member_value fields[PAGE_FIELDS];
-    uint32_t count = 0;
-    while (count < PAGE_FIELDS && member_page_next(&page, &fields[count])) count++;
-    enum err err = command_members_read(c, key, KEY_HASH, fields, count, NULL, &h->key);
-    bool is_whole = h->key.value == count;
-    for (uint32_t i = 0; i < count; i++) is_whole &= fields[i].exists;
-    if (err == ERR_OK && !is_whole) return ERR_STALE;
-    for (uint32_t i = 0; err == ERR_OK && i < count; i++) err = read_field(h, &fields[i]);
-    return err;
-}
-
-/* `scan` may be NULL. */
-static enum err read_all(struct limit_hash *h, struct command_context *c, struct key key, struct limit_scan *scan)
-{
-    struct member_page page = { 0 };
-    enum err err;
-    if (scan) scan->key_hash = key.hash;
-    if (scan) scan->len = 0;
-    do {
-        err = command_scan_members(c, key, KEY_HASH, PAGE_FIELDS, &page, &h->key);
-        for (struct member_value field; err == ERR_OK && member_page_next(&page, &field);) err = read_field(h, &field);
-        if (err == ERR_OK && h->key.value > KEY_ATOMIC_MEMBERS_MAX) err = ERR_WINDOWS;
-        if (err == ERR_OK && scan && page.count > 0 && scan->len + page.bytes.len <= sizeof scan->page) {
-            memcpy(scan->page + scan->len, page.bytes.ptr, page.bytes.len);
-            scan->len += page.bytes.len;
-        }
-    } while (err == ERR_OK && page.cursor != 0);
-    buffer_release(&page.bytes);
-    return err;
-}
-
 enum err limit_hash_read(struct limit_hash *h, struct command_context *c, struct key key, int64_t window_ms)
 {
     limit_hash_release(h);
     *h = (struct limit_hash){ .window_ms = window_ms, .clock_ms = (int64_t)keyspace_clock_ms(c->service->keyspace) };
-    struct limit_cache *cache = c->service->limit_cache;
-    struct limit_scan *scan = cache ? &cache->slots[key.hash % LIMIT_CACHE_SLOTS] : NULL;
-    const enum err err = scan && scan->key_hash == key.hash ? read_cached(h, c, key, scan) : ERR_STALE;
-    return err == ERR_STALE ? read_all(h, c, key, scan) : err;
+    struct member_page page = { 0 };
+    enum err err;
+    do {
+        err = command_scan_members(c, key, KEY_HASH, PAGE_FIELDS, &page, &h->key);
+        for (struct member_value field; err == ERR_OK && member_page_next(&page, &field);) err = read_field(h, &field);
+        if (err == ERR_OK && h->key.value > KEY_ATOMIC_MEMBERS_MAX) err = ERR_WINDOWS;
+    } while (err == ERR_OK && page.cursor != 0);
+    buffer_release(&page.bytes);
+    return err;
 }
 
 void limit_hash_release(struct limit_hash *h)

@@ -32,18 +32,6 @@ struct limit_hash {
     int64_t windows_ms[LIMIT_WINDOWS_MAX]; /* the lengths that have a live bucket */
 };
 
-/* A worker's latest scans of limits. A scan also visits deleted fields, and a busy key has hundreds of those while
- * garbage collection is paused. So a read first looks up the names that the last scan found. If they all exist, and
- * their number is the hash's length, they are the whole hash. Zero-initialized is empty. */
-#define LIMIT_CACHE_SLOTS 128u
-struct limit_cache {
-    struct limit_scan {
-        uint64_t key_hash;
-        size_t len;
-        uint8_t page[1520]; /* as in struct member_page; about 70 fields */
-    } slots[LIMIT_CACHE_SLOTS];
-};
-
 struct limit_buckets {
     struct limit_bucket *items;
     size_t count;

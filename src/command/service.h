@@ -125,7 +125,6 @@ struct service_ops {
 struct dispatcher;
 struct key_claims;
 struct key_locks;
-struct limit_cache;
 struct resp_shared;
 struct response_counts;
 struct sample;
@@ -165,7 +164,6 @@ struct service {
     uint64_t meter_retention_ms[3];      /* by enum resolution */
     uint64_t meter_id_retention_ms;      /* for the events that have a time; 0: none is remembered */
     uint64_t budget_id_retention_ms;     /* 0: the default */
-    struct limit_cache *limit_cache;     /* of this worker; NULL: there is none */
     /* A member reads only legacy buckets (limit_hash.h). NULL: never. */
     const atomic_bool *has_legacy_limits;
     /* --idempotency-key */

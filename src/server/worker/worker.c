@@ -5,7 +5,6 @@
 #include "base/random.h"
 #include "command/dispatcher.h"
 #include "command/key_locks.h"
-#include "command/limit_hash.h"
 #include "command/waits.h"
 #include "os/clock.h"
 #include "os/loop.h"
@@ -59,7 +58,6 @@ struct worker {
     struct scheduler scheduler;
     struct key_locks locks;
     struct wait_queue waits;
-    struct limit_cache limit_cache;
     struct dispatcher *values, *events; /* as in struct service */
     uint64_t dispatch_ms;               /* when the dispatchers are due */
     uint64_t announced;                 /* the last feed change that this thread has announced */
@@ -409,7 +407,6 @@ static struct service service_of(struct worker *w)
     service.command_stats = w->command_stats;
     service.locks = w->locks.users ? &w->locks : NULL;
     service.waits = &w->waits;
-    service.limit_cache = &w->limit_cache;
     service.stats = &w->stats;
     service.responses = &w->responses;
     service.random = &w->random;

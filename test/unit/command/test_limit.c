@@ -16,7 +16,6 @@
 
 static struct resp_fixture fixture;
 static struct command_context context;
-static struct limit_cache cache; /* it outlives each keyspace, so its entries are often stale */
 static int64_t now_ms;
 
 /* The keyspace ignores a step back of less than a minute. */
@@ -32,7 +31,6 @@ static int set_up(void **state)
 {
     (void)state;
     resp_fixture_init(&fixture);
-    fixture.service.limit_cache = &cache;
     context = (struct command_context){ .service = &fixture.service, .peer = &fixture.peer };
     command_set_user(&context, &user_default);
     now_ms = 0;
