@@ -6,6 +6,7 @@ keyspace_sources += files(
   'id_export.c',
   'open_meter.c',
   'periods.c',
+  'pinned.c',
   'recent_ids.c',
   'record.c',
   'sweep.c',

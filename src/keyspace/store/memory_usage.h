@@ -10,6 +10,7 @@
 
 struct memory_usage {
     _Atomic(uint64_t) bytes, bytes_max; /* max 0: no limit */
+    _Atomic(uint64_t) exempt_bytes;     /* of those, how many do not count against the limit (meter/pinned.h) */
     _Atomic(uint64_t) job_bytes;        /* the final stored size of the running jobs */
     _Atomic(memory_probe *) probe;      /* NULL: the process has no cap */
     _Atomic(uint64_t) grown_bytes;      /* by small writes of all threads, since the last probe that found room */
@@ -37,7 +38,8 @@ void memory_usage_note_published(struct keyspace *k, uint64_t commit);
 static inline bool memory_usage_is_below_limit(const struct keyspace *k, uint64_t bytes)
 {
     const uint64_t max = atomic_load_explicit(&k->usage->bytes_max, memory_order_relaxed);
-    if (max == 0 || atomic_load_explicit(&k->usage->bytes, memory_order_relaxed) + bytes < max)
+    const uint64_t exempt = atomic_load_explicit(&k->usage->exempt_bytes, memory_order_relaxed);
+    if (max == 0 || atomic_load_explicit(&k->usage->bytes, memory_order_relaxed) + bytes < max + exempt)
         return keyspace_may_grow(k, bytes);
     thread_was_refused_by_cap = false;
     return false;

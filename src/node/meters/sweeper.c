@@ -2,6 +2,7 @@
 #include "node/meters/sweeper.h"
 
 #include "cluster/quorum.h"
+#include "keyspace/meter/pinned.h"
 #include "keyspace/meter/sweep.h"
 #include "node/context.h"
 #include "node/meters/full_poll.h"
@@ -13,6 +14,9 @@
 #define PASS_PERIOD_MS (10 * MINUTE_MS)
 #define CLOCK_MARGIN_MS (2 * MINUTE_MS) /* for the skew of the node that stored an id */
 #define STEADY_CLOCK_MS (10 * MINUTE_MS)
+#define REPORT_WAIT_MS DAY_MS
+#define MEASURE_PERIOD_MS (5 * MINUTE_MS)
+#define MEASURE_PERIOD_FULL_MS 10000u /* at the memory limit */
 
 enum sweeper_state { SWEEPER_IDLE, SWEEPER_POLLING, SWEEPER_SWEEPING };
 
@@ -25,6 +29,10 @@ struct sweeper {
     uint64_t append; /* that holds the latest writes; 0 once it is synced */
     uint64_t seq;    /* that covers them from then on */
     uint32_t replica;
+
+    bool is_measuring; /* rule (5) */
+    struct pinned_scan pinned;
+    uint64_t measured_ms; /* when the latest slice ran; 0: never */
 };
 
 static void release(struct node *n)
@@ -64,6 +72,12 @@ static void lengthen(struct meter_times *retention, const struct member_usage *u
     }
 }
 
+/* A restart forgets the reports, so waiting for this member's would keep every hour for the rest of its outage. */
+static bool is_long_absent(const struct node *n, const struct member *m)
+{
+    return m->absence.state == ABSENCE_EXCUSED && m->absence.contact_ms + REPORT_WAIT_MS < n->clock_ms;
+}
+
 /* Rules (2) and (3). */
 static struct meter_times choose_limits(const struct node *n, uint64_t *ret_ids_from_ms)
 {
@@ -74,7 +88,7 @@ static struct meter_times choose_limits(const struct node *n, uint64_t *ret_ids_
     FOR_EACH_MEMBER (n, m) {
         if (!member_is_active(m)) continue;
         lengthen(&retention, &m->status.usage);
-        knows_all &= has_retention(&m->status.usage);
+        knows_all &= has_retention(&m->status.usage) || is_long_absent(n, m);
         if (m->status.usage.settings[SHARED_METER_IDS] > ids_ms) ids_ms = m->status.usage.settings[SHARED_METER_IDS];
     }
     int64_t clock_ms = (int64_t)keyspace_clock_ms(n->keyspace);
@@ -174,9 +188,36 @@ static void step_sweeping(struct node *n)
                                                                    : PASS_PERIOD_MS);
 }
 
+/* Rule (5). */
+static void start_measuring_if_due(struct node *n)
+{
+    struct sweeper *s = n->sweeper;
+    if (s->is_measuring || !pinned_scan_is_needed(n->keyspace)) return;
+    const uint64_t period_ms = keyspace_is_full(n->keyspace) ? MEASURE_PERIOD_FULL_MS : MEASURE_PERIOD_MS;
+    s->is_measuring = s->measured_ms == 0 || n->now_ms >= s->measured_ms + period_ms;
+    s->pinned = (struct pinned_scan){ 0 };
+}
+
+static uint64_t measure_at_ms(const struct sweeper *s)
+{
+    return s->is_measuring ? s->measured_ms + STEP_PAUSE_MS : UINT64_MAX;
+}
+
+/* A node that starts above its limit would refuse its first clients, so that pass does not pause. */
+static void step_measuring(struct node *n)
+{
+    struct sweeper *s = n->sweeper;
+    const bool is_urgent = s->measured_ms == 0 && !n->ready && keyspace_is_full(n->keyspace);
+    do s->is_measuring = !pinned_scan_step(n->keyspace, &s->pinned);
+    while (s->is_measuring && is_urgent);
+    s->measured_ms = n->now_ms;
+}
+
 void sweeper_step(struct node *n)
 {
     struct sweeper *s = n->sweeper;
+    if (n->now_ms >= s->step_at_ms) start_measuring_if_due(n);
+    if (n->now_ms >= measure_at_ms(s)) step_measuring(n);
     if (n->now_ms < s->step_at_ms) return;
     s->step_at_ms = n->now_ms + (s->state == SWEEPER_SWEEPING ? STEP_PAUSE_MS : FULL_POLL_RETRY_MS);
     if (n->stopping || !has_retention(&n->status.usage) || !keyspace_has_collections(n->keyspace)) return;
@@ -194,7 +235,8 @@ void sweeper_step(struct node *n)
 
 uint64_t sweeper_wake_at_ms(const struct node *n)
 {
-    return n->sweeper->state == SWEEPER_IDLE ? UINT64_MAX : n->sweeper->step_at_ms;
+    const struct sweeper *s = n->sweeper;
+    return lesser(s->state == SWEEPER_IDLE ? UINT64_MAX : s->step_at_ms, measure_at_ms(s));
 }
 
 const struct node_part sweeper_part = { .size = sizeof(struct sweeper), .release = release };

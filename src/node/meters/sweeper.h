@@ -4,10 +4,11 @@
  *  (1) Of the connected nodes, the one with the lowest name sweeps. Two sweepers only cause more writes.
  *  (2) It goes by the earliest of their clocks, and by the longest retention that any member has reported.
  *  (3) Freeing minutes loses no amount, and needs nothing more. Hours need a majority, a report from every member
- *      since the start, and a clock that a peer confirms or that has been steady for a while. Days also need all
- *      members, and a meter loses one an hour at most. Ids need the same as hours, and a poll.
+ *      that has not been absent for over a day, and a clock that a peer confirms or that has been steady for a while.
+ *      Days also need all members, and a meter loses one an hour at most. Ids need the same as hours, and a poll.
  *  (4) A pass starts only when the connected peers have the previous one on disk. So a floor is replicated before its
- *      deletions, and a repair before its floor. */
+ *      deletions, and a repair before its floor.
+ *  (5) Every node measures the buckets that a sweep has to leave (keyspace/meter/pinned.h). */
 #ifndef QUIPU_NODE_METERS_SWEEPER_H
 #define QUIPU_NODE_METERS_SWEEPER_H
 
