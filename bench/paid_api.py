@@ -110,22 +110,29 @@ def idle_memory(server: Server, seconds: float) -> tuple[float, float]:
 
 
 def day(product: Product, options: argparse.Namespace, folder: Path) -> None:
-    """One node gets the meters' history, and then a day's requests in bursts. Its clock starts 21 hours in the past
+    """One node gets the meters' history, and then a day's requests in bursts. Its clock starts 22 hours in the past
     and skips the time between the bursts. A short id window keeps their receipts out of the result, but the buckets
     that they add to the meters are part of it. At the end the node is killed."""
     def skip_to(ms: int) -> None:
         with clock.open("r+b") as file:
-            file.write(struct.pack("qq", (ms - 21 * HOUR) // 1000, ms // 1000))
+            file.write(struct.pack("qq", (ms - 21 * HOUR) // 1000, (ms + HOUR) // 1000))
 
     server, clock = Server(product, Config(id_window_s=1), folder, None), folder / "clock"
     server.environment.update(LD_PRELOAD=helper("libskip_clock.so"), SKIP_CLOCK_FILE=str(clock))
     clock.touch()
-    skip_to(0)
+    skip_to(-HOUR)
     with started(server):
         customers = Customers(server, options.scale)
-        empty, end_ms = idle_memory(server, options.seconds / 2), now_ms() - DAY
+        empty, end_ms = idle_memory(server, options.seconds / 2), now_ms() // HOUR * HOUR - DAY
         hours = range(end_ms - HISTORY_DAYS * DAY, end_ms, DAY // options.hours)
-        customers.record_history(hours)
+        # Like one that has run for months, each meter must have freed its old minutes, or the history would add more.
+        # It is then left with an hour, a day and the time up to which it has freed them.
+        swept = metric(server, "quipu_counters") + 3 * len(METERS) * len(customers.numbers)
+        customers.record_history(range(hours[-1], hours[-1] + 2 * MINUTE, MINUTE))
+        skip_to(0)
+        server.wait_for("it freed the old minutes", lambda: metric(server, "quipu_counters") == swept
+                        and metric(server, "quipu_tombstones") == 0, 0.1)
+        customers.record_history(hours[:-1])
         with_meters = idle_memory(server, options.seconds / 2)
         for burst in range(BURSTS):
             skip_to(burst * (DAY // BURSTS + MINUTE))
