@@ -62,6 +62,7 @@ struct serve {
     const struct guards *guards;
     struct boot boot;
     struct listener *listener;
+    struct startup *startup; /* serves the port until the node has started */
     struct discovery *discovery;
     struct scaling scaling;
     uv_loop_t loop;
@@ -566,6 +567,8 @@ static enum err start_threads(struct serve *s)
     struct server *server = &s->server;
     enum err err = writer_start(server->writer);
     if (err == ERR_OK) err = node_thread_start(server->node_thread, server->writer);
+    startup_end(s->startup); /* only now, because starting the node may visit every key */
+    s->startup = NULL;
     for (uint32_t i = 0; err == ERR_OK && i < server->workers_count; i++) err = worker_start(server->workers[i]);
     if (err == ERR_OK) apply_address_space_cap(server->keyspace);
     return err;
@@ -625,6 +628,7 @@ static enum err start(struct serve *s)
 static void release(struct serve *s)
 {
     struct server *server = &s->server;
+    startup_end(s->startup);
     for (uint32_t i = 0; i < server->workers_count; i++) worker_free(server->workers[i]);
     mem_free(server->workers);
     logins_free(server->logins);
@@ -679,9 +683,8 @@ int serve_run(const struct settings *settings, const struct guards *guards, cons
     /* Bind first: a process that loses the port must not touch the data of the one that has it. */
     enum err err = listener_open(&settings->listen, &s.listener, error);
     if (err == ERR_OK) {
-        struct startup *startup = startup_begin(s.listener, s.server.tls, s.server.traffic.clients_max);
+        s.startup = startup_begin(s.listener, s.server.tls, s.server.traffic.clients_max);
         err = boot_open(settings, &s.server.node_stats, &s.boot, error);
-        startup_end(startup);
     }
     if (err != ERR_OK) {
         log_event(LOG_ERROR, "{detail}", log_kind("fatal"), log_text("detail", error));

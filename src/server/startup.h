@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* startup: a temporary thread that serves the port while the main thread recovers the data directory, so that health
- * probes succeed and clients can fail over. startup_session.h describes the replies.
+/* startup: a temporary thread that serves the port while the main thread recovers the data directory and starts the
+ * node, so that health probes succeed and clients can fail over. startup_session.h describes the replies.
  *
  * For the first 250 ms connections stay in the listen backlog, so a short recovery rejects no client. */
 #ifndef QUIPU_SERVER_STARTUP_H

@@ -14,6 +14,7 @@
  *                       file `struck`
  *       stuck-fsync     likewise for fsync, which follows the creation, renaming or removal of a file
  *       stuck-create    likewise for the fsync of a new snapshot file
+ *       stuck-start     likewise for the log line "node ... started with", which follows all work on recovered keys
  *       full            growing a file, or writing past its end, fails with ENOSPC
  *       nth             holds "KIND CALL N": the Nth such call on the directory or its files since the switch
  *                       appeared fails. KIND is EIO or ENOSPC, with a + for all calls from the Nth on, or SHORT
@@ -415,6 +416,11 @@ EXPORT ssize_t pwritev64(int fd, const struct iovec *parts, int count, off_t off
 EXPORT ssize_t write(int fd, const void *data, size_t len)
 {
     ready();
+    static const char started[] = " started with ";
+    if (fd == STDERR_FILENO && memmem(data, len, started, sizeof started - 1) && is_broken("stuck-start")) {
+        record_fault("stuck-start");
+        wait_while_stuck("stuck-start");
+    }
     if (inode_of(fd) == 0) return real.write(fd, data, len);
     off_t at = lseek(fd, 0, SEEK_CUR);
     if (is_full(fd, at, len) || is_nth("write")) return -1;

@@ -61,6 +61,20 @@ def test_probes_are_answered_and_clients_rejected(cluster, tmp_path_factory, tls
     assert client.incr("default") == 8
 
 
+def test_probes_are_answered_until_the_node_has_started(cluster):
+    """After reading its files, a node may visit every key, to expire it or to find its own latest writes."""
+    faults = cluster.folder / "faults"
+    with contextlib.ExitStack() as stack:
+        with recovering(cluster.new()) as node:
+            fcntl.flock(stack.enter_context(open(faults / "stuck-start", "w")), fcntl.LOCK_EX)
+        eventually((faults / "struck").exists, 10)
+        assert [node.http.get(path).status for path in ("/livez", "/readyz")] == [200, 503]
+        with pytest.raises(redis.BusyLoadingError):
+            node.redis().incr("default")
+    node.wait_live()
+    assert node.redis().incr("default") == 1
+
+
 def test_each_command_gets_one_error_however_it_is_split(cluster):
     commands, sizes = (encode(("INCR", "a")) + b"\r\nPING\r\n") * 1000, random.Random(1)
     with recovering(cluster.new()) as node:
