@@ -162,6 +162,12 @@ enum err stripe_merge_first(const struct keyspace *k, struct stripe *s, uint64_t
     const bool is_head = name_decode(name).kind == NAME_HEAD;
     const bool is_inline = entry_is_plain(entry) && !generation_has_expiry(entry->generation) && !is_head &&
                            position_fits_name(entry->position, name);
+    if (!is_inline && !is_head) {
+        const struct replica_entry writer = { replica, *entry };
+        const enum err err = stripe_create_sum(s, hash, name, &writer, by, ret_number, ret_retired);
+        if (err == ERR_OK) extras_free(entry->extras);
+        if (err != ERR_TOO_LONG) return err;
+    }
     enum err err = is_inline ? stripe_create(k, s, hash, name, ret_number, ret_retired)
                              : stripe_create_empty(k, s, hash, name, ret_number, ret_retired);
     if (err != ERR_OK) return err;

@@ -128,6 +128,35 @@ static int128 entry_sum(const struct entry *entry)
     return x->self_baseline.seq > entry->seq ? 0 : entry->net - x->self_baseline.net;
 }
 
+/* Assignments compete, and an entry without an increment after its self baseline may delete the counter. */
+static bool entry_only_adds(const struct entry *entry)
+{
+    return entry_is_summand(entry) && !extras_have_assignment(entry->extras) && entry_has_open_part(entry);
+}
+
+enum err stripe_create_sum(struct stripe *s, uint64_t hash, struct bytes name, const struct replica_entry *writer,
+                           struct reader_view by, uint32_t *ret_number, void **ret_retired)
+{
+    struct replica_entry only = *writer;
+    const generation_id generation = only.entry.generation;
+    if (!entry_only_adds(&only.entry) || !value_is_small(entry_sum(&only.entry)) || FORCE(EXPAND)) return ERR_TOO_LONG;
+    if (generation == GENERATION_UNRECORDED || generation == GENERATION_DISCARDED) return ERR_TOO_LONG;
+    struct cell sum;
+    const uint32_t number = stripe_next_cell(s);
+    enum err err = sum_store(s, number, (struct counter_view){ &only, 1 }, generation, &sum);
+    if (err == ERR_OK) err = stripe_create(s->keyspace, s, hash, name, ret_number, ret_retired);
+    if (err != ERR_OK) {
+        cell_truncate(s, number, &sum, 0);
+        return err;
+    }
+    struct cell *c = stripe_cell(s, number);
+    cell_adopt_sum(c, &sum);
+    c->net = (int64_t)entry_sum(&only.entry);
+    stripe_created_plain(s, number, generation, only.entry.position, by);
+    if (cell_is_member(c) && collection_group(collection_of(s, c), c).state >= GROUP_MIXED) gc_queue_add(s, number);
+    return ERR_OK;
+}
+
 /* Whether the counter has the same generations after `entry` has replaced `old`. */
 static bool keeps_generations(const struct cell *c, const struct entry *old, const struct entry *entry)
 {
@@ -189,11 +218,7 @@ enum err stripe_merge_increments(struct stripe *s, uint32_t number, const struct
                                  uint64_t *ret_old_seq)
 {
     const struct cell *c = stripe_cell(s, number);
-    const struct entry *entry = &writer->entry;
-    /* Assignments compete, and an entry without an increment after its self baseline may delete the counter. */
-    if (!entry_is_summand(entry) || extras_have_assignment(entry->extras) || !entry_has_open_part(entry) ||
-        FORCE(EXPAND))
-        return ERR_TOO_LONG;
+    if (!entry_only_adds(&writer->entry) || FORCE(EXPAND)) return ERR_TOO_LONG;
     if (!cell_is_inline(c) && !(cell_is_sum(c) && c->feed_exists)) return ERR_TOO_LONG;
     const enum err err =
         cell_is_inline(c) ? inline_merge(s, number, writer, ret_old_seq) : sum_merge(s, number, writer, ret_old_seq);
