@@ -91,6 +91,9 @@ MUST_USE enum err keyspace_reassign(struct keyspace *k, uint32_t replica, uint64
  */
 MUST_USE enum err keyspace_disown(struct keyspace *k, uint64_t last_seq);
 
+/* For each of the replica's entries with floor < seq <= top, stores its location in cells[seq - floor - 1]. It reads
+ * all cells without yielding, so it is only for a node that is starting. */
+void keyspace_locate_entries(struct keyspace *k, uint32_t replica, uint64_t floor, uint64_t top, cell_ref *cells);
 /* Prefetches for keyspace_put_entry, for at most PREFETCH_COUNT_MAX cells. */
 void keyspace_prefetch_cells(const struct keyspace *k, const cell_ref *cells, uint32_t count);
 /* Writes version `seq` of the replica's entry to the block, if that is the durable version or a before-image. A peer

@@ -173,6 +173,20 @@ enum err keyspace_merge_with_images(struct keyspace *k, uint32_t replica, uint64
     return err;
 }
 
+void keyspace_locate_entries(struct keyspace *k, uint32_t replica, uint64_t floor, uint64_t top, cell_ref *cells)
+{
+    for (struct stripe *s = k->stripes; s < k->stripes + k->count; s++) {
+        spinlock_take(&s->lock);
+        for (uint32_t i = 0; i < s->cells.used; i++) {
+            const struct cell *c = stripe_cell(s, i + 1);
+            struct counter_room room;
+            const uint64_t seq = cell_is_free(c) ? 0 : cell_entry(s, c, replica, &room).seq;
+            if (seq > floor && seq <= top) cells[seq - floor - 1] = cell_ref_of(k, s, i + 1);
+        }
+        spinlock_give(&s->lock);
+    }
+}
+
 /* The version with that seq: the durable entry, whose extras may be in *room, or a before-image. Its seq is 0 if there
  * is none. */
 static struct entry cell_version(const struct keyspace *k, const struct stripe *s, cell_ref ref, uint32_t replica,

@@ -2,6 +2,7 @@
 #include "node/replication/replica_sync.h"
 
 #include "base/force.h"
+#include "keyspace/replica.h"
 #include "node/context.h"
 #include "node/staging.h"
 
@@ -31,43 +32,28 @@ struct replica_sync *sync_of(struct node *n, uint32_t replica)
     return &n->syncs[replica];
 }
 
-struct latest_entries {
-    uint32_t replica;
-    uint64_t floor, top;
-    cell_ref *cells; /* by seq, from floor + 1 */
-};
-
-static void note_latest(void *context, const struct visit *visit)
-{
-    const struct latest_entries *latest = context;
-    for (const struct replica_entry *e = visit->entries; e < visit->entries + visit->count; e++) {
-        if (e->replica == latest->replica && e->entry.seq > latest->floor && e->entry.seq <= latest->top)
-            latest->cells[e->entry.seq - latest->floor - 1] = visit->cell;
-    }
-}
-
 /* Below the GC horizon or the last incarnation, a transfer needs more than the current entries (cluster/full_scan.c).
  */
 void sync_restore_backlog(struct node *n, uint32_t replica)
 {
     const struct replica_version *version = replicas_version(n->replicas, replica);
     const struct incarnation_history *history = replicas_history(n->replicas, replica);
-    struct latest_entries latest = { .replica = replica, .top = version->known };
-    latest.floor = greater(version->gc_horizon, latest.top - lesser(latest.top, BACKLOG_OWN_KEPT));
-    for (uint32_t i = 0; i < history->count && history->incarnations[i].start < latest.top; i++)
-        latest.floor = greater(latest.floor, history->incarnations[i].start);
+    const uint64_t top = version->known;
+    uint64_t floor = greater(version->gc_horizon, top - lesser(top, BACKLOG_OWN_KEPT));
+    for (uint32_t i = 0; i < history->count && history->incarnations[i].start < top; i++)
+        floor = greater(floor, history->incarnations[i].start);
     struct replica_sync *sync = sync_of(n, replica);
-    if (!sync || latest.floor >= latest.top) return;
-    latest.cells = mem_alloc_zero(latest.top - latest.floor, sizeof *latest.cells);
-    n->failed |= !latest.cells;
-    if (!latest.cells) return;
-    for (struct walk walk = { 0 }; keyspace_walk(n->keyspace, &walk, UINT32_MAX, note_latest, &latest);) continue;
-    backlog_clear(&sync->backlog, latest.floor);
-    for (uint64_t i = 0; i < latest.top - latest.floor; i++) {
-        if (latest.cells[i] != CELL_REF_NONE) backlog_add(&sync->backlog, latest.floor + 1 + i, latest.cells[i]);
+    if (!sync || floor >= top) return;
+    cell_ref *cells = mem_alloc_zero(top - floor, sizeof *cells);
+    n->failed |= !cells;
+    if (!cells) return;
+    keyspace_locate_entries(n->keyspace, replica, floor, top, cells);
+    backlog_clear(&sync->backlog, floor);
+    for (uint64_t i = 0; i < top - floor; i++) {
+        if (cells[i] != CELL_REF_NONE) backlog_add(&sync->backlog, floor + 1 + i, cells[i]);
     }
-    backlog_raise(&sync->backlog, latest.top);
-    mem_free(latest.cells);
+    backlog_raise(&sync->backlog, top);
+    mem_free(cells);
 }
 
 void sync_release_all(struct node *n)

@@ -460,6 +460,43 @@ static void test_a_waiting_counter_is_visited_when_it_expires_in_an_idle_cluster
     fixture_release(&f);
 }
 
+/* Once a node has collected anything, all its new entries have a self baseline. */
+static void test_loading_a_counter_with_a_self_baseline_leaves_no_work_for_gc(void **state)
+{
+    (void)state;
+    struct fixture f;
+    struct extras *extras;
+    assert_ok(fixture_new(1, &f));
+    assert_ok(
+        extras_copy(&(struct extras){ .self_baseline = { .seq = 4, .net = 2 }, .add_seq = 9, .after = true }, &extras));
+    assert_ok(try_merge(&f, OWN, "a", 9, 7, extras));
+    assert_int_equal(get(&f, "a").value, 5);
+    assert_false(keyspace_has_garbage(f.keyspace));
+    fixture_release(&f);
+}
+
+static void test_entries_are_located_by_seq_among_collected_cells(void **state)
+{
+    (void)state;
+    struct fixture f;
+    cell_ref expected, cells[3] = { 0 };
+    assert_ok(fixture_new(1, &f));
+    add(&f, "collected", 1);
+    add(&f, "shared", 1);
+    merge(&f, FOREIGN, "below", 10, 1);
+    merge(&f, FOREIGN, "above", 14, 1);
+    merge(&f, FOREIGN + 1, "of another replica", 12, 1);
+    merge(&f, FOREIGN, "shared", 11, 1);
+    const struct bytes name = bytes_of_text("shared");
+    struct entry entry = { .seq = 13, .net = 2, .generation = GENERATION_FIRST };
+    assert_ok(keyspace_merge(f.keyspace, FOREIGN, hash_of(&f, name), name, &entry, &expected));
+    remove_counter(&f, "collected");
+    assert_int_equal(collect_single_node(&f), 1);
+    keyspace_locate_entries(f.keyspace, FOREIGN, 10, 13, cells);
+    assert_memory_equal(cells, ((cell_ref[]){ CELL_REF_NONE, CELL_REF_NONE, expected }), sizeof cells);
+    fixture_release(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -478,6 +515,8 @@ int main(void)
         cmocka_unit_test(test_lookups_survive_collection_and_cell_reuse),
         cmocka_unit_test(test_walk_continues_after_its_counters_are_collected),
         cmocka_unit_test(test_a_waiting_counter_is_visited_when_it_expires_in_an_idle_cluster),
+        cmocka_unit_test(test_loading_a_counter_with_a_self_baseline_leaves_no_work_for_gc),
+        cmocka_unit_test(test_entries_are_located_by_seq_among_collected_cells),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
