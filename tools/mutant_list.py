@@ -778,8 +778,8 @@ MUTANTS = (
         "receipts_not_journaled",
         "receipts are in the same append as their entries",
         "src/node/ids/receipt_sync.c",
-        "n->journal_full && log != r->own",
-        "log == r->own",
+        "n->journal_full && !log_is_own(r, log)",
+        "log_is_own(r, log)",
         scenario="SIM-25"),
     Mutant(
         "receipts_not_in_snapshots",

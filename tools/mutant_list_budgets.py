@@ -44,7 +44,7 @@ ORDERED = tuple(Mutant(*fields, scenario="SIM-90") for fields in (
     ("budget_forgets_early", "an ended request is remembered for the whole retention", RECORD,
      "? retention + open_ms : 0", "? open_ms : 0"),
     ("budget_late_cost_on_first", "a cost that follows a release applies to all budgets of the reservation", RECORD,
-     "if (has_others && was_reserved && step == RECORDED_RELEASE)", "if (has_others && !was_reserved && step > 1)"),
+     "ended.was_reserved && ended.step == RECORDED_RELEASE", "!ended.was_reserved && ended.step > 1"),
     ("budget_limits_resend", "a limit neither counts nor refuses a resent reservation", SPENDING,
      "record_exists(&s->record) ? USAGE_RESENT", "has_ended(s) ? USAGE_RESENT"),
     ("budget_meters_limited_step", "a step that a limit refuses records nothing", USAGE,
@@ -73,12 +73,12 @@ ORDERED = tuple(Mutant(*fields, scenario="SIM-90") for fields in (
 
 MINORITY = tuple(Mutant(*fields, scenario="SIM-90b") for fields in (
     ("budget_cost_has_new_id", "a cost has the same id at every level", LEDGER,
-     "struct request_id id = request_id_of(request);",
-     "struct request_id id = request_id_derive(request_id_of(request), 2 + r->call->level);"),
+     "struct request_id id = ids->request;",
+     "struct request_id id = request_id_derive(ids->request, 2 + l->run->call->level);"),
     ("budget_remembers_forever", "the keys of ended requests expire", RECORD,
      "? retention + open_ms : 0", "? 0 * open_ms : 0"),
     ("budget_event_has_new_id", "a meter's event has the same id at every level", USAGE,
-     "event.id = request_id_of(request);", "event.id = request_id_derive(request_id_of(request), r->call->level);"),
+     "event.id = ids->request;", "event.id = request_id_derive(ids->request, r->call->level);"),
 ))
 
 PERIOD_ENDS = tuple(Mutant(*fields, scenario="SIM-90c") for fields in (

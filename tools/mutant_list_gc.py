@@ -456,9 +456,10 @@ GC_MUTANTS = (
         "receipt_log_per_commit",
         "idle reports list a receipt log for each writer, however much it has written",
         "src/node/ids/receipt_sync.c",
-        "    for (uint32_t i = 0; i < r->logs_count; i++) {\n        if (log_chunk_count(r->logs[i]) == 0) continue;\n",
+        "    for (uint32_t i = 0; i < r->logs_count; i++) {\n"
+        "        if (r->logs[i]->kind != LOG_ORDINARY || log_chunk_count(r->logs[i]) == 0) continue;\n",
         "    struct receipt_log *log;\n"
-        "    node_fail(n, receipts_log(r, &r->own_writer, n->incarnation_id + n->own_seq, &log));\n"
+        "    node_fail(n, receipts_log(r, &r->own_writer, n->incarnation_id + n->own_seq, LOG_ORDINARY, &log));\n"
         "    for (uint32_t i = 0; i < r->logs_count; i++) {\n"
         "        if (log_chunk_count(r->logs[i]) == 0 && r->by_id.count == 0) continue;\n",
         scenario="SIM-43b"),

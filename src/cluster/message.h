@@ -77,16 +77,17 @@ bool range_request_next(struct reader *items, struct range_request *ret_request)
 
 /* A range request for the zero replica ID carries the sender's options. */
 #define OPTION_GC 1u
-#define OPTION_LEAVING 2u      /* it is leaving the cluster, so no data may be handed to it */
-#define OPTION_DISKLESS 8u     /* its `durable` entries are only in memory */
-#define OPTION_SCRIPTS 64u     /* it takes FRAME_SCRIPTS */
-#define OPTION_PROBATION 1024u /* it sends the receiver no entries yet (node/gc/outage.h) */
-#define OPTION_STRICT 2048u    /* it takes FRAME_VOTE */
-#define OPTION_UNSYNCED 4096u  /* it takes FRAME_UNSYNCED, and the entries that this announces */
-#define OPTION_PAXOS 16384u    /* it takes types 5 to 9 of FRAME_VOTE */
-#define OPTION_VOTERS 32768u   /* it takes announcements and stops */
-#define OPTION_CLOCK 65536u    /* it takes and sends clock reports */
-#define OPTION_FORWARD 131072u /* it takes FRAME_FORWARD */
+#define OPTION_LEAVING 2u        /* it is leaving the cluster, so no data may be handed to it */
+#define OPTION_DISKLESS 8u       /* its `durable` entries are only in memory */
+#define OPTION_SCRIPTS 64u       /* it takes FRAME_SCRIPTS */
+#define OPTION_PROBATION 1024u   /* it sends the receiver no entries yet (node/gc/outage.h) */
+#define OPTION_STRICT 2048u      /* it takes FRAME_VOTE */
+#define OPTION_UNSYNCED 4096u    /* it takes FRAME_UNSYNCED, and the entries that this announces */
+#define OPTION_PAXOS 16384u      /* it takes types 5 to 9 of FRAME_VOTE */
+#define OPTION_VOTERS 32768u     /* it takes announcements and stops */
+#define OPTION_CLOCK 65536u      /* it takes and sends clock reports */
+#define OPTION_FORWARD 131072u   /* it takes FRAME_FORWARD */
+#define OPTION_STEP_LOGS 262144u /* it reads format version 7 */
 /* Every release since 0.6.0 sends these bits in every state. Earlier ones lack 8192. */
 #define OPTIONS_REQUIRED (256u | 512u | 8192u)
 void options_put(struct buffer *out, uint64_t options);

@@ -42,17 +42,20 @@ enum change_condition {
     IF_EXPIRES_SOONER = 32, /* EXPIRE LT */
 };
 
+struct budget_step_ref;
+
 struct change {
     enum change_kind kind;
     int64_t amount;       /* of ADD and SET */
     int64_t lower, upper; /* of ADD: INT64_MIN and INT64_MAX where there are no bounds; lower <= upper */
     int64_t fraction, lower_fraction, upper_fraction; /* as decimal_fraction, for the three above */
-    bool is_decimal;            /* ADD accepts any number as the current value, instead of only an integer */
-    enum value_form form;       /* of SET */
-    struct bytes text;          /* of SET with VALUE_TEXT, and of SPLICE */
-    struct buffer *text_before; /* unless NULL, an earlier value that is not an integer is appended to it */
-    bool saturate;              /* ADD stops at a bound that it would cross, instead of being rejected */
-    bool forces_id;             /* keyspace_add_once may exceed the memory limit for ids */
+    bool is_decimal;                    /* ADD accepts any number as the current value, instead of only an integer */
+    enum value_form form;               /* of SET */
+    struct bytes text;                  /* of SET with VALUE_TEXT, and of SPLICE */
+    struct buffer *text_before;         /* unless NULL, an earlier value that is not an integer is appended to it */
+    const struct budget_step_ref *step; /* whose cost keyspace_add_once adds (receipts/ids.h), or NULL */
+    bool saturate;                      /* ADD stops at a bound that it would cross, instead of being rejected */
+    bool forces_id;                     /* keyspace_add_once may exceed the memory limit for ids */
     enum ttl_change ttl;
     uint64_t at_ms;          /* TTL_CHANGE_AT: a Unix time; TTL_CHANGE_AFTER: a duration */
     uint32_t conditions;     /* if these fail, nothing changes */

@@ -47,7 +47,7 @@ struct key_type_row {
     enum err (*complete_deletion)(struct open_key *o, generation_id generation);
     /* For a type that is copied member by member, but not always as they read; otherwise NULL. */
     void (*adjust_copy)(const struct open_key *from, const struct key_member *m, struct value *value);
-    /* For a type whose members can be more precise than their stored value; otherwise NULL. It may borrow *room. */
+    /* For a type whose members can hold more than a plain read shows; otherwise NULL. It may borrow *room. */
     void (*refine_value)(const struct open_key *o, const struct key_member *m, struct value *value,
                          struct decimal_text *room);
     const struct metadata_hooks *metadata; /* or NULL */

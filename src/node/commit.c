@@ -19,6 +19,7 @@
 #include "keyspace/proposal.h"
 #include "keyspace/section.h"
 #include "node/context.h"
+#include "node/ids/step_sync.h"
 #include "node/replication/frame_cache.h"
 
 #define HISTORY_EACH_BYTES (8u << 10) /* over a sector, so losing one cannot erase an incarnation's start */
@@ -159,6 +160,7 @@ static void history_record(struct node *n, const struct commit *c, bool is_first
 static void collect_records(struct node *n, const struct commit *c, struct record_list *records)
 {
     if (staging_take_request(n, RECORD_VECTOR)) records_add(n, records, records_horizons(n));
+    step_sync_choose_format(n);
     const bool has_identity = staging_take_request(n, RECORD_IDENTITY) || c->number == 1;
     const bool has_members = staging_take_request(n, RECORD_MEMBERS);
     if (has_identity || has_members) members_record(n, has_identity, records);

@@ -17,6 +17,7 @@
 #include "keyspace/ops/list.h"
 #include "keyspace/ops/tombstones.h"
 #include "keyspace/receipts/ids.h"
+#include "keyspace/receipts/unverified.h"
 #include "keyspace/section.h"
 #include "keyspace/set/set.h"
 #include "keyspace/sorted_set/sorted_set.h"

@@ -6,6 +6,7 @@
 #include "node/commit.h"
 #include "node/context.h"
 #include "node/gc/discards.h"
+#include "node/ids/step_sync.h"
 #include "node/journal.h"
 #include "node/peers/format.h"
 #include "node/peers/region.h"
@@ -45,6 +46,7 @@ static enum err recover_identity(struct node *n, struct bytes record)
     keyspace_set_own(n->keyspace, n->own);
     n->recovery->has_identity = true;
     n->recovery->has_older_format = version < FORMAT_BASE;
+    if (version >= FORMAT_7) step_sync_recover_format(n);
     return salvage_note_own(n, n->own);
 }
 

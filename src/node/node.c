@@ -14,6 +14,8 @@
 #include "node/gc/reconcile.h"
 #include "node/identity.h"
 #include "node/ids/corrector.h"
+#include "node/ids/step_round.h"
+#include "node/ids/step_sync.h"
 #include "node/meters/confirmation.h"
 #include "node/meters/sweeper.h"
 #include "node/peers/admin_requests.h"
@@ -325,6 +327,7 @@ static enum commit_demand maintain(struct node *n)
     if (n->wake.gc) gc_tick(n);
     n->wake.gc = false;
     const enum commit_demand demand = divergence_step(n);
+    step_round_step(n);
     corrector_step(n);
     sweeper_step(n);
     return demand;
@@ -350,6 +353,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     electorate_step(n, timed);
     announcer_step(n, timed);
     reconfiguration_step(n, timed);
+    step_sync_step(n, timed);
     origin_step(n);
     voter_step(n);
     demand = turns_seal(n, demand);
@@ -408,7 +412,7 @@ uint64_t node_wake_at_ms(const struct node *n)
     if (!n->stopping) wake = lesser(wake, n->wake.members_ms); /* a stopping node does not dial or monitor */
     wake = lesser(wake, lesser(n->wake.gossip_ms, n->wake.bulk_ms));
     if (!keyspace_is_proposing(n->keyspace))
-        wake = lesser(wake, lesser(corrector_wake_at_ms(n), sweeper_wake_at_ms(n)));
+        wake = lesser(lesser(wake, step_round_wake_at_ms(n)), lesser(corrector_wake_at_ms(n), sweeper_wake_at_ms(n)));
     wake = lesser(wake, confirmation_wake_at_ms(n));
     wake = lesser(wake, acks_wake_at_ms(n));
     wake = lesser(wake, read_barrier_wake_at_ms(n));

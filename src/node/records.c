@@ -3,6 +3,7 @@
 
 #include "node/boot_marker.h"
 #include "node/context.h"
+#include "node/ids/step_sync.h"
 #include "node/peers/format.h"
 #include "node/peers/region.h"
 #include "node/strict/voters_record.h"
@@ -63,7 +64,7 @@ struct record records_acceptor(struct node *n)
 
 static void write_identity(const struct node *n, struct buffer *out)
 {
-    buffer_u8(out, (uint8_t)acceptor_format(n));
+    buffer_u8(out, (uint8_t)(step_sync_has_format(n) ? FORMAT_7 : acceptor_format(n)));
     buffer_id(out, replicas_id(n->replicas, n->own));
     buffer_string(out, bytes_of_text(n->cluster));
 }

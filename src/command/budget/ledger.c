@@ -260,18 +260,17 @@ void ledger_require_id(struct ledger *l, struct bytes request)
     add_once(l, &probe, request_id_derive(request_id_of(request), 0));
 }
 
-/* The id lets the cluster correct a cost that was settled on both sides of a partition. If a strict step finds an id
- * without a record, the budget was deleted or restored since, so the cost has to count again under another id. */
-void ledger_add_cost(struct ledger *l, struct bytes request, decimal cost)
+bool ledger_add_cost(struct ledger *l, const struct step_ids *ids, decimal cost)
 {
-    const struct budget_run *r = l->run;
-    struct request_id id = request_id_of(request);
-    while (r->call->level == CONSISTENCY_STRICT && command_has_id(r->context, key_of(l, PART_SPENT), id))
+    struct request_id id = ids->request;
+    bool is_first_id = true;
+    for (; ids->skips_known && command_has_id(l->run->context, key_of(l, PART_SPENT), id); is_first_id = false)
         id = request_id_derive(id, 1);
-    struct change change = { CHANGE_ADD, .lower = INT64_MIN, .upper = INT64_MAX, .forces_id = true };
+    struct change change = { CHANGE_ADD, .lower = INT64_MIN, .upper = INT64_MAX, .step = ids->step, .forces_id = true };
     change_set_decimal(&change, cost);
     add_once(l, &change, id);
     l->has_new_entries |= !l->exists;
+    return is_first_id;
 }
 
 /* --- Credits --- */
@@ -323,7 +322,7 @@ static void store_credit_id(struct ledger *l, const struct credit *credit, bool 
 {
     struct key_room room;
     word_add_amount(run_text(l->run), credit->amount);
-    if (is_of_call) usage_add_digest(l->run->call, &l->run->text);
+    if (is_of_call) usage_add_digest(usage_digest(l->run->call), &l->run->text);
     buffer_text(&l->run->text, ttl_words(credit));
     run_write_field(l->run, key_of(l, PART_SUMS), credit_field(credit, &room), 0);
 }

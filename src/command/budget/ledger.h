@@ -55,8 +55,9 @@ void ledger_end_hold(struct ledger *l, struct hold hold);
 
 /* Fails if the node has no room for the id of another cost. */
 void ledger_require_id(struct ledger *l, struct bytes request);
-/* For a request that has no record of a cost. It exceeds the limits on memory. */
-void ledger_add_cost(struct ledger *l, struct bytes request, decimal cost);
+/* For a request that has no record of a cost. It exceeds the limits on memory. Returns false if it has used a derived
+ * id. */
+bool ledger_add_cost(struct ledger *l, const struct step_ids *ids, decimal cost);
 
 /* Whether the budget has this credit already. Fails if its id was used for another. */
 bool ledger_has_credit(struct ledger *l, const struct credit *credit);

@@ -4,6 +4,7 @@ command_sources += files(
   'carried.c',
   'carried_holds.c',
   'credits.c',
+  'ended_step.c',
   'ledger.c',
   'plan.c',
   'record.c',

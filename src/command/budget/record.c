@@ -6,10 +6,9 @@
 #include <gnutls/crypto.h>
 
 #define ENDED_FIELD_BYTES 16u /* the step's initial, and 90 bits of the id's hash */
-#define ENDING_STEPS RECORDED_RESERVE
 #define DISTANT_RECORDS_MAX 4096
-#define NO_AMOUNT "-"
-#define SKEW_MS_MAX 2000u /* a node reports a larger one */
+#define RECORDS_PER_BLOCK 16 /* about the average */
+#define SKEW_MS_MAX 2000u    /* a node reports a larger one */
 
 const char *const recorded_step_names[RECORDED_STEPS] = { "settle", "release", "topup", "reserve" };
 
@@ -28,7 +27,7 @@ static int64_t margin_ms(const struct record *q)
 void record_init(struct record *q, struct budget_run *r)
 {
     const struct bytes id = r->call->arguments[ARGUMENT_ID];
-    *q = (struct record){ .run = r, .budget = r->call->budgets[0].name };
+    *q = (struct record){ .run = r, .budget = r->call->budgets[0].name, .id = request_id_of(id) };
     const struct bytes prefix = name_join(q->budget, REQUEST_INFIX, &q->room);
     REQUIRE(prefix.len + id.len <= ID_BYTES_MAX);
     memcpy(q->room.bytes + prefix.len, id.ptr, id.len);
@@ -54,12 +53,8 @@ bool record_exists(const struct record *q)
 
 /* --- The budgets of a request --- */
 
-struct digest {
-    char text[DIGEST_BYTES + 1];
-};
-
 /* Of the keys of the call's first `count` budgets, as the script computes it. */
-static struct digest digest_of(const struct record *q, uint32_t count)
+static struct budgets_digest digest_of(const struct record *q, uint32_t count)
 {
     struct key_room room;
     struct buffer *keys = run_text(q->run);
@@ -68,7 +63,7 @@ static struct digest digest_of(const struct record *q, uint32_t count)
         buffer_bytes(keys, name_join(q->run->call->budgets[i / 3].name, part_suffixes[i % 3], &room));
     }
     uint8_t sha1[20] = { 0 };
-    struct digest digest = { 0 };
+    struct budgets_digest digest = { 0 };
     if (run_note(q->run, buffer_end(keys))) REQUIRE(gnutls_hash_fast(GNUTLS_DIG_SHA1, keys->ptr, keys->len, sha1) == 0);
     hex_write(bytes_of(sha1, DIGEST_BYTES / 2), digest.text);
     return digest;
@@ -77,8 +72,8 @@ static struct digest digest_of(const struct record *q, uint32_t count)
 bool record_has_budgets(const struct record *q)
 {
     const uint32_t count = q->run->call->count;
-    if (!q->digest[0]) return count == 1 || !record_exists(q);
-    return strcmp(q->digest, digest_of(q, count).text) == 0;
+    if (!q->digest.text[0]) return count == 1 || !record_exists(q);
+    return strcmp(q->digest.text, digest_of(q, count).text) == 0;
 }
 
 /* The keys of the further budgets as a JSON array, with `parts` keys for each. */
@@ -87,7 +82,7 @@ static void add_others(const struct record *q, enum budget_part parts, struct bu
     const struct budget_call *call = q->run->call;
     struct key_room room;
     for (uint32_t i = parts; i < parts * call->count; i++) {
-        buffer_text(out, i == parts ? " [\"" : ",\"");
+        buffer_text(out, i == parts ? "[\"" : ",\"");
         const struct bytes key = name_join(call->budgets[i / parts].name, part_suffixes[i % parts], &room);
         for (const uint8_t *at = key.ptr; at < key.ptr + key.len; at++) {
             if (*at < ' ' || *at == '"' || *at == '\\')
@@ -133,13 +128,6 @@ bool others_decode(struct bytes json, struct buffer *names)
 
 /* --- Reading. The functions that take words return false if they are malformed. --- */
 
-static bool take_digest(struct record *q, struct bytes *text)
-{
-    const struct bytes digest = word_take(text);
-    if (digest.len == DIGEST_BYTES) memcpy(q->digest, digest.ptr, DIGEST_BYTES);
-    return digest.len == DIGEST_BYTES;
-}
-
 static bool take_others(struct record *q, struct bytes json)
 {
     buffer_clear(&q->others);
@@ -155,7 +143,7 @@ static bool load_hash(struct record *q, struct buffer *room)
     for (size_t i = 0; i <= RECORDED_STEPS; i++) {
         struct bytes text = fields[i].text;
         if (!text.ptr) continue;
-        if (!take_digest(q, &text)) return false;
+        if (!budgets_digest_take(&text, &q->digest)) return false;
         if (i == RECORDED_STEPS) return take_others(q, text);
         if (i != RECORDED_RELEASE && !word_take_amount(&text, &q->steps[i].amount)) return false;
         q->steps[i].exists = true;
@@ -166,21 +154,43 @@ static bool load_hash(struct record *q, struct buffer *room)
 static struct bytes ended_field(const struct record *q, enum recorded_step step, uint8_t room[ENDED_FIELD_BYTES])
 {
     static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    const struct request_id id = request_id_of(q->run->call->arguments[ARGUMENT_ID]);
-    uint128 bits = (uint128)id.high << 64 | id.low;
+    uint128 bits = (uint128)q->id.high << 64 | q->id.low;
     room[0] = (uint8_t)recorded_step_names[step][0];
     for (size_t i = 1; i < ENDED_FIELD_BYTES; i++, bits >>= 6) room[i] = (uint8_t)digits[bits & 63];
     return bytes_of(room, ENDED_FIELD_BYTES);
 }
 
-/* "AMOUNT [METERS] [RESERVED [DIGEST [KEYS]]]" */
-static bool take_ended(struct record *q, enum recorded_step step, struct bytes text)
+static bool take_ended(struct record *q, const struct ended_step *ended)
 {
-    q->steps[step].exists = true;
-    if (!word_take_amount(&text, &q->steps[step].amount)) return false;
-    q->steps[step].meters = usage_take_digest(&text);
-    q->steps[RECORDED_RESERVE].exists |= word_take_amount(&text, &q->steps[RECORDED_RESERVE].amount);
-    return text.len == 0 || (take_digest(q, &text) && (text.len == 0 || take_others(q, text)));
+    q->steps[ended->step].exists = true;
+    q->steps[ended->step].amount = ended->amount;
+    q->steps[ended->step].meters = ended->meters;
+    q->steps[RECORDED_RESERVE].exists |= ended->was_reserved;
+    if (ended->was_reserved) q->steps[RECORDED_RESERVE].amount = ended->reserved;
+    if (ended->budgets.text[0]) q->digest = ended->budgets;
+    return ended->others.len == 0 || take_others(q, ended->others);
+}
+
+static bool take_field(struct record *q, enum recorded_step step, struct bytes text)
+{
+    struct ended_step ended;
+    return ended_step_parse(step, text, &ended) && take_ended(q, &ended);
+}
+
+static bool take_packed(void *q, struct ended_record record)
+{
+    struct ended_step ended;
+    return ended_step_unpack(record, &ended) && take_ended(q, &ended);
+}
+
+static bool load_packed(struct record *q, struct key key)
+{
+    struct command_context *c = q->run->context;
+    const struct key_ref ref = command_key_ref(c, key);
+    uint64_t commit = 0;
+    const enum err err = keyspace_ended_find(c->service->keyspace, &ref, q->id, take_packed, q, &commit);
+    command_depend_on(c, commit);
+    return err != ERR_CORRUPT && run_note(q->run, err);
 }
 
 void record_load(struct record *q)
@@ -193,10 +203,12 @@ void record_load(struct record *q)
         fields[step].name = ended_field(q, step, names[step]);
     bool is_valid = load_hash(q, &text);
     for (uint32_t i = 0; i < ENDED_KEYS; i++) {
-        q->ended[i] = run_read_fields(r, run_key(r, q->budget, PART_ENDED + i), fields, ENDING_STEPS, &text);
+        const struct key key = run_key(r, q->budget, PART_ENDED + i);
+        q->ended[i] = run_read_fields(r, key, fields, ENDING_STEPS, &text);
         if (q->ended[i].expires_ms > 0 && (int64_t)q->ended[i].expires_ms <= r->now_ms + margin_ms(q)) continue;
         for (enum recorded_step step = 0; step < ENDING_STEPS; step++)
-            is_valid = is_valid && (!fields[step].text.ptr || take_ended(q, step, fields[step].text));
+            is_valid = is_valid && (!fields[step].text.ptr || take_field(q, step, fields[step].text));
+        is_valid = is_valid && (!q->ended[i].exists || load_packed(q, key));
     }
     buffer_release(&text);
     if (run_note(r, buffer_end(&q->others)) && !is_valid)
@@ -219,7 +231,7 @@ void record_retain(struct record *q, int64_t ttl_ms)
 /* Starts the value of a field of the hash. */
 static struct buffer *begin_field(struct record *q)
 {
-    const struct digest digest = digest_of(q, q->run->call->count);
+    const struct budgets_digest digest = digest_of(q, q->run->call->count);
     buffer_text(run_text(q->run), digest.text);
     return &q->run->text;
 }
@@ -233,7 +245,8 @@ void record_add_reservation(struct record *q, decimal amount, int64_t ttl_ms)
     word_add_amount(begin_field(q), amount);
     run_write_field(q->run, q->key, bytes_of_text("reserve"), ttl_to_last(q, &q->hash, ttl_ms + retention_ms(q)));
     if (q->run->call->count == 1) return;
-    add_others(q, PART_SUMS + 1, begin_field(q));
+    buffer_u8(begin_field(q), ' ');
+    add_others(q, PART_SUMS + 1, &q->run->text);
     run_write_field(q->run, q->key, bytes_of_text("others"), 0);
 }
 
@@ -245,7 +258,8 @@ static uint32_t choose_ended_key(const struct record *q, int64_t retention)
     int64_t longest_ms = 0;
     for (uint32_t i = 0; i < ENDED_KEYS; i++) {
         const int64_t left_ms = (int64_t)q->ended[i].expires_ms - q->run->now_ms;
-        if (left_ms <= longest_ms || (left_ms > 2 * retention && q->ended[i].value >= DISTANT_RECORDS_MAX)) continue;
+        const int64_t records = q->ended[i].value * (q->run->packs ? RECORDS_PER_BLOCK : 1);
+        if (left_ms <= longest_ms || (left_ms > 2 * retention && records >= DISTANT_RECORDS_MAX)) continue;
         longest = i;
         longest_ms = left_ms;
     }
@@ -255,24 +269,53 @@ static uint32_t choose_ended_key(const struct record *q, int64_t retention)
     return longest;
 }
 
-void record_end(struct record *q, enum recorded_step step, decimal amount)
+/* False if the step needs a field of its own. */
+static bool write_packed(struct record *q, struct key key, const struct ended_step *ended)
 {
     struct budget_run *r = q->run;
-    REQUIRE(step < ENDING_STEPS);
-    if (q->steps[step].exists) return;
-    const bool has_others = r->call->count > 1, was_reserved = q->steps[RECORDED_RESERVE].exists;
-    const struct digest digest = has_others ? digest_of(q, r->call->count) : (struct digest){ 0 };
-    struct buffer *text = run_text(r);
-    word_add_amount(text, amount);
-    usage_add_digest(r->call, text);
-    if (was_reserved) word_add_amount(text, q->steps[RECORDED_RESERVE].amount);
-    if (has_others) buffer_printf(text, "%s %s", was_reserved ? "" : " " NO_AMOUNT, digest.text);
-    if (has_others && was_reserved && step == RECORDED_RELEASE)
-        add_others(q, PART_SPENT + 1, text); /* for a late cost */
+    struct keyspace *k = r->context->service->keyspace;
+    const struct key_ref ref = command_key_ref(r->context, key);
+    const struct ended_record record = ended_step_pack(ended, run_text(r));
+    if (!run_note(r, buffer_end(&r->text)) || !run_note(r, command_check_key(r->context, RIGHT_WRITE, key.name)))
+        return true;
+    uint64_t commit = 0;
+    keyspace_use_packed_steps(k);
+    const enum err err = keyspace_ended_add(k, &ref, q->id, record, &commit);
+    if (err == ERR_TOO_LONG) return false;
+    command_depend_on(r->context, commit);
+    r->has_written = true;
+    (void)run_note(r, err);
+    return true;
+}
+
+static void write_ended(struct record *q, const struct ended_step *ended)
+{
+    struct budget_run *r = q->run;
     const int64_t retention = retention_ms(q) + margin_ms(q), open_ms = retention / (ENDED_KEYS - 1) + 1;
     const uint32_t index = choose_ended_key(q, retention);
-    uint8_t field[ENDED_FIELD_BYTES];
-    run_write_field(r, run_key(r, q->budget, PART_ENDED + index), ended_field(q, step, field),
-                    ttl_to_last(q, &q->ended[index], retention) > 0 ? retention + open_ms : 0);
+    const struct key key = run_key(r, q->budget, PART_ENDED + index);
+    if (!r->packs || !write_packed(q, key, ended)) {
+        uint8_t field[ENDED_FIELD_BYTES];
+        ended_step_print(ended, run_text(r));
+        run_write_field(r, key, ended_field(q, ended->step, field), 0);
+    }
+    run_set_ttl(r, key, ttl_to_last(q, &q->ended[index], retention) > 0 ? retention + open_ms : 0);
+}
+
+void record_end(struct record *q, struct ended_step ended)
+{
+    struct budget_run *r = q->run;
+    REQUIRE(ended.step < ENDING_STEPS);
+    if (q->steps[ended.step].exists) return;
+    struct buffer others = { 0 };
+    ended.meters = usage_digest(r->call);
+    ended.was_reserved = q->steps[RECORDED_RESERVE].exists;
+    ended.reserved = q->steps[RECORDED_RESERVE].amount;
+    if (r->call->count > 1) ended.budgets = digest_of(q, r->call->count);
+    if (r->call->count > 1 && ended.was_reserved && ended.step == RECORDED_RELEASE)
+        add_others(q, PART_SPENT + 1, &others);
+    ended.others = buffer_view(&others);
+    if (run_note(r, buffer_end(&others))) write_ended(q, &ended);
+    buffer_release(&others);
     if (q->hash.exists) (void)run_delete_key(r, q->key);
 }

@@ -8,9 +8,9 @@
 
 #define AMOUNT_LIMIT decimal_make(INT64_C(1000000000000000), 0)
 
-const char *const part_suffixes[PARTS] = { ":spent",           ":entries",         ":sums",
-                                           ":entries:history", ":entries:ended:0", ":entries:ended:1",
-                                           ":entries:ended:2", ":entries:ended:3", ":entries:ended:4" };
+const char *const part_suffixes[PARTS] = { SPENT_SUFFIX,       ":entries",      ":sums",
+                                           ":entries:history", ENDED_INFIX "0", ENDED_INFIX "1",
+                                           ENDED_INFIX "2",    ENDED_INFIX "3", ENDED_INFIX "4" };
 
 struct bytes name_join(struct bytes name, const char *suffix, struct key_room *room)
 {
@@ -123,6 +123,7 @@ void run_begin(struct budget_run *r, lock_set locks, bool writes)
     REQUIRE(command_atomic_begin(c, locks, NULL, NULL) == ERR_OK);
     r->now_ms = (int64_t)keyspace_clock_ms(c->service->keyspace);
     r->writes = writes;
+    r->packs = keyspace_may_pack_steps(c->service->keyspace);
     const bool may_wait = !r->call->survey && key_claims_exist(c->service);
     const enum err waited = may_wait ? command_await_keys(c, list_keys, r->call) : ERR_OK;
     if (run_note(r, waited == ERR_PARTIAL ? ERR_LOCKED : waited) && writes)

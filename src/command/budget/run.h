@@ -10,12 +10,12 @@
 #include "command/budget/words.h"
 #include "command/members.h"
 #include "command/sorted_sets.h"
+#include "node/budgets.h"
 
 #define REQUEST_INFIX ":request:"
 #define BUDGET_NAME_BYTES_MAX                                                                                          \
     245u /* with REQUEST_INFIX and an id of one byte, it is the longest id of an increment                             \
           */
-#define ENDED_KEYS 5u
 
 enum budget_part { PART_SPENT, PART_ENTRIES, PART_SUMS, PART_HISTORY, PART_ENDED, PARTS = PART_ENDED + ENDED_KEYS };
 extern const char *const part_suffixes[PARTS];
@@ -38,10 +38,26 @@ struct budget_run {
     enum err err;
     int64_t now_ms;
     bool writes;
+    bool packs;         /* keyspace_may_pack_steps, at the start of the section */
     bool has_written;   /* a field or a member, since the last ledger was opened */
     struct buffer text; /* the value that is being written; see run_text */
     struct key_room room;
 };
+
+/* How the increments of a step get their receipts, by which the cluster corrects a step that ran on two nodes. */
+struct step_ids {
+    struct request_id request; /* the hash of the request's key */
+    /* If a strict step has no record, a receipt of its id is from before a deletion or restore. The increment then has
+     * to count again, under a derived id. */
+    bool skips_known;
+    const struct budget_step_ref *step; /* NULL: they are ordinary receipts */
+};
+
+/* Whether the step may be refused because the node has no room for ids. */
+static inline bool run_needs_id_memory(const struct budget_run *r)
+{
+    return r->call->level != CONSISTENCY_STRICT || !r->packs;
+}
 
 /* Opens the section. Fails with ERR_LOCKED if it has to wait for the call's keys. */
 void run_begin(struct budget_run *r, lock_set locks, bool writes);

@@ -9,6 +9,9 @@ struct spending {
     struct budget_run *run;
     struct budget_call *call;
     struct record record;
+    struct step_ids ids;
+    struct budget_step_ref step; /* for ids.step */
+    struct name_buffer spent;    /* for step.spent */
     struct ledger ledgers[BUDGETS_MAX];
 };
 
@@ -72,7 +75,7 @@ static void check_record(struct spending *s)
 static void admit_cost(struct spending *s)
 {
     run_require_memory(s->run);
-    ledger_require_id(s->ledgers, s->record.key.name);
+    if (run_needs_id_memory(s->run)) ledger_require_id(s->ledgers, s->record.key.name);
 }
 
 /* False if a budget refuses the amount. A step without a cap may use none of it, but a step of 0 only asks whether the
@@ -163,17 +166,36 @@ static enum budget_state release(struct spending *s)
 {
     if (has_step(s, RECORDED_SETTLE)) return BUDGET_IS_SETTLED;
     if (!record_exists(&s->record)) run_require_memory(s->run);
-    record_end(&s->record, RECORDED_RELEASE, 0);
+    record_end(&s->record, (struct ended_step){ .step = RECORDED_RELEASE });
     end_holds(s);
     return BUDGET_IS_RELEASED;
+}
+
+/* A node that is catching up can have some events of an earlier attempt before it has the cost and the record. Those
+ * must not count again. */
+static void prepare_cost_ids(struct spending *s)
+{
+    struct budget_run *r = s->run;
+    struct keyspace *k = r->context->service->keyspace;
+    const struct key_ref key = command_key_ref(r->context, run_key(r, s->record.budget, PART_SPENT));
+    const struct bytes spent = key_stored_name(&key, &s->spent);
+    s->step = (struct budget_step_ref){ s->call->level == CONSISTENCY_STRICT, s->record.id,
+                                        bytes_of(memmove(s->spent.bytes, spent.ptr, spent.len), spent.len), key.hash };
+    s->ids.skips_known &= !keyspace_awaits_id(k, key.hash, s->step.spent, s->ids.request);
+    if (!r->packs || r->err != ERR_OK) return;
+    keyspace_use_packed_steps(k);
+    s->ids.step = &s->step;
 }
 
 static void add_cost(struct spending *s)
 {
     const decimal cost = s->call->amount, cost_max = decimal_make(INT64_MAX, 0);
     FOR_EACH_LEDGER (s, l) (void)run_note(s->run, l->cost > cost_max - cost ? ERR_RANGE : ERR_OK);
-    FOR_EACH_LEDGER (s, l) ledger_add_cost(l, s->record.key.name, cost);
-    record_end(&s->record, RECORDED_SETTLE, cost);
+    prepare_cost_ids(s);
+    /* A copy below strict can only be a duplicate of this step if the step counts everything under the same id. */
+    struct ended_step ended = { RECORDED_SETTLE, cost, .is_strict_cost = s->ids.skips_known };
+    FOR_EACH_LEDGER (s, l) ended.is_strict_cost &= ledger_add_cost(l, &s->ids, cost);
+    record_end(&s->record, ended);
 }
 
 /* The work has been done, so its cost counts even if the hold was released, has expired or never reached this node. */
@@ -223,7 +245,7 @@ static enum budget_state topup(struct spending *s)
                              SHOWN(l->name, 245), GRANTS_MAX);
     }
     add_credit(s, &credit);
-    if (r->has_written) record_end(&s->record, RECORDED_TOPUP, credit.amount);
+    if (r->has_written) record_end(&s->record, (struct ended_step){ RECORDED_TOPUP, .amount = credit.amount });
     return BUDGET_IS_CREDITED;
 }
 
@@ -281,6 +303,7 @@ static void run_step(struct spending *s)
     struct budget_run *r = s->run;
     struct budget_call *call = s->call;
     const enum usage_mode mode = usage_mode_of(s);
+    s->ids = (struct step_ids){ request_id_of(s->record.key.name), .skips_known = call->level == CONSISTENCY_STRICT };
     usage_check(r, mode);
     if (r->err == ERR_OK) call->state = handlers[budget_action_of(call->step)](s);
     if (r->err != ERR_OK) return;
@@ -290,7 +313,7 @@ static void run_step(struct spending *s)
         command_record_rejection(r->context, call->budgets[call->refused_by].name);
         return;
     }
-    usage_finish(r, mode, s->record.key.name);
+    usage_finish(r, mode, &s->ids);
     FOR_EACH_LEDGER (s, l) {
         ledger_divide(l);
         call->budgets[l - s->ledgers].available = ledger_available(l, l->cap);

@@ -128,7 +128,7 @@ static void check_meter(struct budget_run *r, uint32_t index, enum usage_mode mo
     struct meter_event event = event_of(r->call, meter);
     struct record_result result;
     event.is_dry_run = true;
-    event.forces_id = mode == USAGE_GRANTED;
+    event.forces_id = mode == USAGE_GRANTED || !run_needs_id_memory(r);
     const enum err err = command_record(r->context, command_key(r->context, meter->name), &event, &result);
     if (err == ERR_STALE) (void)run_refuse(r, REFUSAL_INVALID, "%s", result.detail);
     note_key_error(r, r->call->limits_count + index, err);
@@ -158,11 +158,11 @@ void usage_check(struct budget_run *r, enum usage_mode mode)
 
 /* --- Counting --- */
 
-/* A known id is treated as in ledger_add_cost: a strict step counts again under another one. */
-static void record_event(struct budget_run *r, const struct named_meter *meter, struct bytes request)
+static void record_event(struct budget_run *r, const struct named_meter *meter, const struct step_ids *ids)
 {
     struct meter_event event = event_of(r->call, meter);
-    event.id = request_id_of(request);
+    event.id = ids->request;
+    event.step = ids->step;
     event.forces_id = true;
     bool is_known;
     do {
@@ -170,22 +170,23 @@ static void record_event(struct budget_run *r, const struct named_meter *meter, 
         event.id = request_id_derive(event.id, is_refund(r->call) ? EVENT_OF_REFUND : EVENT_OF_COST);
         const enum err err = command_record(r->context, command_key(r->context, meter->name), &event, &result);
         is_known = err == ERR_ID_REUSED || (run_note(r, err) && result.is_replay);
-    } while (is_known && r->call->level == CONSISTENCY_STRICT);
+    } while (is_known && ids->skips_known);
 }
 
-void usage_finish(struct budget_run *r, enum usage_mode mode, struct bytes request)
+void usage_finish(struct budget_run *r, enum usage_mode mode, const struct step_ids *ids)
 {
     struct budget_call *call = r->call;
     if (r->err == ERR_OK) (void)run_note(r, command_limit_pass(r->context, &call->batch, LIMIT_PASS_FINISH));
     if (mode == USAGE_RESENT || call->batch.is_rejected) return;
-    for (uint32_t i = 0; i < call->meters_count && r->err == ERR_OK; i++) record_event(r, &call->meters[i], request);
+    for (uint32_t i = 0; i < call->meters_count && r->err == ERR_OK; i++) record_event(r, &call->meters[i], ids);
 }
 
 /* --- The digest --- */
 
 /* A sum, so that the order does not matter. */
-static uint32_t digest_of(const struct budget_call *call)
+uint32_t usage_digest(const struct budget_call *call)
 {
+    if (call->meters_count == 0) return 0;
     uint64_t sum = 0;
     for (const struct named_meter *m = call->meters; m < call->meters + call->meters_count; m++) {
         const struct request_id id = request_id_derive(request_id_of(m->name), (uint64_t)decimal_whole(m->amount));
@@ -194,11 +195,11 @@ static uint32_t digest_of(const struct budget_call *call)
     return (uint32_t)(sum % DIGEST_RANGE) + 1;
 }
 
-void usage_add_digest(const struct budget_call *call, struct buffer *out)
+void usage_add_digest(uint32_t digest, struct buffer *out)
 {
-    if (call->meters_count == 0) return;
+    if (digest == 0) return;
     word_add(out, bytes_of_text("m"));
-    buffer_decimal(out, digest_of(call));
+    buffer_decimal(out, digest);
 }
 
 uint32_t usage_take_digest(struct bytes *text)
@@ -209,7 +210,7 @@ uint32_t usage_take_digest(struct bytes *text)
 
 void usage_check_digest(struct budget_run *r, struct bytes request, uint32_t stored)
 {
-    if (r->call->meters_count > 0 && stored != digest_of(r->call))
+    if (r->call->meters_count > 0 && stored != usage_digest(r->call))
         (void)run_refuse(r, REFUSAL_ID_REUSED, "%.*s was used %s", SHOWN(request, 255),
                          stored > 0 ? "with other meters, or other amounts for them" : "without meters");
 }

@@ -20,12 +20,13 @@ enum usage_mode {
 };
 /* Call it before the step's first write. It sets the call's batch.is_rejected. */
 void usage_check(struct budget_run *r, enum usage_mode mode);
-/* Counts what has passed the check, and sets the limits' results. `request` is the name of the request's key. */
-void usage_finish(struct budget_run *r, enum usage_mode mode, struct bytes request);
+/* Counts what has passed the check, and sets the limits' results. */
+void usage_finish(struct budget_run *r, enum usage_mode mode, const struct step_ids *ids);
 
 /* A step is stored with a digest of its meters, so that a resend with other usage is not dropped silently. As words.h;
  * without meters there is no word, and the digest is 0. */
-void usage_add_digest(const struct budget_call *call, struct buffer *out);
+uint32_t usage_digest(const struct budget_call *call);
+void usage_add_digest(uint32_t digest, struct buffer *out);
 uint32_t usage_take_digest(struct bytes *text);
 /* Fails if the call has meters, and they have another digest. */
 void usage_check_digest(struct budget_run *r, struct bytes request, uint32_t stored);

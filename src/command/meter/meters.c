@@ -167,6 +167,8 @@ void incompleteness_describe(const struct command_context *c, enum completeness 
         [INCOMPLETE_DUPLICATES_WAITING] =
             "two nodes accepted the same id, and the duplicate has not been corrected yet",
         [INCOMPLETE_REPAIR_PENDING] = "an event reached only some of its buckets, which have not been repaired yet",
+        [INCOMPLETE_STEPS_UNVERIFIED] = "a budget step that was resent across a long partition may count twice; check "
+                                        "the sums, then run quipu accept-usage",
     };
     REQUIRE(why != COMPLETE);
     snprintf(ret_detail, METER_DETAIL_BYTES, "%s", details[why]);
@@ -203,6 +205,14 @@ static bool confirmation_applies(const struct command_context *c, uint64_t end_m
     return c->confirmation != ADMIN_RESULT_NOT_YET || end_ms >= c->confirmed_ms;
 }
 
+/* A receipt is dated by its commit, so its event may be in the minute before. */
+static bool is_unverified(const struct service *service, const struct usage_range *range)
+{
+    const struct time_range unverified = keyspace_unverified_range(service->keyspace);
+    return unverified.to_ms > 0 && range->bounds_ms[0] <= unverified.to_ms &&
+           usage_range_end_ms(range) + MINUTE_MS > unverified.from_ms;
+}
+
 static enum err confirm_range(struct command_context *c, const struct usage_range *range,
                               enum completeness *ret_completeness)
 {
@@ -213,6 +223,8 @@ static enum err confirm_range(struct command_context *c, const struct usage_rang
     if (*ret_completeness == INCOMPLETE_RANGE_NOT_ENDED || c->is_atomic) return ERR_OK;
     if (confirmation_applies(c, end_ms)) {
         *ret_completeness = completeness_of(c->confirmation);
+        if (*ret_completeness == COMPLETE && is_unverified(service, range))
+            *ret_completeness = INCOMPLETE_STEPS_UNVERIFIED;
         return ERR_OK;
     }
     char time[24];

@@ -1,2 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-keyspace_sources += files('fields.c')
+keyspace_sources += files(
+  'ended.c',
+  'fields.c',
+)

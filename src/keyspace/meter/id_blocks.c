@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/meter/id_blocks.h"
 
+#include "keyspace/keys/copies.h"
 #include "keyspace/store/memory_usage.h"
 
 #include <stdlib.h>
@@ -52,37 +53,6 @@ bool id_block_decode(const struct key_member *m, struct id_block *ret_block)
                                     { levels[level].resolution, (uint32_t)little_endian_load(name + 1, 4) },
                                     (uint16_t)little_endian_load(name + 5, 2) };
     return bucket_start_ms(ret_block->period) < METER_TIME_MAX;
-}
-
-/* The values that the replicas hold of one member. Large: do not initialize it. */
-struct held_values {
-    const struct open_key *key;
-    struct contents contents;
-    struct holding holding; /* of the last value */
-    struct counter_room room;
-};
-
-static void values_init(struct held_values *v, const struct open_key *o, uint32_t cell)
-{
-    v->key = o;
-    v->contents =
-        contents_of(o->by.replicas, cell > 0 ? stripe_view(o->s, cell, &v->room) : (struct counter_view){ 0 });
-}
-
-/* NULL after the last. */
-static const struct replica_entry *values_next(struct held_values *v)
-{
-    while (contents_next(&v->contents, &v->holding)) {
-        if (v->holding.kind == HOLDING_VALUE) return &v->contents.view.entries[v->holding.entry_index];
-    }
-    return NULL;
-}
-
-static bool last_value_is_live(const struct held_values *v)
-{
-    struct counter_room head;
-    const struct lifetime l = collection_lifetime(v->key->s, key_collection(v->key), v->key->by, &head);
-    return lifetime_is_live(&l, v->holding.generation);
 }
 
 /* An anchor that a deletion has missed would expire by the old meter's TTL, and take the new meter's ids with it. */
@@ -325,9 +295,7 @@ static enum err fill_block(struct open_key *o, struct id_write *w, struct id_blo
     buffer_u8(&text, COPY_FORMAT);
     buffer_u64(&text, w->epoch != NO_EPOCH ? w->epoch : own.epoch);
     const size_t added = write_union(&own, events, *count, &text);
-    const struct assign_request request = { .kind = ASSIGN_IF_ABSENT,
-                                            .value = { .form = VALUE_TEXT, .text = buffer_view(&text) } };
-    const enum err err = key_member_assign(o, &m, &request);
+    const enum err err = member_write_copy(o, &m, buffer_view(&text));
     buffer_release(&text);
     memory_usage_update(o->k, o->s);
     member_raise_commit(o, &m, &w->commit);

@@ -28,6 +28,7 @@ struct meter_event {
     bool is_dated;   /* the same id in another minute is another event, also within the window; it has both */
     bool forces_id;  /* its id may exceed the limits on memory; only for an event without a time */
     bool is_dry_run; /* it only fails as it would in an atomic section if its id were new */
+    const struct budget_step_ref *step; /* that records it, or NULL */
 };
 
 enum record_outcome {

@@ -97,6 +97,7 @@ static struct event_attempt attempt_of(const struct open_key *o, const struct me
 static enum err reserve_receipt(const struct open_key *o, struct counter_name name, const struct meter_event *event,
                                 uint64_t *commit, uint32_t *ret_ref)
 {
+    if (event->step) return receipt_reserve_step(o->k, o->s, name, event->id, event->amount, event->step, ret_ref);
     if (!event->is_remembered) return receipt_reserve(o->k, o->s, name, copies_of(0, event).id, event->amount, ret_ref);
     const struct event_attempt attempt = attempt_of(o, event, commit);
     return receipt_reserve_event(o, name, &attempt, ret_ref);

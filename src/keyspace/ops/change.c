@@ -364,7 +364,8 @@ enum err keyspace_add_once(struct keyspace *k, uint64_t hash, struct bytes name,
     uint32_t ref = 0;
     spinlock_take(&s->lock);
     const decimal amount = decimal_make(change->amount, change->fraction);
-    enum err err = receipt_reserve(k, s, key, id, amount, &ref);
+    enum err err = change->step ? receipt_reserve_step(k, s, key, id, amount, change->step, &ref)
+                                : receipt_reserve(k, s, key, id, amount, &ref);
     if (err == ERR_IDS_FULL && change->forces_id) err = receipt_force(k, key, id, amount, &ref);
     if (err == ERR_OK) {
         err = change_locked(k, hash, name, change, ret_changed);

@@ -2,6 +2,7 @@
 #include "keyspace/key_type.h"
 
 #include "keyspace/feed.h"
+#include "keyspace/hash/ended.h"
 #include "keyspace/hyperloglog/sketch.h"
 #include "keyspace/meter/copy.h"
 #include "keyspace/meter/open_meter.h"
@@ -9,7 +10,8 @@
 
 const struct key_type_row key_types[KEY_TYPES] = {
     [KEY_COUNTER] = { "string", "int", NAME_COUNTER, .set_event = FEED_SET, FEED_INCRBY, FEED_DEL },
-    [KEY_HASH] = { "hash", "hashtable", NAME_FIELD, .set_event = FEED_HSET, FEED_HINCRBY, FEED_HDEL },
+    [KEY_HASH] = { "hash", "hashtable", NAME_FIELD, .set_event = FEED_HSET, FEED_HINCRBY, FEED_HDEL,
+                   .refine_value = ended_join_copies },
 
     [KEY_SORTED_SET] = { "zset", "skiplist", NAME_SCORED, .set_event = FEED_ZADD, FEED_ZINCR, FEED_ZREM,
                          .add_wins = true, .refine_value = member_refine_value, .index = &score_index_hooks },

@@ -10,5 +10,6 @@ keyspace_sources += files(
   'named_members.c',
   'receipt_transfer.c',
   'snapshot_blocks.c',
+  'step_audit.c',
   'tombstones.c',
 )

@@ -9,17 +9,20 @@
 /* Writes the next receipts from *position on, and advances it. False if there are none; it is then the log's end. */
 bool receipt_batch_write(struct receipts *r, const struct receipt_log *log, uint64_t *position, struct buffer *out);
 
+/* Writes a batch that holds the state of the step logs instead of receipts (step_report.h). */
+void receipt_batch_write_report(struct receipts *r, struct buffer *out);
+
 /* The position of a snapshot. Start with zeroes. */
 struct receipt_scan {
     uint32_t log;
     uint64_t position, end;
-    bool has_ended;
+    bool has_begun, has_ended;
 };
 /* Writes the next batch of a snapshot. False if there is none. */
 bool receipt_batch_scan(struct receipts *r, struct receipt_scan *scan, struct buffer *out);
 
 struct batch_extent {
-    struct receipt_log *log; /* NULL if the batch has only a horizon */
+    struct receipt_log *log; /* NULL if the batch has no receipts */
     uint64_t end;
 };
 /* Adds the receipts that are new to this node. During recovery now_ms is 0, and the receipts' dates serve as the clock.

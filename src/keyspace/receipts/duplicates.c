@@ -6,6 +6,7 @@
 #include "keyspace/keys/open_key.h"
 #include "keyspace/meter/bucket.h"
 #include "keyspace/receipts/effect.h"
+#include "keyspace/receipts/retention.h"
 #include "keyspace/receipts/trailers.h"
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/table.h"
@@ -86,7 +87,9 @@ static bool was_reset(const struct examination *e, uint32_t ref)
 static bool find_winner(struct examination *e, uint32_t suspect)
 {
     const struct receipts *r = e->r;
-    bool has_winner = false;
+    const struct record_ref *record = receipt_record(r, suspect);
+    bool has_winner = record && record->has_strict_copy; /* every member had that copy before the audit */
+    e->may_correct |= has_winner;
     struct copy_walk copies = copy_walk_of(r, suspect);
     for (uint32_t ref; (ref = copy_walk_next(r, &copies)) > 0;) {
         if (!receipt_chunk_of(r, ref)->log) continue;

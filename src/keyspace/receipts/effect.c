@@ -6,6 +6,7 @@
 
 #include "keyspace/keys/open_key.h"
 #include "keyspace/meter_reserve.h"
+#include "keyspace/receipts/retention.h"
 #include "keyspace/receipts/witnesses.h"
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/table.h"
@@ -34,7 +35,8 @@ static uint32_t baseline_tag(struct baseline baseline)
 bool receipt_is_in_force(const struct receipts *r, uint32_t ref, const struct entry *entry)
 {
     const struct receipt_log *log = receipt_chunk_of(r, ref)->log;
-    if (!log || log == r->own) return true;
+    if (receipt_is_obsolete(r, ref)) return false;
+    if (!log || log_is_own(r, log)) return true;
     const uint64_t seq = receipt_read(r, ref).seq;
     const uint64_t entry_seq = entry ? entry->seq : 0;
     if (seq > log->seq_max) return false;
@@ -100,7 +102,7 @@ static bool is_relied_on(const struct keyspace *k, const struct stripe *s, uint3
 {
     const struct receipts *r = k->receipts;
     struct receipt_log *log = receipt_chunk_of(r, ref)->log;
-    const uint32_t number = log && log != r->own && log->seq_max > 0 ? receipt_cell(k, s, ref) : 0;
+    const uint32_t number = log && !log_is_own(r, log) && log->seq_max > 0 ? receipt_cell(k, s, ref) : 0;
     struct counter_room room;
     if (number == 0) return receipt_is_in_force(r, ref, NULL);
     const struct entry entry = cell_entry(s, stripe_cell(s, number), log->replica, &room);
@@ -245,6 +247,19 @@ enum err receipt_force(struct keyspace *k, struct counter_name name, struct requ
     return err;
 }
 
+enum err receipt_reserve_step(struct keyspace *k, const struct stripe *s, struct counter_name name,
+                              struct request_id id, decimal amount, const struct budget_step_ref *step,
+                              uint32_t *ret_ref)
+{
+    const struct receipt_data data = { id, decimal_whole(amount), decimal_fraction(amount), .step = step };
+    REQUIRE(k->receipts->steps.is_used);
+    spinlock_take(&k->receipts->lock);
+    enum err err = receipt_look_up(k, s, name, id, amount);
+    if (err == ERR_OK) err = receipts_add_pending(k->receipts, name, &data, ret_ref);
+    spinlock_give(&k->receipts->lock);
+    return err;
+}
+
 static enum err add_event_receipt(const struct open_key *o, struct counter_name name, const struct event_attempt *event,
                                   uint32_t *ret_ref)
 {
@@ -340,8 +355,9 @@ static void counter_seal_receipts(const struct keyspace *k, const struct stripe 
         struct receipt *pending = receipt_at(r, c->first_pending);
         const bool follows_reset = has_reset && pending->tag == reset_tag(x);
         pending->tag = (follows_reset ? baseline_tag(x->self_baseline) : 0) & RECEIPT_TAG_MAX;
+        struct receipt_log *const *log = &r->own[pending->log_kind];
         err = receipts_seal_pending(r, c->first_pending, entry->seq, now_ms);
-        if (r->own) r->own->replica = atomic_load(&k->own); /* the log may be new, and a replay may come at once */
+        if (*log) (*log)->replica = atomic_load(&k->own); /* the log may be new, and a replay may come at once */
     }
     r->seal_failed |= err != ERR_OK;
     spinlock_give(&r->lock);
@@ -363,11 +379,13 @@ void receipts_close_own_log(const struct keyspace *k)
     struct receipts *r = k->receipts;
     REQUIRE(!keyspace_has_pending_receipts(k));
     spinlock_take(&r->lock);
-    if (r->own) {
-        r->own->replica = atomic_load(&k->own);
-        r->own->seq_max = UINT64_MAX;
-        if (keyspace_dropped_seq(k) > r->own->collected) r->own->collected = keyspace_dropped_seq(k);
+    for (enum log_kind kind = 0; kind < LOG_KINDS; kind++) {
+        struct receipt_log *log = r->own[kind];
+        if (!log) continue;
+        log->replica = atomic_load(&k->own);
+        log->seq_max = UINT64_MAX;
+        log->collected = greater(log->collected, keyspace_dropped_seq(k));
+        r->own[kind] = NULL;
     }
-    r->own = NULL;
     spinlock_give(&r->lock);
 }

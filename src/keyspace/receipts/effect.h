@@ -68,6 +68,10 @@ MUST_USE enum err receipt_check_room(struct keyspace *k, struct counter_name nam
 /* After ERR_IDS_FULL from receipt_reserve, under the same lock of the stripe: reserves it anyway. ERR_NOMEM. */
 MUST_USE enum err receipt_force(struct keyspace *k, struct counter_name name, struct request_id id, decimal amount,
                                 uint32_t *ret_ref);
+/* As receipt_reserve, for a budget step that has been admitted. */
+MUST_USE enum err receipt_reserve_step(struct keyspace *k, const struct stripe *s, struct counter_name name,
+                                       struct request_id id, decimal amount, const struct budget_step_ref *step,
+                                       uint32_t *ret_ref);
 /* As receipt_reserve, for the leaf of an event that its meter is to remember. An earlier attempt makes it a replay only
  * while that counts. With is_stored the meter has the event, and it always fails. */
 MUST_USE enum err receipt_reserve_event(const struct open_key *o, struct counter_name name,

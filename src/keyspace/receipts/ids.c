@@ -14,13 +14,33 @@ bool keyspace_has_id(struct keyspace *k, uint64_t hash, struct bytes name, struc
     return err != ERR_OK;
 }
 
+bool keyspace_awaits_id(struct keyspace *k, uint64_t hash, struct bytes name, struct request_id id)
+{
+    struct receipts *r = k->receipts;
+    spinlock_take(&r->lock);
+    uint32_t ref = receipts_first(r, receipts_find_counter(r, (struct counter_name){ hash, name }), id);
+    while (ref > 0 && receipt_is_obsolete(r, ref)) ref = receipts_next(r, ref);
+    spinlock_give(&r->lock);
+    return ref > 0 && !keyspace_has_id(k, hash, name, id);
+}
+
+bool keyspace_may_pack_steps(const struct keyspace *k)
+{
+    return k->receipts->steps.is_used || k->receipts->steps.is_supported;
+}
+
+void keyspace_use_packed_steps(struct keyspace *k)
+{
+    step_state_use(&k->receipts->steps);
+}
+
 struct id_stats keyspace_id_stats(const struct keyspace *k)
 {
     struct receipts *r = k->receipts;
     spinlock_take(&r->lock);
     struct id_stats stats = r->stats;
     stats.count = r->by_id.count;
-    stats.exempt_bytes = r->kept_bytes;
+    stats.exempt_bytes = r->kept_bytes + r->steps.bytes;
     spinlock_give(&r->lock);
     return stats;
 }

@@ -27,6 +27,20 @@ struct request_id request_id_derive(struct request_id id, uint64_t number);
 
 /* Whether keyspace_add_once would find that the id has been used on this counter, with any amount. */
 bool keyspace_has_id(struct keyspace *k, uint64_t hash, struct bytes name, struct request_id id);
+/* Whether the id has a receipt on this counter whose increment is still in transit, or was lost. */
+bool keyspace_awaits_id(struct keyspace *k, uint64_t hash, struct bytes name, struct request_id id);
+
+/* The budget step that an increment is part of (step_log.h). Its receipt ignores the limit on memory. */
+struct budget_step_ref {
+    bool is_strict;
+    struct request_id id; /* the client's */
+    struct bytes spent;   /* the stored name of the first budget's NAME:spent */
+    uint64_t spent_hash;
+};
+/* Whether steps may use a budget_step_ref and packed records, which release 0.8.0 cannot read. A step that is about to
+ * write either calls keyspace_use_packed_steps first. */
+bool keyspace_may_pack_steps(const struct keyspace *k);
+void keyspace_use_packed_steps(struct keyspace *k);
 
 /* If the counter has had duplicates, replaces *value by the number that it will hold once they are corrected. `stored`
  * is its stored name. Takes time in proportion to those that wait. */
@@ -34,7 +48,7 @@ void keyspace_read_corrected(struct keyspace *k, const struct key_ref *key, stru
 
 struct id_stats {
     uint64_t count, bytes, bytes_max;
-    uint64_t exempt_bytes;       /* of bytes, those that do not count against bytes_max */
+    uint64_t exempt_bytes;       /* of bytes, those for which no new id is refused */
     uint64_t waiting, corrected; /* duplicates */
     uint64_t stored;             /* ids that this node has handed over to their meters */
     uint64_t late_replays;       /* that only the ids in a meter have recognized */

@@ -7,7 +7,9 @@ keyspace_sources += files(
   'receipts.c',
   'request_id.c',
   'retention.c',
+  'step_report.c',
   'tables.c',
   'trailers.c',
+  'unverified.c',
   'witnesses.c',
 )

@@ -10,6 +10,7 @@
 
 #define CHUNK_BYTES (sizeof(struct receipt_chunk) + CHUNK_RECEIPTS * sizeof(uint32_t)) /* with its share of by_id */
 #define FRACTIONS_BYTES (CHUNK_RECEIPTS * sizeof(int64_t))
+#define RECORDS_BYTES (CHUNK_RECEIPTS * sizeof(struct record_ref))
 #define COUNTER_BYTES (sizeof(struct receipt_counter) + 24) /* with its handle, index and allocator overhead */
 
 static struct receipt_counter *counter_at(const struct receipts *r, uint32_t counter)
@@ -47,7 +48,18 @@ static uint32_t *log_handles(const struct receipt_log *log)
 
 static uint32_t chunk_bytes(const struct receipt_chunk *chunk)
 {
-    return CHUNK_BYTES + (chunk->fractions ? FRACTIONS_BYTES : 0);
+    return (uint32_t)(CHUNK_BYTES + (chunk->fractions ? FRACTIONS_BYTES : 0) + (chunk->records ? RECORDS_BYTES : 0));
+}
+
+static bool chunk_has_steps(const struct receipt_chunk *chunk)
+{
+    return chunk->log && chunk->log->kind == LOG_STEPS;
+}
+
+static void chunk_count_bytes(struct receipts *r, const struct receipt_chunk *chunk, size_t bytes)
+{
+    if (chunk->log) r->stats.bytes += bytes;
+    if (chunk_has_steps(chunk)) r->steps.bytes += bytes;
 }
 
 static void chunk_free(struct receipts *r, uint32_t handle)
@@ -55,7 +67,9 @@ static void chunk_free(struct receipts *r, uint32_t handle)
     const struct receipt_chunk *chunk = handle_item(&r->chunks, handle);
     if (chunk->log) r->stats.bytes -= chunk_bytes(chunk);
     r->kept_bytes -= chunk->kept_bytes;
+    if (chunk_has_steps(chunk)) r->steps.bytes -= chunk_bytes(chunk) - chunk->kept_bytes;
     mem_free(chunk->fractions);
+    mem_free(chunk->records);
     handle_free(&r->chunks, handle);
 }
 
@@ -262,7 +276,7 @@ static enum err set_fraction(struct receipts *r, uint32_t ref, int64_t fraction)
     if (!chunk->fractions && fraction != 0) {
         chunk->fractions = mem_alloc_zero(1, FRACTIONS_BYTES);
         if (!chunk->fractions) return ERR_NOMEM;
-        if (chunk->log) r->stats.bytes += FRACTIONS_BYTES;
+        chunk_count_bytes(r, chunk, FRACTIONS_BYTES);
     }
     if (chunk->fractions) chunk->fractions[ref % CHUNK_RECEIPTS] = fraction;
     return ERR_OK;
@@ -298,8 +312,87 @@ bool receipt_precedes(const struct receipts *r, uint32_t ref, uint32_t other)
     const struct receipt_data a = receipt_read(r, ref), b = receipt_read(r, other);
     const uint64_t a_incarnation = receipt_chunk_of(r, ref)->log->incarnation_id,
                    b_incarnation = receipt_chunk_of(r, other)->log->incarnation_id;
+    const bool a_is_weak = receipt_record(r, ref) != NULL, b_is_weak = receipt_record(r, other) != NULL;
+    if (a_is_weak != b_is_weak) return b_is_weak; /* rule (4) of step_log.h */
     if (a.time_ms != b.time_ms) return a.time_ms < b.time_ms;
     return a_incarnation != b_incarnation ? a_incarnation < b_incarnation : a.seq < b.seq;
+}
+
+/* Budget steps */
+
+bool receipt_is_contested(const struct receipts *r, uint32_t ref)
+{
+    return receipt_chunk_of(r, ref)->contested[ref % CHUNK_RECEIPTS / 8] >> ref % 8 & 1;
+}
+
+static void set_contested(struct receipts *r, uint32_t ref)
+{
+    struct receipt_chunk *chunk = receipt_chunk_of(r, ref);
+    if (!chunk_has_steps(chunk)) return;
+    chunk->contested[ref % CHUNK_RECEIPTS / 8] |= (uint8_t)(1u << ref % 8);
+    chunk->has_contested = true;
+}
+
+bool receipt_is_obsolete(const struct receipts *r, uint32_t ref)
+{
+    const struct receipt_log *log = receipt_chunk_of(r, ref)->log;
+    return log && receipt_position(r, ref) < log->steps.obsolete_end && !receipt_is_contested(r, ref);
+}
+
+struct record_ref *receipt_record(const struct receipts *r, uint32_t ref)
+{
+    struct record_ref *records = receipt_chunk_of(r, ref)->records;
+    return records && records[ref % CHUNK_RECEIPTS].spent > 0 ? &records[ref % CHUNK_RECEIPTS] : NULL;
+}
+
+struct budget_step_ref receipt_step(const struct receipts *r, uint32_t ref)
+{
+    const struct record_ref *record = receipt_record(r, ref);
+    REQUIRE(record);
+    const struct receipt_counter *spent = counter_at(r, record->spent);
+    return (struct budget_step_ref){ .id = { record->id_low, record->id_high },
+                                     .spent = bytes_of(spent->name, spent->name_len) };
+}
+
+/* The slot for the receipt's record, or NULL without memory. */
+static struct record_ref *record_slot(struct receipts *r, uint32_t ref)
+{
+    struct receipt_chunk *chunk = receipt_chunk_of(r, ref);
+    if (!chunk->records) {
+        chunk->records = mem_alloc_zero(1, RECORDS_BYTES);
+        if (!chunk->records) return NULL;
+        chunk_count_bytes(r, chunk, RECORDS_BYTES);
+    }
+    return &chunk->records[ref % CHUNK_RECEIPTS];
+}
+
+static enum err record_create(struct receipts *r, uint32_t ref, const struct budget_step_ref *step)
+{
+    struct record_ref *slot = record_slot(r, ref);
+    const uint32_t spent = slot ? counter_hold(r, (struct counter_name){ step->spent_hash, step->spent }) : 0;
+    if (spent == 0) return ERR_NOMEM;
+    *slot = (struct record_ref){ step->id.low, step->id.high, .spent = spent & INT32_MAX };
+    r->steps.record_refs++;
+    return ERR_OK;
+}
+
+/* These two do nothing for a receipt without a record. */
+static enum err record_move(struct receipts *r, uint32_t from, uint32_t to)
+{
+    struct record_ref *record = receipt_record(r, from), *slot = record ? record_slot(r, to) : NULL;
+    if (!slot) return record ? ERR_NOMEM : ERR_OK;
+    *slot = *record;
+    record->spent = 0;
+    return ERR_OK;
+}
+
+static void record_destroy(struct receipts *r, uint32_t ref)
+{
+    struct record_ref *record = receipt_record(r, ref);
+    if (!record) return;
+    counter_drop(r, record->spent);
+    record->spent = 0;
+    r->steps.record_refs--;
 }
 
 /* The copies of an event */
@@ -435,8 +528,11 @@ static enum err receipt_create(struct receipts *r, uint32_t ref, struct counter_
     if (counter == 0) return ERR_NOMEM;
     const bool is_trailer =
         data_is_trailer(data) && counter_at(r, counter)->scope != counter && receipt_chunk_of(r, ref)->log;
-    const enum err err = is_trailer ? trailer_create(r, ref, counter, data) : index_receipt(r, ref, counter, data);
-    if (err != ERR_OK) counter_drop(r, counter);
+    enum err err = data->step && !data->step->is_strict ? record_create(r, ref, data->step) : ERR_OK;
+    if (err == ERR_OK) err = is_trailer ? trailer_create(r, ref, counter, data) : index_receipt(r, ref, counter, data);
+    if (err == ERR_OK) return ERR_OK;
+    record_destroy(r, ref);
+    counter_drop(r, counter);
     return err;
 }
 
@@ -447,17 +543,18 @@ static void receipt_destroy(struct receipts *r, uint32_t ref)
         trailer_unlink(r, &meter_receipts_of(r, x->counter)->trailers, ref);
     else
         chain_remove(&r->by_id, ref);
+    record_destroy(r, ref);
     counter_drop(r, x->counter);
 }
 
 /* Logs */
 
-enum err receipts_log(struct receipts *r, const struct id128 *writer, uint64_t incarnation_id,
+enum err receipts_log(struct receipts *r, const struct id128 *writer, uint64_t incarnation_id, enum log_kind kind,
                       struct receipt_log **ret_log)
 {
     uint32_t at = 0;
-    while (at < r->logs_count &&
-           !(r->logs[at]->incarnation_id == incarnation_id && id128_equal(&r->logs[at]->writer, writer)))
+    while (at < r->logs_count && !(r->logs[at]->incarnation_id == incarnation_id && r->logs[at]->kind == kind &&
+                                   id128_equal(&r->logs[at]->writer, writer)))
         at++;
     if (at == RECEIPT_LOGS_MAX) return ERR_TOO_LONG;
     if (at == r->logs_count) {
@@ -466,7 +563,8 @@ enum err receipts_log(struct receipts *r, const struct id128 *writer, uint64_t i
         r->logs = logs;
         logs[at] = mem_alloc(sizeof **logs);
         if (!logs[at]) return ERR_NOMEM;
-        *logs[at] = (struct receipt_log){ .writer = *writer, .incarnation_id = incarnation_id, .number = at };
+        *logs[at] =
+            (struct receipt_log){ .writer = *writer, .incarnation_id = incarnation_id, .kind = kind, .number = at };
         r->logs_count++;
     }
     *ret_log = r->logs[at];
@@ -535,14 +633,21 @@ void log_drop_chunk(struct receipts *r, struct receipt_log *log, uint32_t index)
 }
 
 /* Abandoning any correction would raise the horizon, which closes the duplicates of meters too. */
-bool receipts_keep_chunk(struct receipts *r, struct receipt_chunk *chunk)
+static bool meters_need_chunk(const struct receipts *r, const struct receipt_chunk *chunk)
 {
-    REQUIRE(chunk->kept_run == 0);
     if (r->meters == 0) return false;
     bool is_needed = chunk->has_corrections;
     for (uint32_t i = 0; i < chunk->count && !is_needed; i++)
         is_needed = counter_at(r, chunk->items[i].counter)->scope != chunk->items[i].counter;
+    return is_needed;
+}
+
+bool receipts_keep_chunk(struct receipts *r, struct receipt_chunk *chunk)
+{
+    REQUIRE(chunk->kept_run == 0);
+    const bool is_needed = chunk_has_steps(chunk) ? chunk->has_contested : meters_need_chunk(r, chunk);
     if (!is_needed) return false;
+    if (chunk_has_steps(chunk)) r->steps.bytes -= chunk_bytes(chunk) - chunk->kept_bytes;
     for (uint32_t i = 0; i < chunk->count; i++) {
         struct receipt_counter *c = counter_at(r, chunk->items[i].counter);
         counter_keep(r, c);
@@ -575,7 +680,7 @@ static uint32_t log_reserve(struct receipts *r, struct receipt_log *log, uint64_
     chunk->position = log->end;
     chunk->seq = seq;
     chunk->time_ms = time_ms;
-    r->stats.bytes += CHUNK_BYTES;
+    chunk_count_bytes(r, chunk, CHUNK_BYTES);
     return ref;
 }
 
@@ -624,6 +729,16 @@ static void note_suspect(struct receipts *r, uint32_t ref)
     if (add_counter_suspect(r, receipt_at(r, ref)->counter, &suspect) != ERR_OK) r->suspects.failed = true;
 }
 
+enum err receipt_note_strict_copy(struct receipts *r, uint32_t ref)
+{
+    struct record_ref *record = receipt_record(r, ref);
+    REQUIRE(record);
+    record->has_strict_copy = true;
+    note_suspect(r, ref);
+    const enum err err = note_contested(r, receipt_at(r, ref)->counter, receipt_read(r, ref).id);
+    return err == ERR_OK ? buffer_end(&r->suspects) : err;
+}
+
 static enum err note_suspects(struct receipts *r, uint32_t ref)
 {
     const struct receipt *x = receipt_at(r, ref);
@@ -631,6 +746,9 @@ static enum err note_suspects(struct receipts *r, uint32_t ref)
     uint32_t other = find_from(r, chain_first(&r->by_id, x->link.hash), x);
     for (; other > 0; other = receipts_next(r, other)) {
         if (other == ref || !receipt_chunk_of(r, other)->log || receipt_at(r, other)->is_correction) continue;
+        if (receipt_is_obsolete(r, ref) || receipt_is_obsolete(r, other)) continue;
+        set_contested(r, ref);
+        set_contested(r, other);
         const uint32_t earlier = receipt_precedes(r, ref, other) ? ref : other;
         note_suspect(r, earlier == ref ? other : ref);
         if (is_in_meter && !receipt_trailer(r, earlier)) note_suspect(r, earlier);
@@ -688,6 +806,7 @@ static enum err log_advance(struct receipts *r, uint32_t ref, uint64_t seq, uint
     x->time_offset = (int32_t)((int64_t)time_ms - (int64_t)chunk->time_ms);
     if (time_ms > chunk->newest_ms) chunk->newest_ms = time_ms;
     if (x->is_correction && !receipt_is_trailer(x)) chunk->has_corrections = true;
+    if (chunk_has_steps(chunk)) chunk->log->steps.newest_ms = greater(chunk->log->steps.newest_ms, time_ms);
     chunk->count++;
     chunk->log->end++;
     if (receipt_is_trailer(x)) return note_trailer(r, ref);
@@ -699,8 +818,9 @@ enum err log_append(struct receipts *r, struct receipt_log *log, struct counter_
 {
     const uint32_t ref = log_reserve(r, log, data->seq, data->time_ms);
     if (ref == 0) return ERR_NOMEM;
-    if (receipt_create(r, ref, name, data) == ERR_OK) return log_advance(r, ref, data->seq, data->time_ms);
-    return log_unreserve(r, log, ref);
+    if (receipt_create(r, ref, name, data) != ERR_OK) return log_unreserve(r, log, ref);
+    if (data->is_contested) set_contested(r, ref);
+    return log_advance(r, ref, data->seq, data->time_ms);
 }
 
 /* Pending receipts */
@@ -735,6 +855,7 @@ enum err receipts_add_pending(struct receipts *r, struct counter_name name, cons
         free_slot(r, ref);
         return ERR_NOMEM;
     }
+    x->log_kind = data->step && data->step->is_strict ? LOG_STEPS : LOG_ORDINARY;
     x->next_pending = counter_at(r, x->counter)->first_pending;
     counter_at(r, x->counter)->first_pending = ref;
     count_pending(r, counter_at(r, x->counter), 1);
@@ -745,7 +866,7 @@ enum err receipts_add_pending(struct receipts *r, struct counter_name name, cons
 
 enum err receipt_set_event(struct receipts *r, uint32_t ref, uint64_t hashed_ms, bool is_dated)
 {
-    receipt_at(r, ref)->event_ms = (uint32_t)(hashed_ms % DAY_MS + 1) & INT32_MAX;
+    receipt_at(r, ref)->event_ms = (uint32_t)(hashed_ms % DAY_MS + 1) & (UINT32_MAX >> 2);
     receipt_at(r, ref)->is_dated = is_dated;
     return note_twins(r, ref);
 }
@@ -767,9 +888,9 @@ void receipts_cancel_pending(struct receipts *r, uint32_t ref)
 
 static enum err append_trailer(struct receipts *r, uint32_t counter, struct receipt_data data)
 {
-    const uint32_t ref = log_reserve(r, r->own, data.seq, data.time_ms);
+    const uint32_t ref = log_reserve(r, r->own[LOG_ORDINARY], data.seq, data.time_ms);
     if (ref == 0) return ERR_NOMEM;
-    if (trailer_create(r, ref, counter, &data) != ERR_OK) return log_unreserve(r, r->own, ref);
+    if (trailer_create(r, ref, counter, &data) != ERR_OK) return log_unreserve(r, r->own[LOG_ORDINARY], ref);
     counter_at(r, counter)->receipts++;
     return log_advance(r, ref, data.seq, data.time_ms);
 }
@@ -796,12 +917,17 @@ static enum err seal_trailer(struct receipts *r, uint32_t ref, uint64_t seq, uin
 enum err receipts_seal_pending(struct receipts *r, uint32_t ref, uint64_t seq, uint64_t now_ms)
 {
     uint64_t time_ms = now_ms > r->horizon_ms ? now_ms : r->horizon_ms + 1;
-    if (!r->own && receipts_log(r, &r->own_writer, r->own_incarnation_id, &r->own) != ERR_OK) return ERR_NOMEM;
+    const enum log_kind kind = receipt_at(r, ref)->log_kind;
+    if (!r->own[kind] && receipts_log(r, &r->own_writer, r->own_incarnation_id, kind, &r->own[kind]) != ERR_OK)
+        return ERR_NOMEM;
+    struct receipt_log *log = r->own[kind];
+    log->steps.region = r->steps.own_region;
     if (is_pending_trailer(r, ref)) return seal_trailer(r, ref, seq, time_ms);
     if (receipt_at(r, ref)->is_correction && time_ms < r->correction_ms) time_ms = r->correction_ms;
-    const uint32_t logged = log_reserve(r, r->own, seq, time_ms);
+    const uint32_t logged = log_reserve(r, log, seq, time_ms);
     if (logged == 0) return ERR_NOMEM;
-    if (set_fraction(r, logged, fraction_at(r, ref)) != ERR_OK) return log_unreserve(r, r->own, logged);
+    if (set_fraction(r, logged, fraction_at(r, ref)) != ERR_OK || record_move(r, ref, logged) != ERR_OK)
+        return log_unreserve(r, log, logged);
     const uint32_t event_ms = receipt_at(r, ref)->event_ms;
     const uint64_t hash = event_ms > 0 ? receipt_pending_hash(r, ref) : 0;
     *receipt_at(r, logged) = *receipt_at(r, ref);

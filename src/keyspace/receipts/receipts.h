@@ -11,6 +11,7 @@
  *      duplicate above every member's horizon, no correction has been forgotten.
  *  (4) Receipts of meters are not abandoned, because complete answers depend on them. Their chunks are kept instead,
  *      and count against the memory limit of the keys. So do receipts with a trailer (trailers.h), from the start.
+ *      The receipts of strict budget steps follow the rules of step_log.h instead.
  *
  * One lock guards the store. It may be taken while a stripe is locked, but not the reverse. */
 #ifndef QUIPU_KEYSPACE_RECEIPTS_RECEIPTS_H
@@ -19,6 +20,7 @@
 #include "base/lock.h"
 #include "crdt/decimal.h"
 #include "keyspace/receipts/ids.h"
+#include "keyspace/receipts/step_log.h"
 #include "keyspace/receipts/tables.h"
 
 #define CHUNK_RECEIPTS 256u
@@ -33,6 +35,8 @@ struct receipt_data {
     uint64_t seq, time_ms;
     uint32_t tag; /* see receipt_counts */
     bool is_correction;
+    bool is_contested;                  /* in a step log; receipt_read sets neither of these two */
+    const struct budget_step_ref *step; /* or NULL */
 };
 
 /* A receipt in memory. Its reference is its chunk's handle times CHUNK_RECEIPTS, plus its index there. */
@@ -53,9 +57,9 @@ struct receipt {
     union {
         int32_t time_offset;
         struct {
-            uint32_t
-                event_ms : 31;     /* of a pending receipt that gets a trailer: the time of day to hash, from 1; or 0 */
-            uint32_t is_dated : 1; /* ... and whether its id is the twin_id of the event's */
+            uint32_t event_ms : 30; /* of a pending receipt with a trailer: the time of day to hash, from 1; or 0 */
+            uint32_t is_dated : 1;  /* ... and whether its id is the twin_id of the event's */
+            uint32_t log_kind : 1;  /* of the log that will take a pending receipt */
         };
     };
     uint32_t tag : 30, is_correction : 1, is_suspect : 1; /* both: it is a trailer */
@@ -71,8 +75,10 @@ struct receipt_chunk {
     uint32_t count;
     uint32_t kept_bytes; /* its part of receipts.kept_bytes */
     uint32_t kept_run;   /* at least this many chunks of the log are kept, up to and including this one */
-    bool has_corrections;
-    int64_t *fractions; /* by item; NULL while all amounts are whole */
+    bool has_corrections, has_contested;
+    uint8_t contested[CHUNK_RECEIPTS / 8]; /* in a step log, a bit for each item */
+    struct record_ref *records;            /* by item; NULL while none has one */
+    int64_t *fractions;                    /* by item; NULL while all amounts are whole */
     struct receipt items[CHUNK_RECEIPTS];
 };
 
@@ -97,6 +103,7 @@ struct receipt_log {
     /* Only the node writes this group, so the node reads it without the lock. */
     struct id128 writer;
     uint64_t incarnation_id;
+    enum log_kind kind;
     uint32_t number;    /* its index in receipts.logs */
     uint64_t end;       /* the next position */
     uint64_t journaled; /* the position up to which it has been appended to the journal */
@@ -106,6 +113,7 @@ struct receipt_log {
 
     uint64_t replayed_seq; /* the newest entry that a replay on this node has relied on */
     struct buffer chunks;  /* uint32_t handles, by position */
+    struct step_log steps;
 };
 
 /* A receipt that has an earlier one with the same id; in a meter and without a trailer, any other one. Also a
@@ -137,15 +145,16 @@ struct receipts {
     struct chain_table by_id, by_name;
     struct receipt_log pending_slots; /* only its list of chunks is used */
     uint32_t first_free_slot;
+    struct step_state steps;
 
     /* Only the node writes this group, so the node reads it without the lock. */
     struct receipt_log **logs;
     uint32_t logs_count;
     struct id128 own_writer;
     uint64_t own_incarnation_id;
-    struct receipt_log *own; /* NULL until this incarnation has sealed a receipt */
-    struct buffer suspects;  /* struct suspect */
-    bool seal_failed;        /* for lack of memory: the commit must not be written */
+    struct receipt_log *own[LOG_KINDS]; /* NULL until this incarnation has sealed such a receipt */
+    struct buffer suspects;             /* struct suspect */
+    bool seal_failed;                   /* for lack of memory: the commit must not be written */
 };
 
 struct receipts *receipts_new(uint64_t secret); /* NULL without memory */
@@ -167,6 +176,11 @@ static inline struct receipt *receipt_at(const struct receipts *r, uint32_t ref)
 static inline uint32_t log_chunk_count(const struct receipt_log *log)
 {
     return (uint32_t)(log->chunks.len / sizeof(uint32_t));
+}
+
+static inline bool log_is_own(const struct receipts *r, const struct receipt_log *log)
+{
+    return log == r->own[log->kind];
 }
 
 static inline uint64_t receipt_position(const struct receipts *r, uint32_t ref)
@@ -209,21 +223,20 @@ MUST_USE enum err receipts_seal_pending(struct receipts *r, uint32_t ref, uint64
 
 /* Finds or creates a log. ERR_NOMEM, ERR_TOO_LONG. */
 MUST_USE enum err receipts_log(struct receipts *r, const struct id128 *writer, uint64_t incarnation_id,
-                               struct receipt_log **ret_log);
+                               enum log_kind kind, struct receipt_log **ret_log);
 /* Adds a receipt at log->end. */
 MUST_USE enum err log_append(struct receipts *r, struct receipt_log *log, struct counter_name name,
                              const struct receipt_data *data);
 struct receipt_chunk *log_chunk(const struct receipts *r, const struct receipt_log *log, uint32_t index);
 void log_drop_chunk(struct receipts *r, struct receipt_log *log, uint32_t index);
-/* Rule (4), for a chunk that is not kept yet. False if no meter depends on it. */
+/* Rule (4), for a chunk that is not kept yet. False if it may be abandoned. */
 bool receipts_keep_chunk(struct receipts *r, struct receipt_chunk *chunk);
 
-/* retention.c */
-void receipts_raise_horizon(struct receipts *r, uint64_t horizon_ms);
-bool receipts_have_expired(const struct receipts *r, uint64_t time_ms, uint64_t now_ms);
-/* Drops one chunk of expired receipts. False if there is none. */
-bool receipts_expire(struct receipts *r, uint64_t now_ms);
-/* At the memory limit, abandons or keeps receipts that are older than the window. False if that frees too little. */
-bool receipts_make_room(struct receipts *r, uint64_t now_ms);
+/* The rules of step_log.h. The record is NULL unless the receipt is that of a step below strict. */
+bool receipt_is_contested(const struct receipts *r, uint32_t ref);
+bool receipt_is_obsolete(const struct receipts *r, uint32_t ref);
+struct record_ref *receipt_record(const struct receipts *r, uint32_t ref);
+struct budget_step_ref receipt_step(const struct receipts *r, uint32_t ref); /* of that record, without spent_hash */
+MUST_USE enum err receipt_note_strict_copy(struct receipts *r, uint32_t ref);
 
 #endif

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* retention: when receipts are dropped. */
-#include "keyspace/receipts/receipts.h"
+#include "keyspace/receipts/retention.h"
 
-#define MISDATED_MS 3600000u /* a receipt this far in the future came from a wrong clock */
+#define MISDATED_MS 3600000u    /* a receipt this far in the future came from a wrong clock */
+#define STEP_AGE_MS_MIN 5000u   /* by then, the connected peers have a step's receipts and have sent their copies */
+#define BACKLOG_MS 10000u       /* after old receipts have arrived, more may follow */
+#define OUTAGE_MARGIN_MS 10000u /* the oldest step that is not obsolete precedes the outage by a few seconds */
 
 void receipts_raise_horizon(struct receipts *r, uint64_t horizon_ms)
 {
@@ -25,13 +27,26 @@ bool receipts_have_expired(const struct receipts *r, uint64_t time_ms, uint64_t 
     return time_ms <= r->horizon_ms && is_past_window(r, time_ms, now_ms);
 }
 
+/* The index of a chunk that has only obsolete receipts, or else the number of chunks. */
+static uint32_t find_obsolete_chunk(const struct receipts *r, const struct receipt_log *log)
+{
+    for (uint32_t i = 0; i < log_chunk_count(log); i++) {
+        const struct receipt_chunk *chunk = log_chunk(r, log, i);
+        if (chunk->position + chunk->count > log->steps.obsolete_end) break;
+        if (!chunk->has_contested) return i;
+    }
+    return log_chunk_count(log);
+}
+
 bool receipts_expire(struct receipts *r, uint64_t now_ms)
 {
     for (uint32_t i = 0; i < r->logs_count; i++) {
         struct receipt_log *log = r->logs[i];
         uint32_t at = 0;
         while (at < log_chunk_count(log) && is_misdated(log_chunk(r, log, at), now_ms)) at++;
-        if (at == log_chunk_count(log) || !receipts_have_expired(r, log_chunk(r, log, at)->newest_ms, now_ms)) continue;
+        if (at == log_chunk_count(log) || !receipts_have_expired(r, log_chunk(r, log, at)->newest_ms, now_ms))
+            at = find_obsolete_chunk(r, log);
+        if (at == log_chunk_count(log)) continue;
         log_drop_chunk(r, log, at);
         return true;
     }
@@ -41,11 +56,12 @@ bool receipts_expire(struct receipts *r, uint64_t now_ms)
 /* The number of leading chunks that may be abandoned. Even if dates are out of order, the last of them may be. */
 static uint32_t count_abandonable(const struct receipts *r, const struct receipt_log *log, uint64_t now_ms)
 {
+    const uint32_t age_ms_min = log->kind == LOG_STEPS ? STEP_AGE_MS_MIN : r->window_ms;
     uint32_t low = 0, high = log_chunk_count(log);
     while (low < high) {
         const uint32_t middle = low + (high - low) / 2;
         const struct receipt_chunk *chunk = log_chunk(r, log, middle);
-        if (is_past_window(r, chunk->newest_ms, now_ms) || is_misdated(chunk, now_ms))
+        if (chunk->newest_ms + age_ms_min <= now_ms || is_misdated(chunk, now_ms))
             low = middle + 1;
         else
             high = middle;
@@ -62,8 +78,23 @@ static uint32_t skip_kept(const struct receipts *r, const struct receipt_log *lo
     return left;
 }
 
+static void abandon_or_keep(struct receipts *r, struct receipt_log *log, uint32_t index, uint64_t now_ms)
+{
+    struct receipt_chunk *chunk = log_chunk(r, log, index);
+    if (!is_misdated(chunk, now_ms) && receipts_keep_chunk(r, chunk)) return;
+    if (chunk->has_corrections) receipts_raise_horizon(r, chunk->newest_ms);
+    if (log->kind == LOG_STEPS) {
+        const struct time_range dates = { lesser(chunk->time_ms, now_ms), lesser(chunk->newest_ms, now_ms) };
+        log->steps.abandoned = time_range_union(log_abandoned_range(r, log), dates);
+        log->steps.abandoned_end = greater(log->steps.abandoned_end, chunk->position + chunk->count);
+    } else {
+        r->stats.abandoned += chunk->count;
+    }
+    log_drop_chunk(r, log, index);
+}
+
 /* The youngest goes first, because most duplicates date from the start of an outage. */
-static bool abandon_or_keep_chunk(struct receipts *r, uint64_t now_ms)
+static bool abandon_youngest(struct receipts *r, uint64_t now_ms)
 {
     struct receipt_chunk *youngest = NULL;
     uint32_t index = 0;
@@ -75,17 +106,41 @@ static bool abandon_or_keep_chunk(struct receipts *r, uint64_t now_ms)
         index = count - 1;
     }
     if (!youngest) return false;
-    if (!is_misdated(youngest, now_ms) && receipts_keep_chunk(r, youngest)) return true;
-    if (youngest->has_corrections) receipts_raise_horizon(r, youngest->newest_ms);
-    r->stats.abandoned += youngest->count;
-    log_drop_chunk(r, youngest->log, index);
+    abandon_or_keep(r, youngest->log, index, now_ms);
     return true;
 }
 
+void receipts_note_arrival(struct receipts *r, uint64_t time_ms, uint64_t now_ms)
+{
+    if (time_ms + STEP_AGE_MS_MIN <= now_ms) r->steps.backlog_until_ms = now_ms + BACKLOG_MS;
+}
+
+/* When a partition heals, each side may have filled the limit, and the node needs room to compare them. */
 bool receipts_make_room(struct receipts *r, uint64_t now_ms)
 {
-    while (r->stats.bytes - r->kept_bytes >= r->stats.bytes_max) {
-        if (!receipts_expire(r, now_ms) && !abandon_or_keep_chunk(r, now_ms)) return false;
+    const bool has_backlog = now_ms < r->steps.backlog_until_ms && r->steps.backlog_until_ms <= now_ms + BACKLOG_MS;
+    while ((r->stats.bytes - r->kept_bytes) / (has_backlog ? 2 : 1) >= r->stats.bytes_max) {
+        if (!receipts_expire(r, now_ms) && !abandon_youngest(r, now_ms))
+            return r->stats.bytes - r->kept_bytes - r->steps.bytes < r->stats.bytes_max;
     }
     return true;
+}
+
+bool receipts_abandon_late_steps(struct receipts *r, uint64_t now_ms)
+{
+    uint64_t outage_ms = now_ms;
+    for (uint32_t i = 0; i < r->logs_count; i++) {
+        const struct receipt_log *log = r->logs[i];
+        const uint32_t oldest = log->kind == LOG_STEPS ? log_seek(r, log, log->steps.obsolete_end) : 0;
+        if (oldest > 0) outage_ms = lesser(outage_ms, greater(receipt_read(r, oldest).time_ms, r->horizon_ms));
+    }
+    for (uint32_t i = 0; i < r->logs_count; i++) {
+        struct receipt_log *log = r->logs[i];
+        const uint32_t count = log->kind == LOG_STEPS ? skip_kept(r, log, count_abandonable(r, log, now_ms)) : 0;
+        if (count == 0 || log_chunk(r, log, count - 1)->time_ms <= outage_ms + OUTAGE_MARGIN_MS + r->window_ms)
+            continue;
+        abandon_or_keep(r, log, count - 1, now_ms);
+        return true;
+    }
+    return false;
 }

@@ -2,7 +2,9 @@
 #include "node/ids/corrector.h"
 
 #include "keyspace/meter/record.h"
+#include "keyspace/ops/step_audit.h"
 #include "keyspace/receipts/duplicates.h"
+#include "keyspace/receipts/retention.h"
 #include "node/context.h"
 #include "node/ids/handover_round.h"
 #include "node/ids/id_lease.h"
@@ -76,6 +78,7 @@ static void start_pass(struct node *n, bool has_polled)
                                        .has_polled = has_polled,
                                        .hooks = &meter_witness_hooks };
     if (window_start_ms(n) < c->pass.horizon_ms) c->pass.horizon_ms = window_start_ms(n);
+    if (step_audit_is_pending(n->keyspace)) c->pass.horizon_ms = 0;
 }
 
 static void continue_pass(struct node *n)

@@ -4,7 +4,8 @@
  *  (1) Only one member corrects duplicates and advances the horizon: the one that every member's report elects.
  *  (2) It polls all members first (barrier.h), so it holds every correction that a predecessor has made.
  *  (3) The horizon stays a window behind the clocks that the members reported before that poll. So receipts outlast
- *      any outage, memory permitting. It also waits for the handover of ids to their meters. */
+ *      any outage, memory permitting. It also waits for the handover of ids to their meters, and for an
+ *      audit (keyspace/ops/step_audit.h). */
 #ifndef QUIPU_NODE_IDS_CORRECTOR_H
 #define QUIPU_NODE_IDS_CORRECTOR_H
 

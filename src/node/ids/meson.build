@@ -4,4 +4,6 @@ node_sources += files(
   'handover_round.c',
   'id_lease.c',
   'receipt_sync.c',
+  'step_round.c',
+  'step_sync.c',
 )

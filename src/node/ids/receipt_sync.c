@@ -2,7 +2,9 @@
 #include "node/ids/receipt_sync.h"
 
 #include "keyspace/receipts/batch.h"
+#include "keyspace/receipts/retention.h"
 #include "node/context.h"
+#include "node/ids/step_sync.h"
 #include "node/records.h"
 
 #define APPEND_RECEIPTS_MIN 8192u /* fewer receipts of peers wait for the append of their entries */
@@ -41,7 +43,7 @@ void receipt_sync_set_writer(struct node *n)
     spinlock_take(&r->lock);
     r->own_writer = *writer;
     r->own_incarnation_id = n->incarnation_id;
-    r->own = NULL;
+    r->own[LOG_ORDINARY] = r->own[LOG_STEPS] = NULL;
     spinlock_give(&r->lock);
 }
 
@@ -90,11 +92,12 @@ void receipt_sync_journal(struct node *n, bool has_peer_blocks, struct record_li
     struct buffer batch = { 0 };
     uint64_t budget = has_peer_blocks ? UINT64_MAX : APPEND_RECEIPTS_GOAL;
     n->failed |= r->seal_failed;
+    step_sync_journal(n, records);
     for (uint32_t i = 0; i < r->logs_count; i++) {
         struct receipt_log *log = r->logs[i];
-        if (n->journal_full && log != r->own) continue;
-        const uint64_t count = log == r->own ? 0 : lesser(budget, log->end - log->journaled);
-        const uint64_t end = log == r->own ? log->end : log->journaled + count;
+        if (n->journal_full && !log_is_own(r, log)) continue;
+        const uint64_t count = log_is_own(r, log) ? 0 : lesser(budget, log->end - log->journaled);
+        const uint64_t end = log_is_own(r, log) ? log->end : log->journaled + count;
         budget -= count;
         while (!n->failed && log->journaled < end && receipt_batch_write(r, log, &log->journaled, &batch)) {
             struct shared *bytes = buffer_end(&batch) == ERR_OK ? shared_copy(buffer_view(&batch)) : NULL;
@@ -131,7 +134,7 @@ void receipt_sync_report(struct node *n, struct peer_link *l)
     spinlock_take(&r->lock);
     buffer_u64(&body, r->horizon_ms);
     for (uint32_t i = 0; i < r->logs_count; i++) {
-        if (log_chunk_count(r->logs[i]) == 0) continue;
+        if (r->logs[i]->kind != LOG_ORDINARY || log_chunk_count(r->logs[i]) == 0) continue;
         buffer_id(&body, &r->logs[i]->writer);
         buffer_u64(&body, r->logs[i]->incarnation_id);
         buffer_u64(&body, r->logs[i]->end);
@@ -144,6 +147,7 @@ void receipt_sync_report(struct node *n, struct peer_link *l)
 void receipt_sync_greet(struct node *n, struct peer_link *l)
 {
     if (n->receipts->logs_count > 0) receipt_sync_report(n, l);
+    step_sync_send(n, l);
 }
 
 static bool is_linked(const struct node *n, uint64_t incarnation_id)
@@ -158,11 +162,13 @@ static bool is_linked(const struct node *n, uint64_t incarnation_id)
 bool receipt_sync_send(struct node *n, struct peer_link *l, uint64_t needed)
 {
     struct receipts *r = n->receipts;
+    step_sync_send(n, l);
     if (r->logs_count == 0 || l->stage != LINK_ESTABLISHED || !l->digest.received_full) return true;
-    node_fail(n, mem_extend(&l->receipts.cursors, &l->receipts.cursors_count, r->logs_count, sizeof(uint64_t)));
+    struct peer_cursors *cursors = &l->receipts.cursors;
+    node_fail(n, mem_extend(&cursors->positions, &cursors->count, r->logs_count, sizeof(uint64_t)));
     for (uint32_t i = 0; i < r->logs_count && !n->failed; i++) {
         const struct receipt_log *log = r->logs[i];
-        uint64_t *cursor = &l->receipts.cursors[i];
+        uint64_t *cursor = &cursors->positions[i];
         if (*cursor >= log->end || log->incarnation_id == l->incarnation_id) continue;
         const bool is_needed = log->incarnation_id == needed || send_scheduler_is_serving(l, log->replica);
         if (!is_needed && is_linked(n, log->incarnation_id)) continue;
@@ -178,13 +184,6 @@ bool receipt_sync_send(struct node *n, struct peer_link *l, uint64_t needed)
 }
 
 /* Receiving */
-
-static enum err raise_cursor(struct receipt_link *link, struct batch_extent has)
-{
-    const enum err err = mem_extend(&link->cursors, &link->cursors_count, has.log->number + 1, sizeof(uint64_t));
-    if (err == ERR_OK && has.end > link->cursors[has.log->number]) link->cursors[has.log->number] = has.end;
-    return err;
-}
 
 static enum err receive_report(struct receipts *r, struct receipt_link *link, struct reader *in)
 {
@@ -202,8 +201,8 @@ static enum err receive_report(struct receipts *r, struct receipt_link *link, st
         const struct id128 writer = reader_id(in);
         const uint64_t incarnation_id = reader_u64(in);
         struct batch_extent has = { .end = reader_u64(in) };
-        err = in->failed ? ERR_CORRUPT : receipts_log(r, &writer, incarnation_id, &has.log);
-        if (err == ERR_OK) err = raise_cursor(link, has);
+        err = in->failed ? ERR_CORRUPT : receipts_log(r, &writer, incarnation_id, LOG_ORDINARY, &has.log);
+        if (err == ERR_OK) err = peer_cursors_raise(&link->cursors, has.log, has.end);
     }
     spinlock_give(&r->lock);
     return err;
@@ -213,7 +212,7 @@ static enum err receive_batch(struct node *n, struct receipt_link *link, struct 
 {
     struct batch_extent has;
     const enum err err = receipt_batch_merge(n->keyspace, batch, keyspace_clock_ms(n->keyspace), &has);
-    return err == ERR_OK && has.log ? raise_cursor(link, has) : err;
+    return err == ERR_OK && has.log ? peer_cursors_raise(&link->cursors, has.log, has.end) : err;
 }
 
 void receipt_sync_receive(struct node *n, struct peer_link *l, struct bytes body)
@@ -221,10 +220,9 @@ void receipt_sync_receive(struct node *n, struct peer_link *l, struct bytes body
     struct reader in = reader_of(body);
     const uint8_t message = reader_u8(&in);
     enum err err = ERR_CORRUPT;
-    if (message <= RECEIPTS_REPORT) {
-        err = message == RECEIPTS_REPORT ? receive_report(n->receipts, &l->receipts, &in)
-                                         : receive_batch(n, &l->receipts, reader_bytes(&in, reader_left(&in)));
-    }
+    if (message == RECEIPTS_BATCH) err = receive_batch(n, &l->receipts, reader_bytes(&in, reader_left(&in)));
+    if (message == RECEIPTS_REPORT) err = receive_report(n->receipts, &l->receipts, &in);
+    if (message == RECEIPTS_STEP_REPORT) err = step_sync_receive(n, l, &in);
     if (err == ERR_NOMEM)
         n->failed = true;
     else if (err != ERR_OK)

@@ -11,15 +11,16 @@
 #ifndef QUIPU_NODE_IDS_RECEIPT_SYNC_H
 #define QUIPU_NODE_IDS_RECEIPT_SYNC_H
 
+#include "keyspace/receipts/step_report.h"
 #include "node/part.h"
 
 #define RECEIPTS_UNJOURNALED_MAX 65536u
 
-enum receipt_message { RECEIPTS_BATCH, RECEIPTS_REPORT };
+enum receipt_message { RECEIPTS_BATCH, RECEIPTS_REPORT, RECEIPTS_STEP_REPORT };
 
 struct receipt_link {
-    uint64_t *cursors; /* by log: the peer has, or was sent, the receipts before this position */
-    uint32_t cursors_count;
+    struct peer_cursors cursors;
+    uint64_t step_version; /* of the latest step report that was sent (step_sync.h) */
     /* From the peer's latest report. */
     bool wants_report;
     bool elects_this_node; /* as the corrector */
@@ -28,7 +29,7 @@ struct receipt_link {
 
 static inline void receipt_link_release(struct receipt_link *link)
 {
-    mem_free(link->cursors);
+    mem_free(link->cursors.positions);
 }
 
 /* The name of the member that corrects duplicates: the lowest, which may be n->name itself. */

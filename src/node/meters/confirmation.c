@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/meters/confirmation.h"
 
+#include "keyspace/ops/step_audit.h"
 #include "node/context.h"
 #include "node/meters/full_poll.h"
 #include "node/peers/timekeeper.h"
@@ -80,7 +81,7 @@ void confirmation_step(struct node *n)
             c->polled = waiter_count(c);
             c->poll = full_poll_start(n);
         }
-        if (!awaits_unknown_peers(n) && full_poll_has_ended(n, &c->poll))
+        if (!awaits_unknown_peers(n) && full_poll_has_ended(n, &c->poll) && !step_audit_is_pending(n->keyspace))
             answer_oldest(n, c->polled, ADMIN_RESULT_DONE);
         else if (waiter_at(c, 0)->deadline_ms <= n->now_ms)
             answer_oldest(n, 1, ADMIN_RESULT_UNCONFIRMED);

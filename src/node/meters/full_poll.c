@@ -15,11 +15,18 @@ enum admin_result full_poll_obstacle(const struct node *n)
     return missing > 0 ? ADMIN_RESULT_UNREACHABLE : ADMIN_RESULT_DONE;
 }
 
-struct full_poll full_poll_start(struct node *n)
+struct full_poll full_poll_join(const struct node *n)
 {
-    return (struct full_poll){ .poll = barrier_poll_start(n),
+    return (struct full_poll){ .poll = barrier_poll_next(n),
                                .append = n->commits.appended + keyspace_is_dirty(n->keyspace),
                                .started_ms = n->now_ms };
+}
+
+struct full_poll full_poll_start(struct node *n)
+{
+    struct full_poll p = full_poll_join(n);
+    p.poll = barrier_poll_start(n);
+    return p;
 }
 
 /* Rule (2). */
@@ -48,4 +55,14 @@ bool full_poll_has_ended(struct node *n, struct full_poll *p)
     if (state == POLL_COMPLETE && is_consistent(n) && !announcer_has_seen_orphan(n, p->started_ms)) return true;
     if (n->now_ms >= p->started_ms + FULL_POLL_RETRY_MS) *p = full_poll_start(n);
     return false;
+}
+
+void full_poll_copy_vector(struct node *n, struct buffer *seqs)
+{
+    buffer_clear(seqs);
+    for (uint32_t replica = 0; replica < replicas_count(n->replicas); replica++) {
+        const uint64_t seq = replica == REPLICA_NONE ? 0 : replicas_version(n->replicas, replica)->known;
+        buffer_bytes(seqs, bytes_of(&seq, sizeof seq));
+    }
+    node_fail(n, buffer_end(seqs));
 }

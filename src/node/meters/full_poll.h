@@ -23,7 +23,11 @@ struct full_poll {
 /* ADMIN_RESULT_DONE if every member can be asked. Otherwise ADMIN_RESULT_UNREACHABLE. */
 enum admin_result full_poll_obstacle(const struct node *n);
 struct full_poll full_poll_start(struct node *n);
+/* The same, but it waits for the next poll of another part. Each poll can cost a strict turn an extra sync. */
+struct full_poll full_poll_join(const struct node *n);
 /* Polls again when that may help. */
 bool full_poll_has_ended(struct node *n, struct full_poll *p);
+/* Replaces the contents of *seqs by the version vector, as a uint64_t for each replica. */
+void full_poll_copy_vector(struct node *n, struct buffer *seqs);
 
 #endif

@@ -121,12 +121,7 @@ static bool is_due(const struct node *n, const struct meter_times *limits)
 static void start_poll(struct node *n)
 {
     struct sweeper *s = n->sweeper;
-    buffer_clear(&s->settled);
-    for (uint32_t replica = 0; replica < replicas_count(n->replicas); replica++) {
-        const uint64_t seq = replica == REPLICA_NONE ? 0 : replicas_version(n->replicas, replica)->known;
-        buffer_bytes(&s->settled, bytes_of(&seq, sizeof seq));
-    }
-    node_fail(n, buffer_end(&s->settled));
+    full_poll_copy_vector(n, &s->settled);
     s->poll = full_poll_start(n);
     s->pass_at_ms = n->now_ms;
     s->state = SWEEPER_POLLING;

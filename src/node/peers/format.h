@@ -7,6 +7,7 @@
 #define QUIPU_NODE_PEERS_FORMAT_H
 
 #define FORMAT_REFUSAL "releases before 0.7.0 cannot join this cluster; upgrade the older node"
+#define FORMAT_7_REFUSAL "releases up to 0.8.0 cannot read the budgets of this cluster; upgrade the older node"
 
 enum format_version {
     FORMAT_1 = 1,
@@ -15,8 +16,9 @@ enum format_version {
     FORMAT_4 = 4, /* generations (crdt/generation.h) */
     FORMAT_5 = 5, /* RECORD_ACCEPTOR (strict/acceptor.h) */
     FORMAT_6 = 6, /* RECORD_VOTERS (strict/voters_record.h) */
+    FORMAT_7 = 7, /* step logs and packed records of budgets (ids/step_sync.h) */
     FORMAT_BASE = FORMAT_4,
-    FORMAT_LATEST = FORMAT_6,
+    FORMAT_LATEST = FORMAT_7,
 };
 
 #endif

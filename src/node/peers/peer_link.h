@@ -76,7 +76,7 @@ struct peer_link {
     /* Written by send_scheduler.c. */
     uint64_t cursor; /* own entries up to this seq were sent; reset by the peer's digest and range requests */
 
-    /* Written by receipt_sync.c. */
+    /* Written by receipt_sync.c, step_sync.c. */
     struct receipt_link receipts;
 
     /* Written by barrier.c, read_barrier.c, lock.c. */

@@ -16,6 +16,7 @@
 #include "node/context.h"
 #include "node/gc/horizon.h"
 #include "node/gc/reconcile.h"
+#include "node/ids/step_sync.h"
 #include "node/peers/format.h"
 #include "node/peers/heartbeat.h"
 #include "node/peers/merge_guard.h"
@@ -104,7 +105,7 @@ static const char *hello_objection(const struct node *n, const struct hello *hel
     if (hello->version != PROTOCOL_VERSION) return "incompatible peer protocol version";
     if (hello->features & ~(uint64_t)FEATURES_FORMAT_3)
         return "it requires features that this version lacks; upgrade this node";
-    if (is_old_release(n, hello)) return FORMAT_REFUSAL;
+    if (is_old_release(n, hello)) return step_sync_refusal(n);
     if (hello->incarnation_id == n->incarnation_id && same_name) return objection_self;
     if (same_name) return objection_name;
     if (id128_equal(&hello->replica, replicas_id(n->replicas, n->own))) return objection_copy;

@@ -316,6 +316,11 @@ struct barrier_poll barrier_poll_start(struct node *n)
     return (struct barrier_poll){ n->barrier->polls, n->members.gossip_seq };
 }
 
+struct barrier_poll barrier_poll_next(const struct node *n)
+{
+    return (struct barrier_poll){ n->barrier->polls + 1, n->members.gossip_seq };
+}
+
 void barrier_step_poll(struct node *n, struct peer_link *l)
 {
     (void)barrier_count_reply(n, l, BARRIER_POLL);

@@ -131,6 +131,8 @@ enum poll_state {
 
 /* Call during a step. Polls may overlap and need no cleanup. */
 struct barrier_poll barrier_poll_start(struct node *n);
+/* The poll that the next call of that function will start. */
+struct barrier_poll barrier_poll_next(const struct node *n);
 enum poll_state barrier_poll_state(const struct node *n, struct barrier_poll poll);
 /* Counts a reply to a poll, and sends the latest poll if the peer has not answered it. */
 void barrier_step_poll(struct node *n, struct peer_link *l);

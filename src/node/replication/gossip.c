@@ -11,6 +11,7 @@
 #include "node/context.h"
 #include "node/gc/gc.h"
 #include "node/gc/horizon.h"
+#include "node/ids/step_sync.h"
 #include "node/peers/format.h"
 #include "node/peers/relay.h"
 #include "node/replication/divergence.h"
@@ -251,9 +252,10 @@ static void greet(struct node *n, struct peer_link *l)
 static void take_options(struct node *n, struct peer_link *l, uint64_t options)
 {
     const uint64_t required = OPTIONS_REQUIRED | (options & OPTION_STRICT ? OPTION_VOTERS : 0);
-    if ((options & required) != required) { /* the HELLO of 0.3.0 to 0.6.0 does not reveal them */
+    n->members.members[l->member].reads_step_logs = options & OPTION_STEP_LOGS;
+    if ((options & required) != required || step_sync_refuses(n, options)) { /* a HELLO does not reveal the release */
         n->members.members[l->member].old_incarnation_id = l->incarnation_id;
-        link_close_refused(n, l, link_name(n, l), FORMAT_REFUSAL);
+        link_close_refused(n, l, link_name(n, l), step_sync_refusal(n));
         return;
     }
     const bool ends_probation = l->options & ~options & OPTION_PROBATION;

@@ -97,7 +97,8 @@ static void correct(struct script_runner *p, const struct node *n, int64_t expec
         struct buffer batch = { 0 };
         struct batch_extent extent;
         uint64_t position = 0;
-        if (theirs != r && theirs->own && receipt_batch_write(theirs, theirs->own, &position, &batch))
+        if (theirs != r && theirs->own[LOG_ORDINARY] &&
+            receipt_batch_write(theirs, theirs->own[LOG_ORDINARY], &position, &batch))
             assert_ok(receipt_batch_merge(n->keyspace, buffer_view(&batch), keyspace_clock_ms(n->keyspace), &extent));
         buffer_release(&batch);
     }

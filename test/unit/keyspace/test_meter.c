@@ -7,6 +7,7 @@
 #include "keyspace/meter/pinned.h"
 #include "keyspace/meter/sweep.h"
 #include "keyspace/receipts/receipts.h"
+#include "keyspace/receipts/retention.h"
 #include "sim/shorthands.h"
 
 #define TODAY_MS (20000 * DAY_MS)

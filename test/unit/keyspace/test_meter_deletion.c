@@ -5,6 +5,7 @@
 #include "keyspace/meter/handover.h"
 #include "keyspace/meter/meter.h"
 #include "keyspace/meter/sweep.h"
+#include "keyspace/receipts/retention.h"
 
 #define OLD_TTL_MS (10 * HOUR_MS)
 

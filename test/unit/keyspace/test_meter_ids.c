@@ -8,6 +8,7 @@
 #include "keyspace/meter/meter.h"
 #include "keyspace/meter/sweep.h"
 #include "keyspace/receipts/duplicates.h"
+#include "keyspace/receipts/retention.h"
 #include "keyspace/receipts/trailers.h"
 
 #define TODAY_MS (20000 * DAY_MS)
@@ -187,7 +188,7 @@ static void resent_events_leave_nothing_for_queries_to_examine(void **state)
         struct duplicate_pass pass = { 0 };
         while (!duplicate_pass_step(f.keyspace, &pass, 100)) continue;
         assert_int_equal(pass.waiting + r->suspects.len, 0);
-        assert_int_equal(receipts_contested(r, receipt_at(r, log_seek(r, r->own, 0))->counter).len, 0);
+        assert_int_equal(receipts_contested(r, receipt_at(r, log_seek(r, r->own[LOG_ORDINARY], 0))->counter).len, 0);
     }
     fixture_release(&f);
 }

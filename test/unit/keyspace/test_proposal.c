@@ -73,7 +73,9 @@ static void receive(struct node *n, const struct node *from)
 {
     struct receipts *theirs = keyspace_receipts(from->keyspace);
     struct buffer batch = { 0 };
-    for (uint64_t at = 0; theirs->own && receipt_batch_write(theirs, theirs->own, &at, &batch); buffer_clear(&batch))
+    for (uint64_t at = 0;
+         theirs->own[LOG_ORDINARY] && receipt_batch_write(theirs, theirs->own[LOG_ORDINARY], &at, &batch);
+         buffer_clear(&batch))
         assert_ok(receipt_batch_merge(n->keyspace, buffer_view(&batch), keyspace_clock_ms(n->keyspace),
                                       &(struct batch_extent){ 0 }));
     buffer_release(&batch);
@@ -128,7 +130,7 @@ static void rotate(struct world *w)
     n->seq = 0;
     r->own_writer = *replicas_id(n->replicas, NODES_MAX);
     r->own_incarnation_id = NODES_MAX;
-    r->own = NULL;
+    r->own[LOG_ORDINARY] = NULL;
     mem_fail_at(n->fail_at);
     const enum err err = keyspace_end_proposal(w->k);
     mem_fail_at(0);

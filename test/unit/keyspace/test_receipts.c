@@ -4,6 +4,7 @@
 #include "keyspace/keys/open_key.h"
 #include "keyspace/receipts/batch.h"
 #include "keyspace/receipts/effect.h"
+#include "keyspace/receipts/retention.h"
 
 #include <pthread.h>
 
@@ -129,7 +130,7 @@ static void concurrent_attempts_count_once(void **state)
     while (keyspace_id_stats(f.keyspace).count < THREAD_IDS) commit_all(&f);
     for (int i = 0; i < 2; i++) assert_int_equal(pthread_join(threads[i], NULL), 0);
     commit_all(&f);
-    assert_int_equal(keyspace_receipts(f.keyspace)->own->end, THREAD_IDS);
+    assert_int_equal(keyspace_receipts(f.keyspace)->own[LOG_ORDINARY]->end, THREAD_IDS);
     assert_int_equal(get(&f, "a").value, THREAD_IDS / 8);
     fixture_release(&f);
 }

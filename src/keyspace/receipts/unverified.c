@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/receipts/unverified.h"
+
+#include "keyspace/receipts/retention.h"
+#include "keyspace/receipts/step_report.h"
+
+#define IN_TRANSIT_MS 2000u   /* a peer that lacks only younger steps has not been cut off from them */
+#define AUDIT_DELAY_MS 60000u /* allowed for a returning member to catch up, before which there is no audit */
+
+void unverified_merge(struct step_state *steps, struct time_range range, uint64_t stamp, uint64_t accepted_stamp)
+{
+    const struct time_range before = steps->unverified;
+    const bool has_later_stamp = stamp > steps->unverified_stamp || accepted_stamp > steps->accepted_stamp;
+    steps->accepted_stamp = greater(steps->accepted_stamp, accepted_stamp);
+    if (steps->unverified_stamp <= steps->accepted_stamp) steps->unverified = (struct time_range){ 0 };
+    if (stamp > steps->accepted_stamp) steps->unverified = time_range_union(steps->unverified, range);
+    steps->unverified_stamp = greater(steps->unverified_stamp, stamp);
+    if (!has_later_stamp && memcmp(&before, &steps->unverified, sizeof before) == 0) return;
+    steps->version++;
+    steps->needs_append = true;
+}
+
+struct time_range keyspace_unverified_range(const struct keyspace *k)
+{
+    struct receipts *r = keyspace_receipts(k);
+    spinlock_take(&r->lock);
+    const struct time_range range = r->steps.unverified;
+    spinlock_give(&r->lock);
+    return range;
+}
+
+struct time_range keyspace_accept_unverified(struct keyspace *k)
+{
+    struct receipts *r = keyspace_receipts(k);
+    spinlock_take(&r->lock);
+    const struct time_range range = r->steps.unverified;
+    unverified_merge(&r->steps, range, 0, r->steps.unverified_stamp);
+    spinlock_give(&r->lock);
+    return range;
+}
+
+/* The dates of the log's steps from this position on. An ordinary log has only steps below strict. */
+static struct time_range steps_from(const struct receipts *r, const struct receipt_log *log, uint64_t position)
+{
+    struct time_range range = { 0 };
+    position = greater(position, log->steps.obsolete_end);
+    if (position >= log->end) return range;
+    if (log->steps.abandoned_end > position) range = log_abandoned_range(r, log);
+    for (uint32_t ref; (ref = log_seek(r, log, position)) > 0;) {
+        const struct receipt_chunk *chunk = receipt_chunk_of(r, ref);
+        if ((log->kind == LOG_STEPS || chunk->records) && chunk->newest_ms > r->horizon_ms)
+            range = time_range_union(range, (struct time_range){ receipt_read(r, ref).time_ms, chunk->newest_ms });
+        position = chunk->position + chunk->count;
+    }
+    return range;
+}
+
+/* The part of `range` that is within a window of `other`. */
+static struct time_range range_near(struct time_range range, struct time_range other, uint32_t window_ms)
+{
+    const struct time_range near = { greater(range.from_ms, other.from_ms - lesser(other.from_ms, window_ms)),
+                                     lesser(range.to_ms, other.to_ms + window_ms) };
+    return other.to_ms > 0 && near.from_ms <= near.to_ms ? near : (struct time_range){ 0 };
+}
+
+void unverified_check(struct receipts *r, const struct peer_cursors *cursors, const struct missed_steps *missed,
+                      uint64_t now_ms, uint64_t retention_ms)
+{
+    for (uint32_t i = 0; i < r->logs_count && missed->range.to_ms > 0; i++) {
+        const struct receipt_log *log = r->logs[i];
+        /* The strict steps of one region have all seen each other's records. */
+        if (log->kind == LOG_STEPS && log->steps.region == missed->region && !missed->has_several_regions) continue;
+        const struct time_range unseen = steps_from(r, log, i < cursors->count ? cursors->positions[i] : 0);
+        const struct time_range copies = range_near(missed->range, unseen, r->window_ms);
+        const bool can_audit = log->kind == LOG_ORDINARY && copies.from_ms + retention_ms > now_ms + AUDIT_DELAY_MS;
+        if (copies.to_ms == 0 || can_audit || unseen.from_ms + IN_TRANSIT_MS > now_ms) continue;
+        unverified_merge(&r->steps, time_range_union(copies, range_near(unseen, copies, r->window_ms)),
+                         lesser(greater(now_ms, r->steps.unverified_stamp + 1), RECEIPT_TIME_MAX), 0);
+    }
+}

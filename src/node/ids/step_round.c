@@ -1,0 +1,132 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/ids/step_round.h"
+
+#include "keyspace/ops/step_audit.h"
+#include "keyspace/receipts/retention.h"
+#include "node/context.h"
+#include "node/meters/full_poll.h"
+
+#define ROUNDS 3u
+#define ROUND_MS_MAX 5000u /* a member that takes longer has a backlog, whose deltas omit more */
+#define JOIN_MS_MAX 1000u  /* the corrector polls only while there are receipts */
+#define CYCLE_MS_MIN 1000u
+#define CHUNKS_PER_STEP 16u
+
+enum round_stage { ROUND_IDLE, ROUND_POLLING, ROUND_REPLICATING };
+
+struct step_round {
+    enum round_stage stage;
+    uint32_t rounds_done;
+    uint64_t step_at_ms, cycle_at_ms, round_began_ms;
+    struct full_poll poll;
+    struct buffer polled; /* the version vector after the poll */
+    struct step_audit audit;
+    bool is_busy; /* an audit or abandonment continues at once */
+};
+
+/* Returns whether any receipt is not obsolete yet. */
+static bool choose_candidates(struct receipts *r)
+{
+    bool has_any = false;
+    spinlock_take(&r->lock);
+    for (uint32_t i = 0; i < r->logs_count; i++) {
+        struct step_log *steps = &r->logs[i]->steps;
+        if (r->logs[i]->kind == LOG_STEPS) steps->candidate_end = greater(r->logs[i]->end, steps->abandoned_end);
+        has_any |= steps->candidate_end > steps->obsolete_end;
+    }
+    spinlock_give(&r->lock);
+    return has_any;
+}
+
+static void make_candidates_obsolete(struct receipts *r)
+{
+    spinlock_take(&r->lock);
+    for (uint32_t i = 0; i < r->logs_count; i++) {
+        struct step_log *steps = &r->logs[i]->steps;
+        steps->obsolete_end = greater(steps->obsolete_end, steps->candidate_end);
+    }
+    r->steps.version++;
+    spinlock_give(&r->lock);
+}
+
+static void begin_round(struct node *n, uint32_t rounds_done)
+{
+    struct step_round *s = n->step_round;
+    s->stage = ROUND_POLLING;
+    s->rounds_done = rounds_done;
+    s->round_began_ms = n->now_ms;
+    s->poll = full_poll_join(n);
+}
+
+static bool has_replicated(const struct node *n)
+{
+    const struct buffer *polled = &n->step_round->polled;
+    const uint64_t *seqs = (const void *)polled->ptr;
+    for (uint32_t replica = 1; replica < polled->len / sizeof *seqs; replica++) {
+        if (receipt_sync_replicated_seq(n, replica) < seqs[replica]) return false;
+    }
+    return true;
+}
+
+/* Rule (1). */
+static void advance_rounds(struct node *n)
+{
+    struct step_round *s = n->step_round;
+    const bool may_poll =
+        n->ready && receipt_sync_corrector(n) == n->name && full_poll_obstacle(n) == ADMIN_RESULT_DONE;
+    if (!may_poll || n->now_ms > s->round_began_ms + ROUND_MS_MAX) s->stage = ROUND_IDLE;
+    if (s->stage == ROUND_IDLE && may_poll && n->now_ms >= s->cycle_at_ms && choose_candidates(n->receipts)) {
+        s->cycle_at_ms = n->now_ms + CYCLE_MS_MIN;
+        begin_round(n, 0);
+    }
+    const bool has_begun = barrier_poll_next(n).round > s->poll.poll.round;
+    if (s->stage == ROUND_POLLING && !has_begun && n->now_ms > s->round_began_ms + JOIN_MS_MAX)
+        s->poll = full_poll_start(n);
+    if (s->stage == ROUND_POLLING && full_poll_has_ended(n, &s->poll)) {
+        full_poll_copy_vector(n, &s->polled);
+        s->stage = ROUND_REPLICATING;
+    }
+    if (s->stage != ROUND_REPLICATING || n->failed || !has_replicated(n)) return;
+    s->stage = ROUND_IDLE;
+    if (s->rounds_done + 1 < ROUNDS)
+        begin_round(n, s->rounds_done + 1);
+    else
+        make_candidates_obsolete(n->receipts);
+}
+
+/* Rule (2), and the limit on memory, which steps do not check themselves. Returns whether there is more to do. */
+static bool abandon_receipts(struct node *n)
+{
+    struct receipts *r = n->receipts;
+    bool has_more = true;
+    FOR_EACH_MEMBER (n, m) has_more &= !member_is_active(m) || !m->coordination.is_foreign;
+    spinlock_take(&r->lock);
+    for (uint32_t i = 0; i < CHUNKS_PER_STEP && has_more; i++) has_more = receipts_abandon_late_steps(r, n->clock_ms);
+    (void)receipts_make_room(r, n->clock_ms);
+    spinlock_give(&r->lock);
+    return has_more;
+}
+
+void step_round_step(struct node *n)
+{
+    struct step_round *s = n->step_round;
+    if (n->now_ms < s->step_at_ms || !n->receipts->steps.is_used) return;
+    advance_rounds(n);
+    const enum err audited = step_audit_continue(n->keyspace, &s->audit);
+    if (audited != ERR_PARTIAL) node_fail(n, audited);
+    s->is_busy = abandon_receipts(n) || audited == ERR_PARTIAL;
+    s->step_at_ms = n->now_ms + (s->is_busy ? 2 : FULL_POLL_RETRY_MS);
+}
+
+uint64_t step_round_wake_at_ms(const struct node *n)
+{
+    const struct step_round *s = n->step_round;
+    return s->is_busy || s->stage != ROUND_IDLE ? s->step_at_ms : UINT64_MAX;
+}
+
+static void release(struct node *n)
+{
+    buffer_release(&n->step_round->polled);
+}
+
+const struct node_part step_round_part = { .size = sizeof(struct step_round), .release = release };
