@@ -22,7 +22,7 @@ METER_MUTANTS = tuple(Mutant(*fields, scenario="SIM-25f") for fields in (
      "if (state == POLL_PENDING || n->commits.synced < p->append) return false;",
      "if (state == POLL_PENDING) return true;"),
     ("meter_frees_duplicates", "a bucket stays while it has receipts", SWEEP,
-     "if (bucket_is_pinned(", "if (b.resolution == RESOLUTION_DAY && bucket_is_pinned("),
+     "if (may_be_corrected(v, b))", "if (b.resolution == RESOLUTION_DAY && may_be_corrected(v, b))"),
     ("meter_abandons_ids", "a meter's receipts outlast an outage", "src/keyspace/receipts/receipts.c",
      "if (r->meters == 0) return false;", "if (r->meters < UINT32_MAX) return false;"),
     ("meter_never_repairs", "a coarse bucket is set to the sum of the finer ones", SWEEP,

@@ -6,9 +6,9 @@ keyspace_sources += files(
   'id_export.c',
   'open_meter.c',
   'periods.c',
-  'pinned.c',
   'recent_ids.c',
   'record.c',
   'sweep.c',
   'usage.c',
+  'void_buckets.c',
 )

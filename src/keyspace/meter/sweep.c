@@ -3,7 +3,6 @@
 
 #include "base/alloc.h"
 #include "keyspace/meter/id_blocks.h"
-#include "keyspace/meter/pinned.h"
 #include "keyspace/receipts/effect.h"
 
 #define STEP_WORK 16384 /* in members visited */
@@ -62,9 +61,29 @@ static void survey_bucket(struct meter_visit *v, const struct key_member *m, str
     progress->difference += bucket_imbalance(&v->floors, b, amount);
 }
 
+static bool has_receipts(struct meter_visit *v, struct bucket b)
+{
+    struct bucket_name member_room;
+    struct name_buffer room;
+    const struct key_member m = meter_find(&v->key, b, &member_room);
+    v->work += LOOKUP_WORK;
+    return m.cell > 0 &&
+           counter_has_receipts(v->key.k, (struct counter_name){ m.hash, meter_stored_name(&v->key, &m, &room) });
+}
+
+/* Rule (5). */
+static bool may_be_corrected(struct meter_visit *v, struct bucket b)
+{
+    struct bucket minute = bucket_at(RESOLUTION_MINUTE, bucket_start_ms(b));
+    for (; b.resolution == RESOLUTION_HOUR && bucket_start_ms(minute) < bucket_end_ms(b); minute.number++) {
+        if (has_receipts(v, minute)) return true;
+    }
+    return has_receipts(v, b);
+}
+
 static enum err delete_bucket(struct meter_visit *v, struct bucket b)
 {
-    if (bucket_is_pinned(&v->key, b, &v->work)) {
+    if (may_be_corrected(v, b)) {
         v->progress->has_buckets = true;
         return ERR_OK;
     }

@@ -10,7 +10,7 @@
 
 struct memory_usage {
     _Atomic(uint64_t) bytes, bytes_max; /* max 0: no limit */
-    _Atomic(uint64_t) exempt_bytes;     /* of those, how many do not count against the limit (meter/pinned.h) */
+    _Atomic(uint64_t) exempt_bytes;     /* these do not count against the limit (meter/void_buckets.h) */
     _Atomic(uint64_t) job_bytes;        /* the final stored size of the running jobs */
     _Atomic(memory_probe *) probe;      /* NULL: the process has no cap */
     _Atomic(uint64_t) grown_bytes;      /* by small writes of all threads, since the last probe that found room */

@@ -2,8 +2,8 @@
 #include "node/meters/sweeper.h"
 
 #include "cluster/quorum.h"
-#include "keyspace/meter/pinned.h"
 #include "keyspace/meter/sweep.h"
+#include "keyspace/meter/void_buckets.h"
 #include "node/context.h"
 #include "node/meters/full_poll.h"
 #include "node/peers/timekeeper.h"
@@ -15,8 +15,7 @@
 #define CLOCK_MARGIN_MS (2 * MINUTE_MS) /* for the skew of the node that stored an id */
 #define STEADY_CLOCK_MS (10 * MINUTE_MS)
 #define REPORT_WAIT_MS DAY_MS
-#define MEASURE_PERIOD_MS (5 * MINUTE_MS)
-#define MEASURE_PERIOD_FULL_MS 10000u /* at the memory limit */
+#define MEASURE_REST_MS 50u /* between two measurements, for each slice of the first */
 
 enum sweeper_state { SWEEPER_IDLE, SWEEPER_POLLING, SWEEPER_SWEEPING };
 
@@ -30,9 +29,9 @@ struct sweeper {
     uint64_t seq;    /* that covers them from then on */
     uint32_t replica;
 
-    bool is_measuring; /* rule (5) */
-    struct pinned_scan pinned;
-    uint64_t measured_ms; /* when the latest slice ran; 0: never */
+    struct void_scan scan; /* rule (5) */
+    uint32_t scan_slices;  /* so far; 0: no scan is running */
+    uint64_t scan_at_ms;   /* of the next slice; 0: there has been none */
 };
 
 static void release(struct node *n)
@@ -183,36 +182,26 @@ static void step_sweeping(struct node *n)
                                                                    : PASS_PERIOD_MS);
 }
 
-/* Rule (5). */
-static void start_measuring_if_due(struct node *n)
+/* Rule (5). A node that starts above its limit would refuse its first clients, so that scan does not pause. */
+static void measure_void_buckets(struct node *n)
 {
     struct sweeper *s = n->sweeper;
-    if (s->is_measuring || !pinned_scan_is_needed(n->keyspace)) return;
-    const uint64_t period_ms = keyspace_is_full(n->keyspace) ? MEASURE_PERIOD_FULL_MS : MEASURE_PERIOD_MS;
-    s->is_measuring = s->measured_ms == 0 || n->now_ms >= s->measured_ms + period_ms;
-    s->pinned = (struct pinned_scan){ 0 };
-}
-
-static uint64_t measure_at_ms(const struct sweeper *s)
-{
-    return s->is_measuring ? s->measured_ms + STEP_PAUSE_MS : UINT64_MAX;
-}
-
-/* A node that starts above its limit would refuse its first clients, so that pass does not pause. */
-static void step_measuring(struct node *n)
-{
-    struct sweeper *s = n->sweeper;
-    const bool is_urgent = s->measured_ms == 0 && !n->ready && keyspace_is_full(n->keyspace);
-    do s->is_measuring = !pinned_scan_step(n->keyspace, &s->pinned);
-    while (s->is_measuring && is_urgent);
-    s->measured_ms = n->now_ms;
+    if (n->now_ms < s->scan_at_ms || (s->scan_slices == 0 && !void_scan_is_needed(n->keyspace))) return;
+    const bool is_urgent = s->scan_at_ms == 0 && !n->ready && keyspace_is_full(n->keyspace);
+    s->scan_at_ms = n->now_ms + STEP_PAUSE_MS;
+    while (!void_scan_step(n->keyspace, &s->scan)) {
+        s->scan_slices++;
+        if (!is_urgent) return;
+    }
+    s->scan_at_ms = n->now_ms + FOLLOW_UP_MS + (uint64_t)s->scan_slices * MEASURE_REST_MS;
+    s->scan = (struct void_scan){ 0 };
+    s->scan_slices = 0;
 }
 
 void sweeper_step(struct node *n)
 {
     struct sweeper *s = n->sweeper;
-    if (n->now_ms >= s->step_at_ms) start_measuring_if_due(n);
-    if (n->now_ms >= measure_at_ms(s)) step_measuring(n);
+    measure_void_buckets(n);
     if (n->now_ms < s->step_at_ms) return;
     s->step_at_ms = n->now_ms + (s->state == SWEEPER_SWEEPING ? STEP_PAUSE_MS : FULL_POLL_RETRY_MS);
     if (n->stopping || !has_retention(&n->status.usage) || !keyspace_has_collections(n->keyspace)) return;
@@ -231,7 +220,8 @@ void sweeper_step(struct node *n)
 uint64_t sweeper_wake_at_ms(const struct node *n)
 {
     const struct sweeper *s = n->sweeper;
-    return lesser(s->state == SWEEPER_IDLE ? UINT64_MAX : s->step_at_ms, measure_at_ms(s));
+    return lesser(s->state == SWEEPER_IDLE ? UINT64_MAX : s->step_at_ms,
+                  s->scan_slices > 0 ? s->scan_at_ms : UINT64_MAX);
 }
 
 const struct node_part sweeper_part = { .size = sizeof(struct sweeper), .release = release };

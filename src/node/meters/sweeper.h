@@ -8,7 +8,7 @@
  *      Days also need all members, and a meter loses one an hour at most. Ids need the same as hours, and a poll.
  *  (4) A pass starts only when the connected peers have the previous one on disk. So a floor is replicated before its
  *      deletions, and a repair before its floor.
- *  (5) Every node measures the buckets that a sweep has to leave (keyspace/meter/pinned.h). */
+ *  (5) Every node near its memory limit measures the void buckets (keyspace/meter/void_buckets.h). */
 #ifndef QUIPU_NODE_METERS_SWEEPER_H
 #define QUIPU_NODE_METERS_SWEEPER_H
 

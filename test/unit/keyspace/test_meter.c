@@ -4,8 +4,8 @@
 
 #include "keyspace/keys/key_job.h"
 #include "keyspace/meter/meter.h"
-#include "keyspace/meter/pinned.h"
 #include "keyspace/meter/sweep.h"
+#include "keyspace/meter/void_buckets.h"
 #include "keyspace/receipts/receipts.h"
 #include "keyspace/receipts/retention.h"
 #include "sim/shorthands.h"
@@ -101,30 +101,33 @@ static void deletions_without_their_floor_lose_nothing(void **state)
     fixture_release(&f);
 }
 
-/* Records in every minute of the backfill, and makes those minutes void. */
-static bool is_full_of_void_minutes(bool has_ids)
+static bool is_full_after_scan(struct fixture *f)
 {
-    struct fixture f;
-    assert_ok(begin(&f));
-    for (uint64_t i = 1; i <= BACKFILL_DAYS * DAY_MS / MINUTE_MS; i++) {
-        assert_ok(record(&f, TODAY_MS - i * MINUTE_MS, DECIMAL_ONE, has_ids ? i : 0));
-        if (i % 60 == 0) commit_all(&f);
-    }
-    keyspace_limit_bytes(f.keyspace, keyspace_bytes(f.keyspace) / 10);
-    for (struct pinned_scan scan = { 0 }; !pinned_scan_step(f.keyspace, &scan);) continue;
-    assert_true(keyspace_is_full(f.keyspace));
-    sweep(&f, (struct meter_times){ { TODAY_MS } }, false);
-    for (struct pinned_scan scan = { 0 }; !pinned_scan_step(f.keyspace, &scan);) continue;
-    const bool is_full = keyspace_is_full(f.keyspace);
-    fixture_release(&f);
-    return is_full;
+    commit_all(f);
+    (void)keyspace_bytes(f->keyspace);
+    for (struct void_scan scan = { 0 }; !void_scan_step(f->keyspace, &scan);) continue;
+    return keyspace_is_full(f->keyspace);
 }
 
-static void only_pinned_buckets_are_exempt_from_the_memory_limit(void **state)
+/* Without ids, the second sweep leaves more tombstones than the reserve holds. */
+static void void_buckets_are_exempt_from_the_memory_limit(void **state)
 {
     (void)state;
-    assert_true(is_full_of_void_minutes(false));
-    assert_false(is_full_of_void_minutes(true));
+    for (uint64_t has_ids = 0; has_ids < 2; has_ids++) {
+        struct fixture f;
+        assert_ok(begin(&f));
+        for (uint64_t i = 1; i <= BACKFILL_DAYS * DAY_MS / MINUTE_MS; i++) {
+            assert_ok(record(&f, TODAY_MS - i * MINUTE_MS, DECIMAL_ONE, has_ids * i));
+            if (i % 60 == 0) commit_all(&f);
+        }
+        keyspace_limit_bytes(f.keyspace, keyspace_bytes(f.keyspace) / 10);
+        assert_true(is_full_after_scan(&f));
+        sweep(&f, (struct meter_times){ { TODAY_MS } }, false);
+        assert_false(is_full_after_scan(&f));
+        sweep(&f, (struct meter_times){ { TODAY_MS } }, false);
+        assert_int_equal(is_full_after_scan(&f), !has_ids);
+        fixture_release(&f);
+    }
 }
 
 static void unequal_hour_is_repaired_after_a_poll_and_then_freed(void **state)
@@ -417,7 +420,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(deletions_without_their_floor_lose_nothing),
-        cmocka_unit_test(only_pinned_buckets_are_exempt_from_the_memory_limit),
+        cmocka_unit_test(void_buckets_are_exempt_from_the_memory_limit),
         cmocka_unit_test(unequal_hour_is_repaired_after_a_poll_and_then_freed),
         cmocka_unit_test(import_is_not_swept_while_it_runs),
         cmocka_unit_test(hour_is_kept_while_one_of_its_minutes_has_ids),

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* void_buckets: exempts the buckets below their meters' floors from the memory limit. For the node only.
+ *
+ * While a member is down, receipts keep such buckets from being deleted (rule 5 of sweep.h), and they would stop all
+ * other writes. They still use up the meters' reserve.
+ *
+ *  (1) Those that exist are exempt in full. The limits on receipts bound them, since a sweep deletes all others.
+ *  (2) Deleted ones are exempt up to the size of the reserve, since garbage collection may be off. */
+#ifndef QUIPU_KEYSPACE_METER_VOID_BUCKETS_H
+#define QUIPU_KEYSPACE_METER_VOID_BUCKETS_H
+
+#include "keyspace/keyspace.h"
+
+/* One pass over all meters. Starts as zeroes. */
+struct void_scan {
+    uint32_t stripe, collection, cursor;
+    uint64_t existing_bytes, deleted_bytes;
+};
+
+/* False if a pass could not affect which writes are admitted. */
+bool void_scan_is_needed(const struct keyspace *k);
+/* About a millisecond of work. True once the pass has ended, and has set the exemption. */
+bool void_scan_step(struct keyspace *k, struct void_scan *scan);
+
+#endif
