@@ -242,6 +242,17 @@ tests:
               summary: Ids were dropped early, so retries may have counted twice. Check totals and raise --id-memory.
   - interval: 1m
     input_series:
+      - { series: 'quipu_usage_unverified{instance="bad"}', values: '0x54 1x5' }
+      - { series: 'quipu_usage_unverified{instance="good"}', values: '1x54 0x5' }
+    alert_rule_test:
+      - alertname: QuipuUsageUnverified
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning }
+            exp_annotations:
+              summary: Budget steps may count twice. Check the range in quipu status, then run quipu accept-usage.
+  - interval: 1m
+    input_series:
       - { series: 'quipu_ids_refused_total{instance="bad"}', values: '0x54 1x5' }
       - { series: 'quipu_ids_refused_total{instance="good"}', values: '0x30 1x29' }
     alert_rule_test:

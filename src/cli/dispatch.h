@@ -24,6 +24,7 @@ int subcommand_watch(const struct options *o, struct output *out);
 int subcommand_peers(const struct options *o, struct output *out);
 int subcommand_join(const struct options *o, struct output *out);
 int subcommand_forget(const struct options *o, struct output *out);
+int subcommand_accept_usage(const struct options *o, struct output *out);
 int subcommand_leave(const struct options *o, struct output *out);
 int subcommand_status(const struct options *o, struct output *out);
 int subcommand_create_token(const struct options *o, struct output *out);

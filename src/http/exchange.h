@@ -85,8 +85,8 @@ handler route_members_add, route_member_get, route_member_set, route_member_dele
 handler route_redis, route_redis_pipeline, route_redis_transaction;
 handler route_budget, route_limit, route_limits;
 handler watch_get;
-handler cluster_get, cluster_forget, cluster_leave, verify_get, live_get, ready_get, synced_get, strict_get,
-    primary_get, metrics_get;
+handler cluster_get, cluster_forget, cluster_leave, cluster_accept_usage, verify_get, live_get, ready_get, synced_get,
+    strict_get, primary_get, metrics_get;
 handler shards_get, openapi_get, dashboard_get, backup_get;
 
 /* Whether strict_get would answer 200. */

@@ -107,6 +107,7 @@ static const struct route routes[] = {
     { "/v1/cluster", STYLE_PROBLEM, .get = cluster_get, .read_right = RIGHT_READ },
     { "/v1/cluster/members/{}", STYLE_PROBLEM, .delete = cluster_forget, .write_right = RIGHT_ADMIN },
     { "/v1/cluster/leave", STYLE_PROBLEM, .post = cluster_leave, .write_right = RIGHT_ADMIN },
+    { "/v1/cluster/accept-usage", STYLE_PROBLEM, .post = cluster_accept_usage, .write_right = RIGHT_ADMIN },
     { "/v1/shards", STYLE_PROBLEM, .get = shards_get, .read_right = RIGHT_READ },
     { "/v1/verify", STYLE_PROBLEM, .get = verify_get, .read_right = RIGHT_READ_ALL },
     { "/v1/backup", STYLE_PROBLEM, .get = backup_get, .needs_data = true, .read_right = RIGHT_ADMIN },

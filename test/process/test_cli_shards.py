@@ -81,7 +81,7 @@ class Watch:
 def test_every_subcommand_is_accounted_for():
     """A new subcommand needs a decision about shards, and a test here."""
     by_key = "get incr set del del-hash explain record budget"
-    all_shards = "list hashes usage watch top import export status verify backup forget"
+    all_shards = "list hashes usage watch top import export status verify backup forget accept-usage"
     one_node = "drain bench peers join leave"
     offline = "serve restore check hash-password create-token help"
     listed = re.findall(r'^    \{ "([a-z-]+)", ', (ROOT / "src/cli/dispatch.c").read_text(), re.M)
@@ -192,6 +192,7 @@ def test_one_node_down_then_a_whole_shard(cluster, tmp_path):
     assert len(out("export", "--match", "k*", node=node).splitlines()) == 2
     assert f"shard {label(far)}" in fails(1, "usage", *YESTERDAY, "--complete", "--timeout", "1ms", node=node)
     assert json.loads(quipu("verify", "--json", node=node).stdout)["equal"] is False
+    assert [shard["report"] for shard in json.loads(out("accept-usage", "--json", node=node))["shards"]] == [{}, {}]
     assert "no shard has" in fails(1, "forget", "localhost:1", node=node)
     eventually(lambda: quipu("forget", lost.id, node=node).returncode == 0, 10, "the member is forgotten")
     assert list(table(quipu("usage", *YESTERDAY, node=node).stdout.decode()).values()) == ["4"] * 30

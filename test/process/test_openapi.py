@@ -235,6 +235,7 @@ def ask_what_is_there(node: Node, http: Http) -> None:
     http("PUT", "/v1/counters/default", {"value": MAX})
     http("PUT", "/v1/keys/k", {"value": 1})
     for method, path, body in (*WRITES, ("POST", "/join", {"id": node.id}), ("POST", "/v1/cluster/leave", None),
+                               ("POST", "/v1/cluster/accept-usage", None),
                                ("DELETE", f"/v1/cluster/members/{node.id}", None)):
         if "/v1/keys/z/" in path:
             path += "?db=4"
@@ -253,6 +254,7 @@ def ask_what_is_there(node: Node, http: Http) -> None:
             ("HEAD", "/v1/watch?name=a", None, 200), ("POST", "/v1/counters/a/increment", {}, 409),
             ("POST", "/increment", {}, 409), ("POST", "/join", {"id": node.id}, 200), ("POST", "/join", {}, 400),
             ("DELETE", "/v1/counters/b", None, 404), ("POST", "/v1/cluster/leave", {}, 400),
+            ("POST", "/v1/cluster/accept-usage", None, 200), ("POST", "/v1/cluster/accept-usage", {}, 400),
             ("DELETE", "/v1/cluster/members/%", None, 400), ("DELETE", "/v1/cluster/members/nobody", None, 404),
             ("DELETE", f"/v1/cluster/members/{node.id}", None, 409)):
         assert http(method, path, body).status == status, (method, path)

@@ -121,6 +121,12 @@ def test_every_route_has_its_right(node):
         assert eve(method, target, b"" if method in ("POST", "PUT") else None).status not in (401, 403), (method, path)
 
 
+def test_only_an_admin_accepts_usage_and_the_log_names_the_user(node):
+    statuses = [http_as(node, name).post("/v1/cluster/accept-usage").status for name in ("rob", "ann", "eve")]
+    assert statuses == [403, 403, 200]
+    eventually(lambda: node.log_lines(r"\beve\b.*accept-usage|accept-usage.*\beve\b"))
+
+
 def test_a_password_in_a_browser_does_not_help_foreign_pages(node):
     """The browser sends it along with whatever a page sends."""
     answer = node.http.post("/increment", "{}", Origin="https://evil.example")

@@ -342,6 +342,18 @@ bool status_warn(const struct output *out, const json_t *cluster)
     return warned;
 }
 
+static bool warn_of_unverified_usage(const struct output *out, const json_t *cluster)
+{
+    const json_t *range = json_object_get(cluster, "unverified_usage");
+    const char *from = ask_text(range, "from"), *to = ask_text(range, "to");
+    if (!from || !to) return false;
+    output_error(out,
+                 "budget steps that were resent from %s to %s may count twice, so that usage is not complete; "
+                 "check the sums, then run quipu accept-usage",
+                 from, to);
+    return true;
+}
+
 static bool all_are_alive(const json_t *members)
 {
     for (size_t i = 0; i < json_array_size(members); i++) {
@@ -409,6 +421,7 @@ static int report_status(const struct options *o, struct output *out, void *cont
     if (status == EXIT_OK) warned |= warn_of_reports(out, ask_text(cluster, "node"), reports);
     if (status == EXIT_OK) warned |= warn_of_tls_refusal(o, out, cluster, &tls_refusal);
     if (status == EXIT_OK) warned |= voters_warn(out, cluster, reports);
+    if (status == EXIT_OK) warned |= warn_of_unverified_usage(out, cluster);
     if (status == EXIT_OK && o->check) warned |= warn_of_unasked(out, json_object_get(cluster, "members"), reports);
     if (o->check && (warned || !all_are_alive(json_object_get(cluster, "members")))) status = EXIT_FAILED;
     json_decref(reports);

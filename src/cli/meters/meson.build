@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 cli_sources += files(
+  'accept_usage.c',
   'event_columns.c',
   'event_reader.c',
   'event_report.c',

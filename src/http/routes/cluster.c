@@ -3,6 +3,8 @@
 #include "command/admin.h"
 #include "command/admission.h"
 #include "command/memory_report.h"
+#include "command/meter/calendar.h"
+#include "command/meter/unverified.h"
 #include "http/exchange.h"
 
 #include <inttypes.h>
@@ -145,6 +147,14 @@ static void write_strict(struct buffer *out, const struct view_strict *strict, c
     buffer_u8(out, '}');
 }
 
+/* Writes nothing for an empty range. */
+static void write_range(struct buffer *out, const char *prefix, struct time_range range)
+{
+    if (range.to_ms == 0) return;
+    buffer_printf(out, "%s{\"from\":\"%s\",\"to\":\"%s\"}", prefix, calendar_format((int64_t)range.from_ms, 0).text,
+                  calendar_format((int64_t)range.to_ms, 0).text);
+}
+
 void cluster_get(struct exchange *x)
 {
     struct buffer *body = &x->answer->body;
@@ -169,11 +179,12 @@ void cluster_get(struct exchange *x)
     write_waits(body, view);
     write_strict(body, &view->strict, command_strict_obstacle(x->service, view));
     write_memory(body, x->service);
+    write_range(body, ",\"unverified_usage\":", command_unverified_range(x->service));
     buffer_u8(body, '}');
     view_drop(view);
 }
 
-/* Forget and leave */
+/* Administration */
 
 static enum fault fault_of_admin_result(enum admin_result result)
 {
@@ -209,12 +220,24 @@ void cluster_forget(struct exchange *x)
     if (exchange_decode(x, x->segment, false, &node)) admin_request_submit(x, ADMIN_FORGET, name_view(&node));
 }
 
+/* False: the exchange was answered. */
+static bool check_empty_body(struct exchange *x)
+{
+    return x->request->body.len == 0 ||
+           exchange_fail(x, FAULT_INVALID, "this route takes no parameters; send an empty body");
+}
+
 void cluster_leave(struct exchange *x)
 {
-    if (x->request->body.len > 0)
-        answer_fail(x->answer, FAULT_INVALID, "this route takes no parameters; send an empty body");
-    else
-        admin_request_submit(x, ADMIN_LEAVE, bytes_of(NULL, 0));
+    if (check_empty_body(x)) admin_request_submit(x, ADMIN_LEAVE, bytes_of(NULL, 0));
+}
+
+void cluster_accept_usage(struct exchange *x)
+{
+    if (!check_empty_body(x)) return;
+    buffer_u8(&x->answer->body, '{');
+    write_range(&x->answer->body, "\"accepted\":", command_accept_usage(x->context));
+    buffer_u8(&x->answer->body, '}');
 }
 
 /* Verify */

@@ -2,6 +2,7 @@
 /* Prometheus text, format 0.0.4. Base units; one label per peer, never one per counter. */
 #include "command/memory_report.h"
 #include "command/meter/meters.h"
+#include "command/meter/unverified.h"
 #include "command/metric.h"
 #include "http/exchange.h"
 
@@ -45,6 +46,8 @@ static void write_ids(struct buffer *out, const struct service *service)
                  "Memory at which the node drops old ids or refuses new ones.");
     metric_gauge(out, "quipu_duplicates_waiting", ids.waiting,
                  "Increments that count twice until all members are reachable.");
+    metric_gauge(out, "quipu_usage_unverified", command_unverified_range(service).to_ms > 0,
+                 "Whether budget steps may have counted twice, until an admin runs quipu accept-usage.");
     metric_total(out, "quipu_duplicates_corrected_total", ids.corrected,
                  "Duplicate increments that this node has corrected.");
     metric_total(out, "quipu_ids_abandoned_total", ids.abandoned,

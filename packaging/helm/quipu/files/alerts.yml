@@ -130,6 +130,11 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Ids were dropped early, so retries may have counted twice. Check totals and raise --id-memory.
+      - alert: QuipuUsageUnverified
+        expr: quipu_usage_unverified == 1
+        labels: { severity: warning }
+        annotations:
+          summary: Budget steps may count twice. Check the range in quipu status, then run quipu accept-usage.
       - alert: QuipuIdsRefused
         expr: increase(quipu_ids_refused_total[10m]) > 0
         labels: { severity: critical }
