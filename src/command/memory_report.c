@@ -12,7 +12,8 @@ static const struct {
     const char *name, *advice;
 } kinds[MEMORY_KINDS] = {
     [MEMORY_ENDED_REQUESTS] = { "ended_requests", SHORTEN("Ended requests", "--budget-id-retention") },
-    [MEMORY_METER_MINUTES] = { "meter_minutes", SHORTEN("Meters' minutes", "--meter-minute-retention") },
+    [MEMORY_METER_MINUTES] = { "meter_minutes", SHORTEN("Meters' minutes",
+                                                        "--meter-minute-retention") ", or restore any absent member" },
     [MEMORY_METER_HOURS] = { "meter_hours", SHORTEN("Meters' hours", "--meter-hour-retention") },
     [MEMORY_METER_DAYS] = { "meter_days", SHORTEN("Meters' days", "--meter-day-retention") },
     [MEMORY_METER_IDS] = { "meter_ids", SHORTEN("Meters' ids", "--meter-id-retention") },

@@ -9,7 +9,7 @@ from raw_resp import Raw
 HEADROOM = 1.25  # of --max-memory over the peak, in the sizing table
 REMEDIES = {
     "ended_requests": ("Ended requests", "shorten --budget-id-retention"),
-    "meter_minutes": ("Meters' minutes", "shorten --meter-minute-retention"),
+    "meter_minutes": ("Meters' minutes", "shorten --meter-minute-retention, or restore any absent member"),
     "meter_hours": ("Meters' hours", "shorten --meter-hour-retention"),
     "meter_days": ("Meters' days", "shorten --meter-day-retention"),
     "meter_ids": ("Meters' ids", "shorten --meter-id-retention"),

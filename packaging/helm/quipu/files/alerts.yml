@@ -163,7 +163,7 @@ groups:
             {{- range printf "topk(1, %s)" $contents | query }}{{ $kind = .Labels.kind }}{{ end }}
             {{- if eq $kind "ended_requests" }}Ended requests are the largest part; shorten --budget-id-retention.
             {{- else if eq $kind "meter_minutes" }}Meters' minutes are the largest part;
-            shorten --meter-minute-retention.
+            shorten --meter-minute-retention, or restore any absent member.
             {{- else if eq $kind "meter_hours" }}Meters' hours are the largest part; shorten --meter-hour-retention.
             {{- else if eq $kind "meter_days" }}Meters' days are the largest part; shorten --meter-day-retention.
             {{- else if eq $kind "meter_ids" }}Meters' ids are the largest part; shorten --meter-id-retention.
