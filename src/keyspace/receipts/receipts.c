@@ -739,6 +739,14 @@ enum err receipt_note_strict_copy(struct receipts *r, uint32_t ref)
     return err == ERR_OK ? buffer_end(&r->suspects) : err;
 }
 
+/* Rules (1) and (6) of step_log.h, for two sealed receipts of one id. */
+static bool may_be_copies(const struct receipts *r, uint32_t ref, uint32_t other)
+{
+    const struct receipt_log *a = receipt_chunk_of(r, ref)->log, *b = receipt_chunk_of(r, other)->log;
+    if (a->kind == LOG_STEPS && b->kind == LOG_STEPS && a->steps.region == b->steps.region) return false;
+    return !receipt_is_obsolete(r, ref) && !receipt_is_obsolete(r, other);
+}
+
 static enum err note_suspects(struct receipts *r, uint32_t ref)
 {
     const struct receipt *x = receipt_at(r, ref);
@@ -746,7 +754,7 @@ static enum err note_suspects(struct receipts *r, uint32_t ref)
     uint32_t other = find_from(r, chain_first(&r->by_id, x->link.hash), x);
     for (; other > 0; other = receipts_next(r, other)) {
         if (other == ref || !receipt_chunk_of(r, other)->log || receipt_at(r, other)->is_correction) continue;
-        if (receipt_is_obsolete(r, ref) || receipt_is_obsolete(r, other)) continue;
+        if (!may_be_copies(r, ref, other)) continue;
         set_contested(r, ref);
         set_contested(r, other);
         const uint32_t earlier = receipt_precedes(r, ref, other) ? ref : other;

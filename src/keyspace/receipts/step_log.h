@@ -9,7 +9,9 @@
  *  (3) Any other may be abandoned within the window, the youngest first. All members learn the range of those.
  *  (4) The receipts of a step below strict are in the ordinary log, and refer to the step's record. They lose to a
  *      strict copy, so the audit (ops/step_audit.h) can find them to be duplicates without that copy's receipts.
- *  (5) A copy that may have escaped both (2) and (4) makes its time unverified (unverified.h). */
+ *  (5) A copy that may have escaped both (2) and (4) makes its time unverified (unverified.h).
+ *  (6) Two strict steps of one region are never copies. The later one ran because the record was deleted or had
+ *      expired, and its node may have abandoned a receipt that a peer or the journal still has. */
 #ifndef QUIPU_KEYSPACE_RECEIPTS_STEP_LOG_H
 #define QUIPU_KEYSPACE_RECEIPTS_STEP_LOG_H
 
@@ -28,8 +30,9 @@ struct step_log {
     uint64_t abandoned_end; /* the position after the last receipt that a member has abandoned */
     struct time_range abandoned;
 
-    uint64_t candidate_end; /* becomes obsolete_end after the running polls (node/ids/step_round.h) */
-    uint64_t audited_end;   /* the value of abandoned_end that this node's last audit has covered */
+    uint64_t candidate_end;      /* becomes obsolete_end after the running polls (node/ids/step_round.h) */
+    uint64_t audited_end;        /* the value of abandoned_end that this node's last audit has covered */
+    uint64_t peer_abandoned_end; /* its value in the latest report */
 };
 
 /* Rule (4). */
@@ -52,6 +55,7 @@ struct step_state {
     uint64_t backlog_until_ms; /* a peer's old receipts are arriving, and must meet their copies before either goes */
     struct time_range unverified;
     uint64_t unverified_stamp, accepted_stamp; /* the range applies while the first is greater */
+    struct time_range unaudited;               /* becomes unverified unless the audit comes before its records expire */
 };
 
 static inline void step_state_use(struct step_state *steps)

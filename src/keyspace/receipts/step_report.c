@@ -71,6 +71,7 @@ static void merge_log(struct receipts *r, struct receipt_log *log, const struct 
     own->newest_ms = greater(own->newest_ms, reported->newest_ms);
     own->obsolete_end = greater(own->obsolete_end, reported->obsolete_end);
     own->abandoned_end = greater(own->abandoned_end, reported->abandoned_end);
+    own->peer_abandoned_end = reported->abandoned_end;
     own->abandoned = time_range_union(log_abandoned_range(r, log), reported->abandoned);
 }
 
@@ -82,6 +83,7 @@ enum err step_report_merge(struct receipts *r, struct reader *in, struct peer_cu
     if (in->failed) return ERR_CORRUPT;
     step_state_use(&r->steps);
     unverified_merge(&r->steps, unverified, unverified_stamp, accepted_stamp);
+    for (uint32_t i = 0; i < r->logs_count; i++) r->logs[i]->steps.peer_abandoned_end = 0;
     while (reader_left(in) > 0) {
         const struct id128 writer = reader_id(in);
         const uint64_t incarnation_id = reader_u64(in), end = reader_varint(in);

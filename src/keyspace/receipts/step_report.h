@@ -28,10 +28,12 @@ void step_report_write(const struct receipts *r, struct buffer *out);
 MUST_USE enum err step_report_merge(struct receipts *r, struct reader *in, struct peer_cursors *cursors,
                                     struct missed_steps *missed);
 
-/* These two are in unverified.c. The second applies rule (5) of step_log.h after a peer's report. `retention_ms` is how
- * long a step's record lasts. */
+/* These three are in unverified.c. The second applies rule (5) of step_log.h after a peer's report. `retention_ms` is
+ * how long a step's record lasts. */
 void unverified_merge(struct step_state *steps, struct time_range range, uint64_t stamp, uint64_t accepted_stamp);
 void unverified_check(struct receipts *r, const struct peer_cursors *cursors, const struct missed_steps *missed,
                       uint64_t now_ms, uint64_t retention_ms);
+/* Call periodically. It applies that rule to the steps that unverified_check has left to the audit. */
+void unverified_await_audit(struct step_state *steps, bool is_pending, uint64_t now_ms, uint64_t retention_ms);
 
 #endif

@@ -44,8 +44,9 @@ static struct time_range steps_from(const struct receipts *r, const struct recei
 {
     struct time_range range = { 0 };
     position = greater(position, log->steps.obsolete_end);
-    if (position >= log->end) return range;
-    if (log->steps.abandoned_end > position) range = log_abandoned_range(r, log);
+    /* After a restart from a snapshot, a node's log ends before the receipts that it had abandoned. */
+    if (log->steps.abandoned_end > greater(position, log->steps.peer_abandoned_end))
+        range = log_abandoned_range(r, log);
     for (uint32_t ref; (ref = log_seek(r, log, position)) > 0;) {
         const struct receipt_chunk *chunk = receipt_chunk_of(r, ref);
         if ((log->kind == LOG_STEPS || chunk->records) && chunk->newest_ms > r->horizon_ms)
@@ -63,6 +64,11 @@ static struct time_range range_near(struct time_range range, struct time_range o
     return other.to_ms > 0 && near.from_ms <= near.to_ms ? near : (struct time_range){ 0 };
 }
 
+static void mark_unverified(struct step_state *steps, struct time_range range, uint64_t now_ms)
+{
+    unverified_merge(steps, range, lesser(greater(now_ms, steps->unverified_stamp + 1), RECEIPT_TIME_MAX), 0);
+}
+
 void unverified_check(struct receipts *r, const struct peer_cursors *cursors, const struct missed_steps *missed,
                       uint64_t now_ms, uint64_t retention_ms)
 {
@@ -73,8 +79,20 @@ void unverified_check(struct receipts *r, const struct peer_cursors *cursors, co
         const struct time_range unseen = steps_from(r, log, i < cursors->count ? cursors->positions[i] : 0);
         const struct time_range copies = range_near(missed->range, unseen, r->window_ms);
         const bool can_audit = log->kind == LOG_ORDINARY && copies.from_ms + retention_ms > now_ms + AUDIT_DELAY_MS;
-        if (copies.to_ms == 0 || can_audit || unseen.from_ms + IN_TRANSIT_MS > now_ms) continue;
-        unverified_merge(&r->steps, time_range_union(copies, range_near(unseen, copies, r->window_ms)),
-                         lesser(greater(now_ms, r->steps.unverified_stamp + 1), RECEIPT_TIME_MAX), 0);
+        /* This node's own steps ran without the missed records, however young they are. */
+        const bool is_in_transit = !log_is_own(r, log) && unseen.from_ms + IN_TRANSIT_MS > now_ms;
+        if (copies.to_ms == 0 || is_in_transit) continue;
+        const struct time_range range = time_range_union(copies, range_near(unseen, copies, r->window_ms));
+        if (can_audit)
+            r->steps.unaudited = time_range_union(r->steps.unaudited, range);
+        else
+            mark_unverified(&r->steps, range, now_ms);
     }
+}
+
+void unverified_await_audit(struct step_state *steps, bool is_pending, uint64_t now_ms, uint64_t retention_ms)
+{
+    const bool is_late = steps->unaudited.to_ms > 0 && steps->unaudited.from_ms + retention_ms <= now_ms;
+    if (is_late) mark_unverified(steps, steps->unaudited, now_ms);
+    if (is_late || !is_pending) steps->unaudited = (struct time_range){ 0 };
 }

@@ -90,6 +90,15 @@ static void continue_pass(struct node *n)
     c->pass_at_ms = n->now_ms + c->pass.next / SUSPECTS_PER_PAUSE_MS;
 }
 
+/* Members drop the receipts of steps at different times, so a peer may still need the horizon to pass these. */
+static bool has_recent_steps(const struct receipts *r)
+{
+    for (uint32_t i = 0; i < r->logs_count; i++) {
+        if (r->logs[i]->steps.newest_ms > r->horizon_ms) return true;
+    }
+    return false;
+}
+
 static void start_round(struct node *n)
 {
     struct corrector *c = n->corrector;
@@ -98,7 +107,7 @@ static void start_round(struct node *n)
     spinlock_take(&r->lock);
     /* A horizon from a wrong clock would date all new receipts in the future. */
     if (r->horizon_ms > clock_ms + CLOCK_ERROR_MS) r->horizon_ms = clock_ms;
-    const bool has_receipts = r->by_id.count > 0 || r->trailers > 0;
+    const bool has_receipts = r->by_id.count > 0 || r->trailers > 0 || has_recent_steps(r);
     spinlock_give(&r->lock);
     c->round_at_ms = n->now_ms + ROUND_MS + (uint64_t)ROUND_MS_PER_LINK * n->links_count;
     c->is_active = c->is_expiring = has_receipts;

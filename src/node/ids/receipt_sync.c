@@ -196,6 +196,7 @@ static enum err receive_report(struct receipts *r, struct receipt_link *link, st
     link->elects_this_node = elects;
     enum err err = ERR_OK;
     spinlock_take(&r->lock);
+    link->wants_report |= r->steps.is_used && horizon_ms < r->horizon_ms; /* its step logs are not listed */
     receipts_raise_horizon(r, horizon_ms);
     while (err == ERR_OK && reader_left(in) > 0) {
         const struct id128 writer = reader_id(in);

@@ -107,14 +107,26 @@ static bool abandon_receipts(struct node *n)
     return has_more;
 }
 
+/* Returns whether there is more to do. */
+static bool continue_audit(struct node *n)
+{
+    struct receipts *r = n->receipts;
+    const enum err err = step_audit_continue(n->keyspace, &n->step_round->audit);
+    if (err != ERR_PARTIAL) node_fail(n, err);
+    const bool is_pending = step_audit_is_pending(n->keyspace);
+    spinlock_take(&r->lock);
+    unverified_await_audit(&r->steps, is_pending, n->clock_ms, n->status.usage.settings[SHARED_BUDGET_IDS]);
+    spinlock_give(&r->lock);
+    return err == ERR_PARTIAL;
+}
+
 void step_round_step(struct node *n)
 {
     struct step_round *s = n->step_round;
     if (n->now_ms < s->step_at_ms || !n->receipts->steps.is_used) return;
     advance_rounds(n);
-    const enum err audited = step_audit_continue(n->keyspace, &s->audit);
-    if (audited != ERR_PARTIAL) node_fail(n, audited);
-    s->is_busy = abandon_receipts(n) || audited == ERR_PARTIAL;
+    const bool is_auditing = continue_audit(n);
+    s->is_busy = abandon_receipts(n) || is_auditing;
     s->step_at_ms = n->now_ms + (s->is_busy ? 2 : FULL_POLL_RETRY_MS);
 }
 
