@@ -12,6 +12,7 @@
 #include "sim/application/transfers.h"
 #include "sim/budgets/forwarding.h"
 #include "sim/budgets/period_ends.h"
+#include "sim/budgets/resends.h"
 #include "sim/exact/exact.h"
 #include "sim/limits/limits.h"
 #include "sim/meters/metering.h"
@@ -111,6 +112,8 @@ static uint64_t run_once(const struct sim_arguments *a, uint64_t seed, const str
     if (budgets_have_seed(seed)) scenario_budget_availability(seed, tally);
     if (budgets_have_seed(seed)) scenario_forwarding_faults(seed, tally);
     if (listings_have_seed(seed)) scenario_listings(seed, tally);
+    if (resends_have_seed(seed)) scenario_resends_in_one_region(seed, tally);
+    if (resends_have_seed(seed)) scenario_resends_in_two_regions(seed, tally);
     if (transfers_has_seed(seed)) scenario_transfers(seed, tally);
     if (boards_has_seed(seed)) scenario_boards(seed, tally);
     if (limits_have_seed(seed)) scenario_limits(seed, tally);

@@ -42,6 +42,7 @@ struct sim_options {
     uint32_t held_bytes_max, held_ms_max;    /* beyond these a node merges a delta in parts [its defaults] */
     uint32_t slice_cells;                    /* of bulk work [its default, or SIM_SLICE_CELLS with has_costs] */
     uint32_t segment_bytes;                  /* of the journal [64 Ki] */
+    uint32_t id_window_ms, id_memory_bytes;  /* set both or neither; they apply to recovery too [the defaults] */
     bool grow_only;        /* increments are positive, so reads must be monotonic unless data is lost */
     bool no_seeds;         /* otherwise the first nodes are every node's seeds */
     uint32_t seeds;        /* how many [1, at most 3] */

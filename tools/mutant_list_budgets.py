@@ -2,6 +2,7 @@
 """Mutants of budgets (docs/reference/budgets.md). mutant_list.py describes the fields."""
 from mutant_list import Mutant
 from mutant_list_forwarding import FORWARDING_MUTANTS
+from mutant_list_resends import RESEND_MUTANTS
 
 CARRIED = "src/command/budget/carried.c"
 CARRIED_HOLDS = "src/command/budget/carried_holds.c"
@@ -109,4 +110,4 @@ LEAKS = (
            "(peer.known == version->complete && peer.fingerprint", scenario="SIM-90h"),
 )
 
-BUDGET_MUTANTS = ORDERED + MINORITY + PERIOD_ENDS + REVERSALS + LEAKS + FORWARDING_MUTANTS
+BUDGET_MUTANTS = ORDERED + MINORITY + PERIOD_ENDS + REVERSALS + LEAKS + FORWARDING_MUTANTS + RESEND_MUTANTS

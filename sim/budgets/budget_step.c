@@ -104,8 +104,9 @@ static void add_error(struct buffer *reply, const struct budget_call *call)
 
 /* --- Reading limits and meters --- */
 
-/* Returns the total up to the current minute. */
-static decimal read_meter(struct keyspace *k, uint32_t budget, uint64_t now_ms, decimal *ret_in_minute)
+/* Returns the usage up to the current minute. */
+static struct usage read_meter(struct keyspace *k, uint32_t budget, uint64_t now_ms, bool verifies,
+                               decimal *ret_in_minute)
 {
     static const struct meter_times retention = { { METER_RETENTION_MS, METER_RETENTION_MS, METER_RETENTION_MS } };
     const uint64_t minute_ms = now_ms - now_ms % MINUTE_MS;
@@ -115,15 +116,20 @@ static decimal read_meter(struct keyspace *k, uint32_t budget, uint64_t now_ms, 
     struct usage usage;
     snprintf(name, sizeof name, METER_NAME_FORMAT, budget);
     const struct key_ref key = { .name = bytes_of_text(name), .hash = keyspace_hash_key(k, bytes_of_text(name)) };
-    REQUIRE(keyspace_meter_usage(k, &key, &retention, &(struct usage_query){ bounds_ms, sums, 2, false }, &usage) ==
+    REQUIRE(keyspace_meter_usage(k, &key, &retention, &(struct usage_query){ bounds_ms, sums, 2, verifies }, &usage) ==
             ERR_OK);
     *ret_in_minute = sums[1];
-    return usage.total;
+    return usage;
 }
 
 decimal budget_meter_total(struct sim *s, uint32_t node, uint32_t budget)
 {
-    return read_meter(node_keyspace(sim_node(s, node)), budget, sim_true_ms(s) + HOUR_MS, &(decimal){ 0 });
+    return read_meter(node_keyspace(sim_node(s, node)), budget, sim_true_ms(s) + HOUR_MS, false, &(decimal){ 0 }).total;
+}
+
+struct usage budget_meter_verify(struct sim *s, uint32_t node, uint32_t budget)
+{
+    return read_meter(node_keyspace(sim_node(s, node)), budget, sim_true_ms(s) + HOUR_MS, true, &(decimal){ 0 });
 }
 
 static void add_usage(struct command_context *c, const struct budget_step_sent *step, struct buffer *reply)
@@ -139,7 +145,7 @@ static void add_usage(struct command_context *c, const struct budget_step_sent *
     }
     for (uint32_t i = 0; i < MODEL_BUDGETS; i++) {
         decimal in_minute;
-        reply_add_amount(reply, "meter", read_meter(k, i, keyspace_clock_ms(k), &in_minute));
+        reply_add_amount(reply, "meter", read_meter(k, i, keyspace_clock_ms(k), false, &in_minute).total);
         reply_add_amount(reply, "minute", in_minute);
     }
 }

@@ -69,6 +69,8 @@ char *budget_step_run_copy(struct command_context *c, const struct budget_step_s
 
 /* All that the budget's meter has recorded on this node. */
 decimal budget_meter_total(struct sim *s, uint32_t node, uint32_t budget);
+/* The same, with the checks of a complete answer. */
+struct usage budget_meter_verify(struct sim *s, uint32_t node, uint32_t budget);
 
 /* These build a reply. The last one releases the buffer. */
 void reply_add_amount(struct buffer *reply, const char *field, decimal amount);

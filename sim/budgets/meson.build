@@ -9,5 +9,7 @@ sim_sources += files(
   'leaks.c',
   'minority.c',
   'period_ends.c',
+  'resend_client.c',
+  'resends.c',
   'usage_model.c',
 )

@@ -10,6 +10,7 @@
 #include "sim/budgets/forwarding.h"
 #include "sim/budgets/leaks.h"
 #include "sim/budgets/period_ends.h"
+#include "sim/budgets/resends.h"
 #include "sim/bulk/events.h"
 #include "sim/exact/exact.h"
 #include "sim/limits/limits.h"
@@ -308,6 +309,8 @@ static const struct scenario scenarios[] = {
       scenario_forwarding_faults },
     { "SIM-90g", "refunds, revocations, replaced plans and deletions follow the reference", scenario_budget_reversals },
     { "SIM-90h", "an incomplete replica keeps only its own records of requests in memory", scenario_pinned_records },
+    { "SIM-90r", "a step that is resent in a long outage counts once, or is reported", scenario_resends_in_one_region },
+    { "SIM-90s", "... also with two regions", scenario_resends_in_two_regions },
     { "SIM-91", "rate limits admit and count what an application expects, at every level", scenario_limits },
     { "SIM-91b", "... and wait for a stuck disk, however seldom a client calls", scenario_limits_with_pauses },
     { "SIM-91c", "forced costs keep a rate limit's key small", scenario_limits_with_forced_costs },

@@ -76,6 +76,8 @@ static struct node *make_node(struct sim *s, uint32_t node)
                                     .stats = &m->stats };
     struct node *made;
     REQUIRE(node_new(&options, &made) == ERR_OK);
+    if (s->options.id_window_ms > 0)
+        keyspace_limit_ids(node_keyspace(made), s->options.id_window_ms, s->options.id_memory_bytes);
     return made;
 }
 

@@ -1,0 +1,47 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Mutants of the receipts of budget steps (src/keyspace/receipts/step_log.h). mutant_list.py describes the fields."""
+from mutant_list import Mutant
+
+CORRECTOR = "src/node/ids/corrector.c"
+RECEIPTS = "src/keyspace/receipts/receipts.c"
+RETENTION = "src/keyspace/receipts/retention.c"
+UNVERIFIED = "src/keyspace/receipts/unverified.c"
+
+# name, rule, file, old text, new text
+ONE_REGION = tuple(Mutant(*fields, scenario="SIM-90r") for fields in (
+    ("first_window_is_abandoned", "the receipts from the first window of an outage stay", RETENTION,
+     "outage_ms + OUTAGE_MARGIN_MS + r->window_ms", "outage_ms"),
+    ("audit_finds_no_winner", "a strict record makes a copy below strict a duplicate",
+     "src/keyspace/receipts/duplicates.c", "record && record->has_strict_copy;", "record && false;"),
+    ("audit_takes_any_record", "... but its own record does not", "src/keyspace/ops/step_audit.c",
+     "ENDED_STRICT_COST | (is_event", "(is_event"),
+    ("horizon_passes_audit", "the horizon waits for the audit", CORRECTOR,
+     "    if (step_audit_is_pending(n->keyspace)) c->pass.horizon_ms = 0;\n", ""),
+    ("answer_precedes_audit", "... and so does a complete answer", "src/node/meters/confirmation.c",
+     " && !step_audit_is_pending(n->keyspace)", ""),
+    ("earlier_weak_copy_wins", "a copy below strict loses to a strict one", RECEIPTS,
+     "if (a_is_weak != b_is_weak) return", "if (a_is_weak != b_is_weak && false) return"),
+    ("late_audit_is_trusted", "steps are unverified if their records expire before the audit", UNVERIFIED,
+     "    if (is_late) mark_unverified(steps, steps->unaudited, now_ms);\n", ""),
+    ("audited_steps_are_unverified", "... and not otherwise", UNVERIFIED,
+     "if (can_audit)", "if (can_audit && false)"),
+    ("acceptance_is_not_journaled", "a change of the unverified range is journaled at once", UNVERIFIED,
+     "    steps->needs_append = true;\n", ""),
+    ("one_region_has_strict_copies", "strict steps of one region are not copies", RECEIPTS,
+     "a->steps.region == b->steps.region) return false;", "false) return false;"),
+    ("block_has_one_copy", "concurrent writers of a block lose no record", "src/keyspace/hash/ended.c",
+     "            result = ERR_OK;\n        }\n", "            result = ERR_OK;\n        }\n        break;\n"),
+))
+
+TWO_REGIONS = tuple(Mutant(*fields, scenario="SIM-90s") for fields in (
+    ("other_region_is_audited", "the audit cannot find a strict copy in another region", UNVERIFIED,
+     "can_audit = log->kind == LOG_ORDINARY && ", "can_audit = "),
+    ("own_step_is_in_transit", "a copy from just before the return is unverified", UNVERIFIED,
+     "!log_is_own(r, log) && unseen", "unseen"),
+    ("abandoned_steps_are_unseen", "a peer that reports steps as abandoned has not missed them", UNVERIFIED,
+     "greater(position, log->steps.peer_abandoned_end)", "position"),
+    ("horizon_needs_own_receipts", "the horizon passes step receipts that only a peer holds", CORRECTOR,
+     " || has_recent_steps(r);", " || (has_recent_steps(r) && false);"),
+))
+
+RESEND_MUTANTS = ONE_REGION + TWO_REGIONS
