@@ -10,8 +10,8 @@ import pytest
 from cluster import wait_digests, wait_mesh
 from power import PoweredNode
 from support.budget_steps import CHARGE, SETTLE, Counts, counts, prepare
-from support.budgets import (DAY, FLAGS, HOUR, PROTOCOLS, Clock, HttpBudgets, Resending, RespBudgets,
-                             each_memory_limit, fails, meter, metered)
+from support.budgets import (DAY, FLAGS, HOUR, PROTOCOLS, Clock, HttpBudgets, Resending, RespBudgets, each_memory_limit,
+                             fails, fill_ids, meter, metered)
 from support.budgets import protocol  # noqa: F401 (fixture)
 from support.forwarding import (ALL_STEPS, RECALLED, SERVED, OtherRoute, by_name, forwarding, needs_route, start_three,
                                 start_voters, wait_blocked, wait_forwarding)
@@ -166,7 +166,8 @@ def test_a_runner_at_its_memory_limit_fails_no_step(cluster, flags, fill):
     with fails("^OOM"):
         CHARGE.send(RespBudgets(runner), consistency="local")
     wait_digests(nodes[1:], 30)
-    with forwarding(origin, 0, 1):
+    answered, recalled = (1, 0) if fill is fill_ids else (0, 1)  # a strict step needs no room for ids
+    with forwarding(origin, answered, recalled):
         assert CHARGE.send(api) == "charged"
     assert SETTLE.send(api) == "settled"
     assert counts(origin, api) == SETTLE.applied_to(CHARGE.applied_to(PREPARED))

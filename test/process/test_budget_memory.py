@@ -4,7 +4,7 @@ import uuid
 
 import pytest
 
-from support.budgets import DAY, HOUR, MINUTE, RespBudgets, each_memory_limit, fails, run_many, start
+from support.budgets import DAY, HOUR, MINUTE, RespBudgets, each_memory_limit, fails, fill_ids, run_many, start
 from support.budgets import clock, protocol  # noqa: F401 (fixtures)
 from waiting import eventually
 
@@ -84,9 +84,11 @@ def test_a_full_node_refuses_new_requests_and_ends_granted_ones(cluster, clock, 
     for request in "settled", "released":
         assert api.reserve("a", request, 2, HOUR, **both) == "held"
     fill(node.redis())
+    # Only steps below strict need room for ids, and those cannot use an allowance.
+    name, options = ("b", {"consistency": "exact"}) if fill is fill_ids else ("a", {})
     for step, *operands in ("reserve", 1, HOUR), ("charge", 1), ("settle", 1):
         with fails("^OOM"):
-            api.call(step, "a", "new", *operands)
+            api.call(step, name, "new", *operands, **options)
     assert api.balance("a") == (1, 4, 6)
     assert (api.charge("a", "fee", 1), api.topup("a", "pay", 1)) == ("charged", "credited")
     assert api.reserve("a", "settled", 2, HOUR, **both) == api.renew("a", "settled", DAY) == "held"

@@ -9,8 +9,8 @@ import pytest
 
 from sharding import start_shards
 from support.budget_steps import CHARGE, RESERVE, SETTLE, STEPS, counts, prepare
-from support.budgets import (DAY, HOUR, MINUTE, HttpBudgets, RespBudgets, each_memory_limit, fails, keyspace, limit,
-                             meter, metered, run_many, start, used)
+from support.budgets import (DAY, HOUR, MINUTE, HttpBudgets, RespBudgets, each_memory_limit, fails, fill_ids, keyspace,
+                             limit, meter, metered, run_many, start, used)
 from support.budgets import clock, protocol  # noqa: F401 (fixtures)
 from support.cli import output_at, run_quipu
 from support.limit_clients import YEAR, decision_of
@@ -301,11 +301,21 @@ def test_a_full_node_admits_nothing_and_settles_with_new_keys(cluster, protocol,
     before = keyspace(node)
     for step, prefix in itertools.product([CHARGE, RESERVE], ["a", "new"]):
         with fails("^OOM"):
-            step.send(api, **step.parts(prefix))
+            step.send(api, **step.parts(prefix), consistency="exact" if fill is fill_ids else "strict")
     assert earlier.send(api) == "charged" and keyspace(node) == before
     assert [SETTLE.send(api, **SETTLE.parts("new")) for _ in range(2)] == ["settled"] * 2
     assert counts(node, api, "new")[2:] == SETTLE.effect[2:]
     assert api.revoke("a", "pay") == "revoked" and api.balance("a") == (15, 0, 0)
+
+
+def test_strict_steps_need_no_room_for_ids(cluster, protocol):  # noqa: F811
+    node = start(cluster, 1, "--data-dir", "none", "--id-memory", "1mb")[0]
+    api = prepare(protocol(node))
+    fill_ids(node.redis())
+    with fails("^OOM"):
+        CHARGE.send(api, consistency="exact")
+    check_all_count_once(node, api)
+    assert api.settle("a", "never reserved", 1) == "settled"
 
 
 # --- Resends
