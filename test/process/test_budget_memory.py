@@ -36,7 +36,7 @@ def test_a_request_is_remembered_for_the_retention_and_a_credit_for_ever(cluster
     assert api.balance("a") == (40, 0, 960)
 
 
-def test_an_ended_request_takes_under_200_bytes_which_are_freed_without_traffic(cluster, clock):  # noqa: F811
+def test_an_ended_request_takes_at_most_35_bytes_which_are_freed_without_traffic(cluster, clock):  # noqa: F811
     node, count = start_one(cluster, clock, "--budget-id-retention", "1h"), 10_000
 
     def bytes_per_request():
@@ -45,9 +45,9 @@ def test_an_ended_request_takes_under_200_bytes_which_are_freed_without_traffic(
     before = node.metric("quipu_counters_memory_bytes")
     ids = [uuid.UUID(int=number) for number in range(count)]
     run_many(node, [step for id in ids for step in (("RESERVE", "a", id, "0.75", HOUR), ("SETTLE", "a", id, "0.1234"))])
-    eventually(lambda: 50 < bytes_per_request() <= 200, 20)
+    eventually(lambda: 15 < bytes_per_request() <= 35, 20)
     clock.advance(76 * MINUTE)
-    eventually(lambda: bytes_per_request() < 20, 20)
+    eventually(lambda: bytes_per_request() < 5, 20)
     assert RespBudgets(node).balance("a") == (1234, 0, count - 1234)
 
 
