@@ -193,8 +193,8 @@ def test_a_step_back_over_a_change_of_plan_grants_the_new_allowance_once(host):
 def test_release_0_7_does_not_renew_at_a_scheduled_change(host):
     host.api.set("a", 5, "month")
     host.api.set("a", 10, "month", start="2031-01-20")
-    host.api.charge("a", "all", 5)
     current, host.node.program = host.node.program, release("0.7.0")
+    assert host.spend_all("2031-01-16T00:00") == 5  # a charge before the downgrade would have changed the format
     assert [host.spend_all(time) for time in ("2031-01-21T00:00", "2031-06-21T00:00")] == [0, 5]
     host.node.program = current
     assert host.restart_at("2031-01-22T00:00").fields("a", "allowance") == (10,)
