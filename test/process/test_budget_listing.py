@@ -6,6 +6,7 @@ import json
 import socket
 import struct
 from concurrent.futures import ThreadPoolExecutor
+from decimal import Decimal
 from datetime import datetime
 
 import pytest
@@ -202,14 +203,16 @@ def test_a_budget_with_many_ended_requests_loses_all_their_ids_at_once(cluster, 
     """A client creates the budget again as soon as it reads as deleted, whether or not the deletion has answered."""
     nodes = start(cluster, 2, "--data-dir", "none", *PATIENT)
     client, count = RespBudgets(nodes[0]), 40_000
+    price = Decimal("1000000000.000000000001")  # with many digits, fewer requests fill a block
 
     def charge_all(ids):
         pipeline = nodes[0].redis().pipeline(transaction=False)
         for id in ids:
-            pipeline.execute_command("QUIPU.BUDGET", "CHARGE", "a", id, 1, "CAP", count)
+            pipeline.execute_command("QUIPU.BUDGET", "CHARGE", "a", id, str(price), "CAP", str(count * price))
         assert all(reply == [b"charged"] for reply in pipeline.execute())
 
     charge_all(range(count))
+    assert nodes[0].redis().hlen("a:entries:ended:0") > 4096, "the key is too large to delete in one commit"
     old_and_new = range(count - 100, count + 100)
     with ThreadPoolExecutor(1) as pool:
         deletion = pool.submit(protocol(nodes[1]).delete, "a")
@@ -217,7 +220,7 @@ def test_a_budget_with_many_ended_requests_loses_all_their_ids_at_once(cluster, 
         charge_all(old_and_new)
         assert deletion.result() == "deleted"
     charge_all(old_and_new)
-    assert client.available("a") == count - len(old_and_new)
+    assert Decimal(client.info("a")["available"]) == (count - len(old_and_new)) * price
 
 
 def test_no_reader_sees_more_credit_while_a_large_budget_is_deleted(node, api):
