@@ -160,13 +160,23 @@ static struct bytes ended_field(const struct record *q, enum recorded_step step,
     return bytes_of(room, ENDED_FIELD_BYTES);
 }
 
+/* Both sides of a partition may have ended the request, even with different amounts. Nodes read those records in
+ * different orders, and must choose the same one. A strict cost wins, as it does in the correction. */
+static void take_step(struct step_record *known, struct step_record other)
+{
+    const bool wins = !known->exists                                  ? true
+                      : other.is_strict_cost != known->is_strict_cost ? other.is_strict_cost
+                      : other.amount != known->amount                 ? other.amount > known->amount
+                                                                      : other.meters > known->meters;
+    if (wins) *known = other;
+}
+
 static bool take_ended(struct record *q, const struct ended_step *ended)
 {
-    q->steps[ended->step].exists = true;
-    q->steps[ended->step].amount = ended->amount;
-    q->steps[ended->step].meters = ended->meters;
-    q->steps[RECORDED_RESERVE].exists |= ended->was_reserved;
-    if (ended->was_reserved) q->steps[RECORDED_RESERVE].amount = ended->reserved;
+    take_step(&q->steps[ended->step],
+              (struct step_record){ true, ended->is_strict_cost, ended->meters, ended->amount });
+    if (ended->was_reserved)
+        take_step(&q->steps[RECORDED_RESERVE], (struct step_record){ true, .amount = ended->reserved });
     if (ended->budgets.text[0]) q->digest = ended->budgets;
     return ended->others.len == 0 || take_others(q, ended->others);
 }

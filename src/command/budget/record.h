@@ -15,16 +15,18 @@
 
 extern const char *const recorded_step_names[RECORDED_STEPS];
 
+struct step_record {
+    bool exists, is_strict_cost;
+    uint32_t meters; /* their digest (usage.h) */
+    decimal amount;
+};
+
 struct record {
     struct budget_run *run;
     struct bytes budget;  /* the first, which has the record */
     struct key key;       /* of the hash. Its name identifies the request in the ledgers */
     struct request_id id; /* the hash of the client's */
-    struct {
-        bool exists;
-        decimal amount;
-        uint32_t meters; /* their digest (usage.h) */
-    } steps[RECORDED_STEPS];
+    struct step_record steps[RECORDED_STEPS];
     struct budgets_digest digest; /* of the budgets that the steps have named */
     struct buffer others;         /* the further budgets of a reservation that is not settled, for reader_string */
 
