@@ -203,6 +203,14 @@ static bool load_packed(struct record *q, struct key key)
     return err != ERR_CORRUPT && run_note(q->run, err);
 }
 
+static void refuse_malformed(struct record *q, struct key key)
+{
+    (void)run_refuse(
+        q->run, REFUSAL_INVALID,
+        "%.*s is malformed; restore the budget, or delete that key, after which its requests can count again",
+        SHOWN(key.name, 300));
+}
+
 void record_load(struct record *q)
 {
     struct budget_run *r = q->run;
@@ -211,18 +219,18 @@ void record_load(struct record *q)
     struct field fields[ENDING_STEPS];
     for (enum recorded_step step = 0; step < ENDING_STEPS; step++)
         fields[step].name = ended_field(q, step, names[step]);
-    bool is_valid = load_hash(q, &text);
+    if (!load_hash(q, &text)) refuse_malformed(q, q->key);
     for (uint32_t i = 0; i < ENDED_KEYS; i++) {
         const struct key key = run_key(r, q->budget, PART_ENDED + i);
         q->ended[i] = run_read_fields(r, key, fields, ENDING_STEPS, &text);
         if (q->ended[i].expires_ms > 0 && (int64_t)q->ended[i].expires_ms <= r->now_ms + margin_ms(q)) continue;
+        bool is_valid = !q->ended[i].exists || load_packed(q, key);
         for (enum recorded_step step = 0; step < ENDING_STEPS; step++)
             is_valid = is_valid && (!fields[step].text.ptr || take_field(q, step, fields[step].text));
-        is_valid = is_valid && (!q->ended[i].exists || load_packed(q, key));
+        if (!is_valid) refuse_malformed(q, key);
     }
     buffer_release(&text);
-    if (run_note(r, buffer_end(&q->others)) && !is_valid)
-        (void)run_refuse(r, REFUSAL_INVALID, "the record of %.*s is malformed", SHOWN(q->key.name, 255));
+    (void)run_note(r, buffer_end(&q->others));
 }
 
 /* --- Writing --- */

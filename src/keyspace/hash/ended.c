@@ -71,6 +71,7 @@ static enum err block_visit(const struct open_key *o, uint32_t cell, struct requ
     values_init(&copies, o, cell);
     for (const struct replica_entry *writer; (writer = values_next(&copies));) {
         struct bytes copy = copy_text(writer);
+        if (copy.len == 0 && last_value_is_live(&copies)) return ERR_CORRUPT; /* a number has no text either */
         struct ended_record record;
         for (enum err err; (err = take_record(&copy, id, &record)) != ERR_NOT_FOUND && last_value_is_live(&copies);) {
             if (err != ERR_OK || !visit(context, record)) return ERR_CORRUPT;
