@@ -14,7 +14,7 @@ from releases import listed_commits
 from support.cli import output_at, run_quipu
 from support.levels import STRICT, TOLERANT, wait_strict
 from support.recordings import KEEP_METERS, format_of, has_backups, has_strict, open_recording
-from support.stored_values import COUNTERS, HASHES, SHORT_MS, increment_once, read
+from support.stored_values import COUNTERS, HASHES, SHORT_MS, check_budget, increment_once, read
 from test_versions import run_on
 from waiting import eventually
 
@@ -27,13 +27,19 @@ def start_restored(cluster, recording):
     return node.start()
 
 
+def check_contents(node, name, when, expected):
+    assert read(node) == expected
+    if format_of(name) >= 7:
+        check_budget(node, is_within_retention=when == "then")
+
+
 @pytest.mark.parametrize("name", list(filter(has_backups, listed_commits())))
 def test_directory_and_backup_open_whole(cluster, name, when):
     with open_recording(cluster, name, "single_node", when) as recording:
         [node], clock, expected = recording.nodes, recording.clock, recording.expected
 
         def check(opened):
-            assert read(opened) == expected
+            check_contents(opened, name, when, expected)
             if format_of(name) >= 3 and when == "then":
                 assert increment_once(opened, b"-in-snapshot") == increment_once(opened, b"-in-journal") == [3, 3, 1]
 
@@ -41,7 +47,7 @@ def test_directory_and_backup_open_whole(cluster, name, when):
             rows = run_quipu("export", "--from", source, "--types", "all", environment=clock.environment).stdout
             imported = cluster.new("--data-dir", "none", *KEEP_METERS, environment=clock.environment).start()
             output_at(imported, "import", "--types", "all", stdin=rows, environment=clock.environment)
-            assert read(imported) == expected
+            check_contents(imported, name, when, expected)
 
         check(node.start())
         node.stop()
@@ -54,11 +60,12 @@ def test_directories_and_backups_with_strict_votes_open_whole(cluster, name, whe
     with open_recording(cluster, name, "strict_region", when, *Cluster.QUICK, *STRICT, *TOLERANT) as recording:
         nodes = recording.nodes
         run_on([QUIPU] * 3, nodes)
-        assert [read(node) for node in wait_strict(nodes)] == [recording.expected] * 3
+        for node in wait_strict(nodes):
+            check_contents(node, name, when, recording.expected)
         assert [node.redis().incr("after") for node in nodes] == [1, 2, 3]
         for node in nodes:  # so that the restored node cannot fetch anything
             node.kill()
-        assert read(start_restored(cluster, recording)) == recording.expected
+        check_contents(start_restored(cluster, recording), name, when, recording.expected)
 
 
 def test_directories_of_the_first_release_open_whole(cluster, when):

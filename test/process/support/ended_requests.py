@@ -59,8 +59,8 @@ def check_shared_requests(api, name, tag):
         api.charge(name, f"{tag} shared fee", 0)
 
 
-def stored_forms(node, name):
+def stored_forms(node, name, db=0):
     """Whether the node has the budget's ended requests "packed", as "text", or both."""
-    client = node.redis()
+    client = node.redis(db=db)
     return {"packed" if field.startswith(b"#") else "text"
             for key in range(5) for field in client.hkeys(f"{name}:entries:ended:{key}")}

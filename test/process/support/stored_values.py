@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Writes and reads the keys of the recordings in test/releases."""
+from support.budgets import Resending, RespBudgets
+from support.ended_requests import (SPENT, check_requests, check_shared_requests, end_requests, end_shared_requests,
+                                    stored_forms)
 from support.recordings import DAY_MS, START_S
 
 EXPIRY = 4_000_000_000
@@ -9,6 +12,8 @@ OTHER_TYPES = [(("INCRBYFLOAT", "0.1"), b"0.1"), (("SET", b"text\xff"), b"text\x
 # The keys of the random workload, and its longest TTL that passes while it runs.
 COUNTERS, HASHES = [f"counter:{i}" for i in range(60)], [f"hash:{i}" for i in range(30)]
 SHORT_MS = 400
+BUDGET_DB = 1  # `read` leaves it out, because only a budget's steps can interpret its keys
+CHARGES = 150  # enough for three levels of blocks
 
 
 def write(node, suffix, version):
@@ -38,7 +43,38 @@ def write(node, suffix, version):
             expected[0, key] = (value, EXPIRY * 1000)
         client.execute_command("QUIPU.RECORD", b"QUIPU.RECORD" + suffix, "2.5")
         expected[0, b"QUIPU.RECORD" + suffix] = (b"2.5", -1)
+    if version >= 7:
+        write_budget(node, suffix.decode())
     return expected
+
+
+def write_budget(node, tag):
+    api = Resending(RespBudgets(node, db=BUDGET_DB))
+    end_requests(api, "a", tag)
+    end_shared_requests(api, "a", tag)
+    charge_many(api, tag)
+    assert stored_forms(node, "a", BUDGET_DB) == {"packed"}
+
+
+def charge_many(api, tag):
+    assert {api.charge("a", f"{tag} {number}", "0.5") for number in range(CHARGES)} == {"charged"}
+
+
+class LocalBudgets(RespBudgets):
+    """A restored node may lack a majority."""
+
+    def call(self, *words, **options):
+        return super().call(*words, consistency="local", **options)
+
+
+def check_budget(node, is_within_retention):
+    api, tags = LocalBudgets(node, db=BUDGET_DB), ("-in-snapshot", "-in-journal")
+    assert stored_forms(node, "a", BUDGET_DB) == ({"packed"} if is_within_retention else set())
+    for tag in tags if is_within_retention else ():
+        check_requests(api, "a", tag)
+        check_shared_requests(api, "a", tag)
+        charge_many(api, tag)
+    assert api.balance("a")[:2] == (len(tags) * (SPENT + CHARGES / 2), 0)
 
 
 def increment_once(node, suffix):
