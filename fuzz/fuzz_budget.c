@@ -50,6 +50,7 @@ static const char *const places[] = {
     "SET l",
     "SET m",
     "HSET a:sums cap_paid",
+    "HSET a:entries:ended:0 #",
 };
 #define PLACES (sizeof places / sizeof *places)
 
@@ -151,6 +152,19 @@ static void check_parsers(struct bytes text)
     buffer_release(&twice);
 }
 
+/* The first byte holds the flags. */
+static void check_packed_step(struct bytes text)
+{
+    struct ended_step first, second;
+    struct buffer packed = { 0 };
+    if (text.len == 0 || !ended_step_unpack((struct ended_record){ text.ptr[0], bytes_after(text, 1) }, &first)) return;
+    REQUIRE(ended_step_unpack(ended_step_pack(&first, &packed), &second));
+    REQUIRE(first.step == second.step && first.amount == second.amount && first.reserved == second.reserved);
+    REQUIRE(first.meters == second.meters && strcmp(first.budgets.text, second.budgets.text) == 0);
+    REQUIRE(bytes_equal(first.others, second.others));
+    buffer_release(&packed);
+}
+
 static void store_lines(struct caller *c, struct bytes input)
 {
     snprintf(mark_place, sizeof mark_place, "HSET a:sums mark~%lld",
@@ -165,6 +179,7 @@ static void store_lines(struct caller *c, struct bytes input)
         const uint8_t *end = memchr(input.ptr + 1, '\n', input.len - 1);
         const struct bytes text = bytes_of(input.ptr + 1, (end ? (size_t)(end - input.ptr) : input.len) - 1);
         check_parsers(fence_copy(1, text));
+        check_packed_step(fence_copy(1, text));
         (void)ask(c, places[place], text);
         input = bytes_after(input, 1 + text.len + (end != NULL));
     }
@@ -179,6 +194,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct buffer before = { 0 }, after = { 0 };
     REQUIRE(c.session);
     store_lines(&c, bytes_of(data, size));
+    keyspace_use_packed_steps(f.service.keyspace);
     for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
         read_state(&c, &before);
         if (!bytes_starts_with(run_step(&c, steps[i]), "-")) continue;

@@ -18,6 +18,7 @@ unit_tests = {
   'meter_deletion': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'meter_ids': { 'link': keyspace, 'threaded': false },
   'proposal': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
+  'packed_steps': { 'link': keyspace, 'threaded': false },
   'receipts': { 'link': keyspace, 'threaded': true },
   'keyspace': { 'link': keyspace, 'threaded': false },
   'change': { 'link': keyspace, 'threaded': false },
