@@ -22,19 +22,6 @@ static const struct {
     [MEMORY_OTHER] = { "other", NULL },
 };
 
-/* NAME:entries:ended:N, as in budget/record.h. */
-static bool holds_ended_requests(struct bytes key)
-{
-    static const char infix[] = ":entries:ended:";
-    const size_t suffix_len = strlen(infix) + 1;
-    return key.len > suffix_len && bytes_starts_with(bytes_of(key.ptr + key.len - suffix_len, suffix_len), infix);
-}
-
-struct memory_contents memory_report_contents(const struct service *service)
-{
-    return keyspace_memory_contents(service->keyspace, holds_ended_requests);
-}
-
 const char *memory_kind_name(enum memory_kind kind)
 {
     return kinds[kind].name;
@@ -56,7 +43,7 @@ static const char *recent_advice(const struct service *service)
     static _Thread_local const char *advice;
     const uint64_t second = keyspace_clock_ms(service->keyspace) / 1000;
     if (second != sampled_second) {
-        const struct memory_contents contents = memory_report_contents(service);
+        const struct memory_contents contents = keyspace_memory_contents(service->keyspace);
         advice = memory_report_advice(&contents);
         sampled_second = second;
     }

@@ -149,11 +149,10 @@ enum err keyspace_ended_add(struct keyspace *k, const struct key_ref *key, struc
 
 /* Listing */
 
-static bool is_block(struct bytes key, struct bytes field)
+bool key_holds_ended_requests(struct bytes key)
 {
     const size_t suffix_len = strlen(ENDED_INFIX) + 1;
-    return field.len > 0 && field.ptr[0] == BLOCK_MARK && key.len > suffix_len &&
-           bytes_starts_with(bytes_after(key, key.len - suffix_len), ENDED_INFIX);
+    return key.len > suffix_len && bytes_starts_with(bytes_after(key, key.len - suffix_len), ENDED_INFIX);
 }
 
 /* The copies are sorted by their bytes, because the order of the entries differs between nodes. */
@@ -162,7 +161,8 @@ void ended_join_copies(const struct open_key *o, const struct key_member *m, str
 {
     static _Thread_local uint8_t joined[JOINED_COPIES_MAX * BLOCK_BYTES];
     (void)room;
-    if (value->form != VALUE_TEXT || !is_block(o->key.name, m->name)) return;
+    const bool may_be_block = value->form == VALUE_TEXT && m->name.len > 0 && m->name.ptr[0] == BLOCK_MARK;
+    if (!may_be_block || !key_holds_ended_requests(o->key.name)) return;
     size_t len = 0;
     for (struct bytes previous = { 0 }, next;; previous = next) {
         struct held_values copies;

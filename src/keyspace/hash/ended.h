@@ -39,6 +39,9 @@ MUST_USE enum err keyspace_ended_find(struct keyspace *k, const struct key_ref *
 MUST_USE enum err keyspace_ended_add(struct keyspace *k, const struct key_ref *key, struct request_id id,
                                      struct ended_record record, uint64_t *commit);
 
+/* Whether the key is named like one of these hashes. */
+bool key_holds_ended_requests(struct bytes key);
+
 /* Rule (3), as the refine_value of hashes (key_type.h). The text is valid until the thread's next call. */
 void ended_join_copies(const struct open_key *o, const struct key_member *m, struct value *value,
                        struct decimal_text *room);

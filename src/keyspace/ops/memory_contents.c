@@ -2,6 +2,7 @@
 #include "keyspace/ops/memory_contents.h"
 
 #include "base/random.h"
+#include "keyspace/hash/ended.h"
 #include "keyspace/meter/id_blocks.h"
 #include "keyspace/store/cell_tombstone.h"
 #include "keyspace/store/table.h"
@@ -9,7 +10,6 @@
 #define SAMPLE_CELLS 4096u
 
 struct memory_sample {
-    bool (*holds_ended_requests)(struct bytes);
     struct random random;
     uint64_t stride; /* one cell is drawn from each run of this length */
     struct memory_contents contents;
@@ -23,13 +23,13 @@ static enum memory_kind kind_of_meter_member(struct bytes name)
     return name.len == ID_BLOCK_NAME_BYTES ? MEMORY_METER_IDS : MEMORY_OTHER;
 }
 
-static enum memory_kind kind_of_cell(const struct memory_sample *sample, const struct stripe *s, const struct cell *c)
+static enum memory_kind kind_of_cell(const struct stripe *s, const struct cell *c)
 {
     if (cell_is_tombstone(s, c)) return MEMORY_TOMBSTONES;
     if (!cell_is_in_collection(c)) return MEMORY_OTHER;
     if (cell_name_kind(c) == NAME_BUCKET) return kind_of_meter_member(cell_stored_bytes(c));
     const struct key_ref key = collection_key(collection_of(s, c));
-    return sample->holds_ended_requests(key.name) ? MEMORY_ENDED_REQUESTS : MEMORY_OTHER;
+    return key_holds_ended_requests(key.name) ? MEMORY_ENDED_REQUESTS : MEMORY_OTHER;
 }
 
 /* The size of `count` such cells, with their shares of the table's empty slots and of their collection. */
@@ -51,7 +51,7 @@ static bool sample_run(struct memory_sample *sample, const struct stripe *s, uin
     const uint64_t left = s->cells.used - first + 1, length = left < sample->stride ? left : sample->stride;
     const uint32_t number = (uint32_t)(first + random_below(&sample->random, length));
     const struct cell *c = stripe_cell(s, number);
-    if (!cell_is_free(c)) sample->contents.bytes[kind_of_cell(sample, s, c)] += bytes_of_cells(s, number, length);
+    if (!cell_is_free(c)) sample->contents.bytes[kind_of_cell(s, c)] += bytes_of_cells(s, number, length);
     return true;
 }
 
@@ -76,10 +76,9 @@ static uint64_t count_cells(const struct keyspace *k)
     return count;
 }
 
-struct memory_contents keyspace_memory_contents(const struct keyspace *k, bool (*holds_ended_requests)(struct bytes))
+struct memory_contents keyspace_memory_contents(const struct keyspace *k)
 {
-    struct memory_sample sample = { .holds_ended_requests = holds_ended_requests,
-                                    .stride = count_cells(k) / SAMPLE_CELLS + 1 };
+    struct memory_sample sample = { .stride = count_cells(k) / SAMPLE_CELLS + 1 };
     random_init(&sample.random, k->hash_seed); /* the same data gives the same figures */
     for (struct stripe *s = k->stripes; s < k->stripes + k->count; s++) sample_stripe(&sample, s);
 

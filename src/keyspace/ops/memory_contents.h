@@ -23,7 +23,6 @@ struct memory_contents {
     uint64_t bytes[MEMORY_KINDS]; /* they add up to keyspace_bytes */
 };
 
-/* holds_ended_requests gets the key of a collection, under a stripe's lock. */
-struct memory_contents keyspace_memory_contents(const struct keyspace *k, bool (*holds_ended_requests)(struct bytes));
+struct memory_contents keyspace_memory_contents(const struct keyspace *k);
 
 #endif
