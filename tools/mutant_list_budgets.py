@@ -110,4 +110,23 @@ LEAKS = (
            "(peer.known == version->complete && peer.fingerprint", scenario="SIM-90h"),
 )
 
-BUDGET_MUTANTS = ORDERED + MINORITY + PERIOD_ENDS + REVERSALS + LEAKS + FORWARDING_MUTANTS + RESEND_MUTANTS
+LONG_OUTAGE = tuple(Mutant(*fields, scenario="SIM-90m") for fields in (
+    ("outage_keeps_deletions", "deletions after the grace period are collected", "src/crdt/gc/rules.c",
+     "time > 0 && time / 1000 < marks->contact_ms + marks->grace_ms;", "time > 0;"),
+    ("outage_keeps_expired_requests", "keys that are created during an outage are freed when they expire",
+     "src/crdt/gc/rules.c", "!predates_outage(g->marks, generation_born(generation));", "g->marks->contact_ms == 0;"),
+    ("outage_keeps_hours", "a sweeper that has restarted frees hours without the absent member",
+     "src/node/meters/sweeper.c", "|| is_long_absent(n, m);", "&& !is_long_absent(n, m);"),
+    ("budget_keeps_marks", "the mark of an abandoned hold is deleted", "src/command/budget/carried_holds.c",
+     "if (t->credits.carried.last_number > 0)", "if (t->credits.carried.last_number < 0)"),
+    ("budget_keeps_abandoned_holds", "later steps remove expired holds", LEDGER,
+     "lesser(l->ended_count, SWEEP_HOLDS_MAX);", "lesser(l->ended_count, 0);"),
+    ("outage_keeps_step_receipts", "the receipts of steps are abandoned during an outage", "src/node/ids/step_round.c",
+     "s->is_busy = abandon_receipts(n) ||", "s->is_busy = (n->stopping && abandon_receipts(n)) ||"),
+)) + (
+    Mutant("void_buckets_stop_charges", "the buckets that ids keep do not count against the memory limit",
+           "src/keyspace/meter/void_buckets.c", "scan->existing_bytes + lesser(", "lesser(", scenario="SIM-90n"),
+)
+
+BUDGET_MUTANTS = (ORDERED + MINORITY + PERIOD_ENDS + REVERSALS + LEAKS + LONG_OUTAGE + FORWARDING_MUTANTS
+                  + RESEND_MUTANTS)

@@ -9,6 +9,7 @@
 #include "sim/application/transfers.h"
 #include "sim/budgets/forwarding.h"
 #include "sim/budgets/leaks.h"
+#include "sim/budgets/long_outage.h"
 #include "sim/budgets/period_ends.h"
 #include "sim/budgets/resends.h"
 #include "sim/bulk/events.h"
@@ -309,6 +310,9 @@ static const struct scenario scenarios[] = {
       scenario_forwarding_faults },
     { "SIM-90g", "refunds, revocations, replaced plans and deletions follow the reference", scenario_budget_reversals },
     { "SIM-90h", "an incomplete replica keeps only its own records of requests in memory", scenario_pinned_records },
+    { "SIM-90m", "paid traffic is never refused and its memory levels off, also with a member down",
+      scenario_long_outage },
+    { "SIM-90n", "... and the ids of events outside steps never stop a charge", scenario_long_outage_with_events },
     { "SIM-90r", "a step that is resent in a long outage counts once, or is reported", scenario_resends_in_one_region },
     { "SIM-90s", "... also with two regions", scenario_resends_in_two_regions },
     { "SIM-91", "rate limits admit and count what an application expects, at every level", scenario_limits },
