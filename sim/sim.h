@@ -53,6 +53,7 @@ struct sim_options {
     bool barriers;         /* one client in eight requests a read barrier */
     bool catches_up;       /* a removed member may return with collected data: reads are unchecked until convergence */
     bool reads_soon;       /* paused links are polled every millisecond, and a read takes all small frames */
+    bool sends_soon;       /* sent bytes are reported within a millisecond; otherwise a link carries under 1 MB/s */
     bool has_costs;        /* a node's work takes time (world/costs.h) */
     bool has_gc;           /* tombstone GC is enabled */
     bool commands;         /* clients also use sim_change; oracle_reset.h checks the values */

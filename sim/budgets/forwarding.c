@@ -102,9 +102,12 @@ static void measure(struct strict_clients *c, uint32_t node, uint64_t sent_ms, c
  * decides their number. */
 static void start_measured(struct forwarding *f, uint64_t seed, uint32_t nodes, struct tally *tally)
 {
-    const struct sim_options options = {
-        .seed = seed, .nodes = nodes, .latency_ms_max = 1, .sync_ms_max = 1, .segment_bytes = 4u << 20
-    };
+    const struct sim_options options = { .seed = seed,
+                                         .nodes = nodes,
+                                         .latency_ms_max = 1,
+                                         .sync_ms_max = 1,
+                                         .segment_bytes = 4u << 20,
+                                         .sends_soon = true };
     start(f, options, tally);
     *f->habits = (struct budget_habits){ .think_ms_max = SYNC_MS, .only_charges = true };
     f->cluster.clients.observe = measure;
@@ -156,6 +159,8 @@ static void run_slow_disk(uint64_t seed, struct tally *tally, bool is_runner)
     struct forwarding f = { 0 };
     start_measured(&f, seed, 0, tally);
     struct sim *s = f.cluster.sim;
+    /* With jitter, an origin's permit may miss three turns in a row, and the runner declines it (runner.h). */
+    s->options.latency_ms_min = s->options.latency_ms_max;
     f.habits->mark_one_in = 2 * sim_random(s, 1);
     const uint32_t runner = await_runner(&f.cluster), node = is_runner ? runner : draw_other(s, runner);
     if (!is_runner && sim_random(s, 1) == 0) f.habits->think_ms_max = SPARSE_THINK_MS;

@@ -242,7 +242,8 @@ void network_send(struct sim *s, uint32_t node, link_id link, struct shared *byt
     struct wire_end *e = &s->network.wires[wire].ends[end];
     if (e->established_ms == 0 && bytes->ptr[4] == FRAME_PING) e->established_ms = s->now_ms;
     e->unreported += bytes->len;
-    sent_schedule(s, wire, end, s->now_ms + (e->unreported > SENT_SOON_BYTES ? 1 : SENT_LATE_MS));
+    sent_schedule(s, wire, end,
+                  s->now_ms + (s->options.sends_soon || e->unreported > SENT_SOON_BYTES ? 1 : SENT_LATE_MS));
 }
 
 static void down_soon(struct sim *s, uint32_t wire, uint32_t end)
