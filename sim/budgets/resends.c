@@ -273,8 +273,9 @@ static void check_unverified_range(struct outage *o)
     expect_range(o, range, "all nodes have the unverified range");
     restart_all(o);
     expect_range(o, range, "the unverified range survives restarts");
+    sim_run_ms(o->sim, FOUNDED_MS); /* until the nodes have nothing else to journal */
     (void)keyspace_accept_unverified(keyspace_of(o, draw_survivor(o)));
-    sim_run_ms(o->sim, 2000);
+    sim_run_ms(o->sim, SIM_HEARTBEAT_MS + 100);
     expect_range(o, none, "an operator clears the range on all nodes");
     restart_all(o);
     expect_range(o, none, "the range stays cleared after restarts");
