@@ -22,6 +22,11 @@ static const struct {
     [MEMORY_OTHER] = { "other", NULL },
 };
 
+struct memory_contents memory_report_contents(const struct service *service)
+{
+    return keyspace_memory_contents(service->keyspace);
+}
+
 const char *memory_kind_name(enum memory_kind kind)
 {
     return kinds[kind].name;
@@ -43,7 +48,7 @@ static const char *recent_advice(const struct service *service)
     static _Thread_local const char *advice;
     const uint64_t second = keyspace_clock_ms(service->keyspace) / 1000;
     if (second != sampled_second) {
-        const struct memory_contents contents = keyspace_memory_contents(service->keyspace);
+        const struct memory_contents contents = memory_report_contents(service);
         advice = memory_report_advice(&contents);
         sampled_second = second;
     }

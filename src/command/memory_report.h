@@ -6,6 +6,7 @@
 #include "command/service.h"
 #include "node/meters.h"
 
+struct memory_contents memory_report_contents(const struct service *service);
 /* For JSON and metrics. */
 const char *memory_kind_name(enum memory_kind kind);
 /* A sentence on the largest kind. NULL if that is MEMORY_OTHER, for which there is no setting but the limit. */

@@ -124,7 +124,7 @@ static void write_memory(struct buffer *out, const struct service *service)
 {
     struct service_info info = { 0 };
     service->ops->info(service->server, &info);
-    const struct memory_contents contents = keyspace_memory_contents(service->keyspace);
+    const struct memory_contents contents = memory_report_contents(service);
     const struct id_stats ids = keyspace_id_stats(service->keyspace);
     buffer_printf(out, ",\"memory\":{\"limit_bytes\":%" PRIu64, info.max_memory);
     for (enum memory_kind kind = 0; kind < MEMORY_KINDS; kind++)

@@ -70,7 +70,7 @@ static void write_expiry(struct buffer *out, const struct service *service)
 
 static void write_memory_contents(struct buffer *out, const struct service *service)
 {
-    const struct memory_contents contents = keyspace_memory_contents(service->keyspace);
+    const struct memory_contents contents = memory_report_contents(service);
     metric_header(out, "quipu_memory_contents_bytes", "gauge",
                   "Estimated parts of the counters' memory, by kind of data.");
     for (enum memory_kind kind = 0; kind < MEMORY_KINDS; kind++)
