@@ -65,15 +65,17 @@ class Service:
 
     def __init__(self, cluster, folder):
         self.clock = Clock(folder, "2031-01-15T23:10")  # meters are largest at the end of a day
-        self.nodes = start(cluster, 3, "--durability", "async", environment=self.clock.environment)
+        self.nodes = start(cluster, 3, "--durability", "async", "--outage-grace-ms", 1000,
+                           environment=self.clock.environment)
         self.empty = self.used_bytes()
+        self.kept = 0  # the tombstones that may wait for an absent member
 
     def used_bytes(self):
         wait_digests(self.nodes, 30)
         return max(map(used_bytes, self.nodes))
 
     def growth(self):
-        eventually(lambda: not any(node.metric("quipu_tombstones") for node in self.nodes), 30)
+        eventually(lambda: all(node.metric("quipu_tombstones") <= self.kept for node in self.nodes), 30)
         return self.used_bytes() - self.empty
 
     def skip(self, ms):
@@ -85,7 +87,7 @@ class Service:
         send_all(self.nodes[0], (("QUIPU.BUDGET", "TOPUP", name, "p" * 36, 10 ** 6) for name in names))
         return names
 
-    def serve(self, rate, customers, pay=by_charge):
+    def serve(self, rate, customers, pay=by_charge, writers=3):
         """Runs for longer than the retention, and returns the highest growth. Customers differ in size."""
         names, peak = self.add_customers(customers), 0
         quarter_ms = default_ms("budget-id-retention") // 4
@@ -94,10 +96,19 @@ class Service:
         for pause_ms in [-5 * interval_ms % DAY] + 5 * [interval_ms]:  # it ends at the same time of day
             self.skip(pause_ms)
             batch = names + random.choices(names, weights, k=max(0, round(rate * quarter_ms / 1000) - customers))
-            for index, node in enumerate(self.nodes):
-                send_all(node, (step for name in batch[index::3] for step in pay(name)))
+            for index, node in enumerate(self.nodes[:writers]):
+                send_all(node, (step for name in batch[index::writers] for step in pay(name)))
             peak = max(peak, self.growth())
         return peak
+
+    def serve_through_outage(self, rate, customers, pay=by_charge):
+        """The worst case: the node that has stored all requests dies, so the others cannot free them."""
+        self.serve(rate, customers, pay, writers=1)
+        lost = self.nodes.pop(0)
+        self.kept = lost.metric("quipu_counters")
+        lost.kill()
+        eventually(lambda: all(node.members()[lost.id].get("excused") for node in self.nodes), 30)
+        return self.serve(rate, customers, pay, writers=2)
 
     def fill_meters(self, count):
         """Every node adds to every bucket that a meter keeps."""
@@ -139,8 +150,9 @@ def test_the_table_adds_up():
 
 def test_requests(service):
     """A reservation leaves more than a charge. At this scale, the node's fixed overhead would distort the total."""
-    service.serve(0.25, 3, by_reservation)
-    check_figure(contents(service.nodes[0])["ended_requests_bytes"], table_sizes(0.25, 3).keys)
+    service.serve_through_outage(0.25, 3, by_reservation)
+    parts = contents(service.nodes[0])
+    check_figure(parts["ended_requests_bytes"] + parts["tombstones_bytes"], table_sizes(0.25, 3).keys)
 
 
 def test_ids_of_the_first_window_of_an_outage(service):
@@ -165,9 +177,8 @@ def test_meters(service):
 def test_the_charts_default_holds_its_load(service):
     rate, customers, meters = CHART_LOAD
     scale = 250
-    service.serve(rate / scale, customers // scale)
     service.fill_meters(meters // scale)
-    check_figure(service.growth() * scale, table_sizes(*CHART_LOAD).keys)
+    check_figure(service.serve_through_outage(rate / scale, customers // scale) * scale, table_sizes(*CHART_LOAD).keys)
 
 
 def test_the_charts_settings_follow_the_table():
