@@ -86,24 +86,29 @@ enum err receipt_sync_recover(struct node *n, struct bytes record)
     return err;
 }
 
+/* Empties the buffer. */
+static void add_batch(struct node *n, struct buffer *batch, struct record_list *records)
+{
+    struct shared *bytes = buffer_end(batch) == ERR_OK ? shared_copy(buffer_view(batch)) : NULL;
+    records_add(n, records, (struct record){ .kind = RECORD_RECEIPTS, .bytes = bytes });
+    buffer_clear(batch);
+}
+
 void receipt_sync_journal(struct node *n, bool has_peer_blocks, struct record_list *records)
 {
     struct receipts *r = n->receipts;
     struct buffer batch = { 0 };
     uint64_t budget = has_peer_blocks ? UINT64_MAX : APPEND_RECEIPTS_GOAL;
     n->failed |= r->seal_failed;
-    step_sync_journal(n, records);
+    if (step_sync_write_report(n, &batch)) add_batch(n, &batch, records);
     for (uint32_t i = 0; i < r->logs_count; i++) {
         struct receipt_log *log = r->logs[i];
         if (n->journal_full && !log_is_own(r, log)) continue;
         const uint64_t count = log_is_own(r, log) ? 0 : lesser(budget, log->end - log->journaled);
         const uint64_t end = log_is_own(r, log) ? log->end : log->journaled + count;
         budget -= count;
-        while (!n->failed && log->journaled < end && receipt_batch_write(r, log, &log->journaled, &batch)) {
-            struct shared *bytes = buffer_end(&batch) == ERR_OK ? shared_copy(buffer_view(&batch)) : NULL;
-            records_add(n, records, (struct record){ .kind = RECORD_RECEIPTS, .bytes = bytes });
-            buffer_clear(&batch);
-        }
+        while (!n->failed && log->journaled < end && receipt_batch_write(r, log, &log->journaled, &batch))
+            add_batch(n, &batch, records);
     }
     buffer_release(&batch);
 }

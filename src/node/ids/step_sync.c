@@ -4,7 +4,7 @@
 #include "keyspace/receipts/batch.h"
 #include "node/context.h"
 #include "node/peers/format.h"
-#include "node/records.h"
+#include "node/staging.h"
 
 #define REPORT_MS 250u
 
@@ -93,18 +93,15 @@ bool step_sync_has_format(const struct node *n)
     return n->step_sync->has_format;
 }
 
-void step_sync_journal(struct node *n, struct record_list *records)
+bool step_sync_write_report(struct node *n, struct buffer *batch)
 {
     struct step_sync *s = n->step_sync;
     if (staging_take_request(n, RECORD_RECEIPTS)) n->receipts->steps.needs_append = false;
     const uint64_t version = n->receipts->steps.version;
-    if (!s->has_format || s->journaled_version == version) return;
+    if (!s->has_format || s->journaled_version == version) return false;
     s->journaled_version = version;
-    struct buffer batch = { 0 };
-    receipt_batch_write_report(n->receipts, &batch);
-    struct shared *bytes = buffer_end(&batch) == ERR_OK ? shared_copy(buffer_view(&batch)) : NULL;
-    records_add(n, records, (struct record){ .kind = RECORD_RECEIPTS, .bytes = bytes });
-    buffer_release(&batch);
+    receipt_batch_write_report(n->receipts, batch);
+    return true;
 }
 
 /* Links */

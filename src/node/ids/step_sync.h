@@ -22,8 +22,8 @@ void step_sync_recover_format(struct node *n);
 /* Call before an append's identity record is written. It requests one if the format has changed. */
 void step_sync_choose_format(struct node *n);
 bool step_sync_has_format(const struct node *n);
-/* Adds a report to the append that is being emitted, if the state has changed. */
-void step_sync_journal(struct node *n, struct record_list *records);
+/* Writes a batch for the append that is being emitted. False if the state has not changed. */
+bool step_sync_write_report(struct node *n, struct buffer *batch);
 
 /* Sends a report if the peer lacks the current version. */
 void step_sync_send(struct node *n, struct peer_link *l);
