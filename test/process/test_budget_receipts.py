@@ -117,7 +117,7 @@ def test_a_resend_at_failover_counts_once_although_the_ids_fill_their_memory(clu
     settle(west.start(), "resent", 2)
     clock.advance(11 * MINUTE)  # no later step can be a resend of one that only the failed region has
     batches, batch = 8, MIB // 4 // STEP_BYTES
-    for _ in range(batches):  # the memory must hold the ids of the last five seconds, which are never abandoned
+    for _ in range(batches):
         charge_others(wait_strict([west])[0], batch)
         clock.advance(10_000)
     eventually(lambda: id_bytes(west) <= MIB, 30, "ids are abandoned")
@@ -131,3 +131,25 @@ def test_a_resend_at_failover_counts_once_although_the_ids_fill_their_memory(clu
     wait_counted(nodes, 3, 2)
     wait_equal(lambda: [answer(node) for node in nodes], [(3, True, None)] * len(nodes))
     assert [metered(node, "x") for node in nodes] == [batches * batch] * len(nodes)
+
+
+def add_with_ids(node, count):
+    pipeline = node.redis().pipeline(transaction=False)
+    for id in itertools.islice(numbers, 3 * count):
+        pipeline.execute_command("INCREX", "views", "ID", id)
+    assert isinstance(pipeline.execute(raise_on_error=False)[-1], Exception), "they fill the memory"
+
+
+@pytest.mark.parametrize("flood", [charge_others, add_with_ids])
+def test_a_flood_of_new_ids_does_not_displace_those_of_a_failover(cluster, clock, flood):  # noqa: F811
+    east, west = nodes = start_in(cluster, [EAST, WEST], "--id-memory", MIB, environment=clock.environment)
+    west.stop()
+    settle(east, "resent", 2)
+    east.kill()
+    settle(west.start(), "resent", 2)
+    charge_others(west, 100)  # these complete the chunk that holds its ids
+    clock.advance(10_000)
+    flood(wait_strict([west])[0], 2 * MIB // STEP_BYTES)
+    east.start()
+    wait_digests(nodes, 30)
+    wait_counted(nodes, 2, 1)

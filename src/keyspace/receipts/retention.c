@@ -3,6 +3,7 @@
 
 #define MISDATED_MS 3600000u    /* a receipt this far in the future came from a wrong clock */
 #define STEP_AGE_MS_MIN 5000u   /* by then, the connected peers have a step's receipts and have sent their copies */
+#define STEP_SHARE 4u           /* the earliest steps of an outage keep at least one part in this many of the limit */
 #define BACKLOG_MS 10000u       /* after old receipts have arrived, more may follow */
 #define OUTAGE_MARGIN_MS 10000u /* the oldest step that is not obsolete precedes the outage by a few seconds */
 
@@ -93,12 +94,25 @@ static void abandon_or_keep(struct receipts *r, struct receipt_log *log, uint32_
     log_drop_chunk(r, log, index);
 }
 
+/* Without that share, a burst of steps or other clients' ids, which cannot be abandoned yet, would displace them all.
+ */
+static bool steps_exceed_share(const struct receipts *r, uint64_t now_ms)
+{
+    uint64_t chunks = 0;
+    for (uint32_t i = 0; i < r->logs_count; i++) {
+        if (r->logs[i]->kind == LOG_STEPS) chunks += count_abandonable(r, r->logs[i], now_ms);
+    }
+    return chunks * sizeof(struct receipt_chunk) > r->stats.bytes_max / STEP_SHARE;
+}
+
 /* The youngest goes first, because most duplicates date from the start of an outage. */
 static bool abandon_youngest(struct receipts *r, uint64_t now_ms)
 {
     struct receipt_chunk *youngest = NULL;
     uint32_t index = 0;
+    const bool takes_steps = steps_exceed_share(r, now_ms);
     for (uint32_t i = 0; i < r->logs_count; i++) {
+        if (r->logs[i]->kind == LOG_STEPS && !takes_steps) continue;
         const uint32_t count = skip_kept(r, r->logs[i], count_abandonable(r, r->logs[i], now_ms));
         struct receipt_chunk *chunk = count > 0 ? log_chunk(r, r->logs[i], count - 1) : NULL;
         if (!chunk || (youngest && youngest->newest_ms >= chunk->newest_ms)) continue;
