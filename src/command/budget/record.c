@@ -193,14 +193,29 @@ static bool take_packed(void *q, struct ended_record record)
     return ended_step_unpack(record, &ended) && take_ended(q, &ended);
 }
 
-static bool load_packed(struct record *q, struct key key)
+static bool load_fields(struct record *q, struct key key, struct buffer *room)
 {
-    struct command_context *c = q->run->context;
-    const struct key_ref ref = command_key_ref(c, key);
-    uint64_t commit = 0;
-    const enum err err = keyspace_ended_find(c->service->keyspace, &ref, q->id, take_packed, q, &commit);
-    command_depend_on(c, commit);
-    return err != ERR_CORRUPT && run_note(q->run, err);
+    uint8_t names[ENDING_STEPS][ENDED_FIELD_BYTES];
+    struct field fields[ENDING_STEPS];
+    for (enum recorded_step step = 0; step < ENDING_STEPS; step++)
+        fields[step].name = ended_field(q, step, names[step]);
+    (void)run_read_fields(q->run, key, fields, ENDING_STEPS, room);
+    for (enum recorded_step step = 0; step < ENDING_STEPS; step++) {
+        if (fields[step].text.ptr && !take_field(q, step, fields[step].text)) return false;
+    }
+    return true;
+}
+
+/* budget_call_check has made sure that the user may access all keys of the budget. */
+static bool load_ended(struct record *q, struct key key, struct buffer *room, struct read_result *ret_hash)
+{
+    struct budget_run *r = q->run;
+    const struct key_ref ref = command_key_ref(r->context, key);
+    struct ended_lookup lookup = { q->id, take_packed, q, .void_until_ms = (uint64_t)(r->now_ms + margin_ms(q)) };
+    const enum err err = keyspace_ended_find(r->context->service->keyspace, &ref, &lookup);
+    command_depend_on(r->context, lookup.hash.commit);
+    *ret_hash = lookup.hash;
+    return err != ERR_CORRUPT && run_note(r, err) && (!lookup.has_other_fields || load_fields(q, key, room));
 }
 
 static void refuse_malformed(struct record *q, struct key key)
@@ -215,19 +230,10 @@ void record_load(struct record *q)
 {
     struct budget_run *r = q->run;
     struct buffer text = { 0 };
-    uint8_t names[ENDING_STEPS][ENDED_FIELD_BYTES];
-    struct field fields[ENDING_STEPS];
-    for (enum recorded_step step = 0; step < ENDING_STEPS; step++)
-        fields[step].name = ended_field(q, step, names[step]);
     if (!load_hash(q, &text)) refuse_malformed(q, q->key);
-    for (uint32_t i = 0; i < ENDED_KEYS; i++) {
+    for (uint32_t i = 0; i < ENDED_KEYS && r->err == ERR_OK; i++) {
         const struct key key = run_key(r, q->budget, PART_ENDED + i);
-        q->ended[i] = run_read_fields(r, key, fields, ENDING_STEPS, &text);
-        if (q->ended[i].expires_ms > 0 && (int64_t)q->ended[i].expires_ms <= r->now_ms + margin_ms(q)) continue;
-        bool is_valid = !q->ended[i].exists || load_packed(q, key);
-        for (enum recorded_step step = 0; step < ENDING_STEPS; step++)
-            is_valid = is_valid && (!fields[step].text.ptr || take_field(q, step, fields[step].text));
-        if (!is_valid) refuse_malformed(q, key);
+        if (!load_ended(q, key, &text, &q->ended[i])) refuse_malformed(q, key);
     }
     buffer_release(&text);
     (void)run_note(r, buffer_end(&q->others));

@@ -81,20 +81,24 @@ static enum err block_visit(const struct open_key *o, uint32_t cell, struct requ
     return result;
 }
 
-enum err keyspace_ended_find(struct keyspace *k, const struct key_ref *key, struct request_id id, ended_visitor *visit,
-                             void *context, uint64_t *commit)
+enum err keyspace_ended_find(struct keyspace *k, const struct key_ref *key, struct ended_lookup *lookup)
 {
     const struct open_key o = key_lock(k, key);
-    const struct path path = path_of(id);
-    struct read_result hash;
-    enum err err = key_read_as(&o, KEY_HASH, &hash);
-    for (uint32_t level = 0; level < LEVELS && hash.exists && err == ERR_OK; level++) {
+    const struct path path = path_of(lookup->id);
+    struct read_result *hash = &lookup->hash;
+    enum err err = key_read_as(&o, KEY_HASH, hash);
+    const bool is_void = hash->expires_ms > 0 && hash->expires_ms <= lookup->void_until_ms;
+    uint32_t unread = err == ERR_OK && hash->exists && !is_void ? cell_set_count(&key_collection(&o)->members) : 0;
+    for (uint32_t level = 0; level < LEVELS && unread > 0 && err == ERR_OK; level++) {
         const struct key_member block = block_find(&o, &path, level);
-        const enum err found = block.cell > 0 ? block_visit(&o, block.cell, id, visit, context) : ERR_NOT_FOUND;
+        if (block.cell == 0) continue;
+        unread--;
+        const enum err found = block_visit(&o, block.cell, lookup->id, lookup->visit, lookup->context);
         if (found == ERR_NOT_FOUND) continue;
-        raise_commit(&o, &block, commit);
+        raise_commit(&o, &block, &hash->commit);
         err = found;
     }
+    lookup->has_other_fields = unread > 0;
     key_unlock(&o);
     return err;
 }

@@ -31,10 +31,19 @@ struct ended_record {
 /* Runs under the lock of the key's stripe, and returns false if the record is malformed. */
 typedef bool ended_visitor(void *context, struct ended_record record);
 
-/* Visits each record of the id, and raises *commit to cover them. ERR_WRONG_TYPE; ERR_CORRUPT if a client has damaged a
- * block on the id's path. */
-MUST_USE enum err keyspace_ended_find(struct keyspace *k, const struct key_ref *key, struct request_id id,
-                                      ended_visitor *visit, void *context, uint64_t *commit);
+struct ended_lookup {
+    struct request_id id;
+    ended_visitor *visit;
+    void *context;
+    uint64_t void_until_ms; /* a hash that expires by then counts as empty */
+
+    /* The results. */
+    struct read_result hash; /* its commit also covers the records */
+    bool has_other_fields;   /* beside the blocks on the id's path */
+};
+
+/* Visits each record of the id. ERR_WRONG_TYPE; ERR_CORRUPT if a client has damaged a block on the id's path. */
+MUST_USE enum err keyspace_ended_find(struct keyspace *k, const struct key_ref *key, struct ended_lookup *lookup);
 /* Call it in an atomic section. ERR_TOO_LONG, without a change, if no block on the path has room. ERR_NOMEM. */
 MUST_USE enum err keyspace_ended_add(struct keyspace *k, const struct key_ref *key, struct request_id id,
                                      struct ended_record record, uint64_t *commit);

@@ -61,7 +61,7 @@ static bool has_strict_copy(struct keyspace *k, uint32_t ref)
     for (uint32_t i = 0; i < ENDED_KEYS && err == ERR_OK; i++) { /* a key that a client has damaged proves nothing */
         name[ended.len - 1] = (uint8_t)('0' + i);
         const struct key_ref key = key_in_db(ended, keyspace_hash_key(k, ended), spent.db);
-        err = keyspace_ended_find(k, &key, step.id, match_record, &search, &(uint64_t){ 0 });
+        err = keyspace_ended_find(k, &key, &(struct ended_lookup){ step.id, match_record, .context = &search });
     }
     spinlock_take(&r->lock);
     return search.is_found;

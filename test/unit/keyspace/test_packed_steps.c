@@ -51,7 +51,7 @@ static uint32_t count_records(struct fixture *f, struct request_id id)
 {
     const struct key_ref key = ended_key(f);
     uint32_t count = 0;
-    assert_ok(keyspace_ended_find(f->keyspace, &key, id, count_record, &count, &(uint64_t){ 0 }));
+    assert_ok(keyspace_ended_find(f->keyspace, &key, &(struct ended_lookup){ id, count_record, .context = &count }));
     return count;
 }
 
