@@ -143,6 +143,8 @@ def add_with_ids(node, count):
 @pytest.mark.parametrize("flood", [charge_others, add_with_ids])
 def test_a_flood_of_new_ids_does_not_displace_those_of_a_failover(cluster, clock, flood):  # noqa: F811
     east, west = nodes = start_in(cluster, [EAST, WEST], "--id-memory", MIB, environment=clock.environment)
+    settle(east, "before", 1)
+    wait_digests(nodes)
     west.stop()
     settle(east, "resent", 2)
     east.kill()
@@ -152,4 +154,4 @@ def test_a_flood_of_new_ids_does_not_displace_those_of_a_failover(cluster, clock
     flood(wait_strict([west])[0], 2 * MIB // STEP_BYTES)
     east.start()
     wait_digests(nodes, 30)
-    wait_counted(nodes, 2, 1)
+    wait_counted(nodes, 3, 2)
