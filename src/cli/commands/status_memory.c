@@ -23,7 +23,7 @@ void status_memory_show(struct output *out, const json_t *cluster)
     const double limit = mebibytes(memory, "limit_bytes");
     const double meters = mebibytes(memory, "meter_minutes_bytes") + mebibytes(memory, "meter_hours_bytes") +
                           mebibytes(memory, "meter_days_bytes") + mebibytes(memory, "meter_ids_bytes");
-    struct sheet sheet = { .titles = { "IN MEMORY", "SIZE", "SHARE" } };
+    struct sheet sheet = { .titles = { "IN MEMORY", "ESTIMATED SIZE", "SHARE" } };
     put_row(&sheet, "ended requests", mebibytes(memory, "ended_requests_bytes"), limit, "--max-memory");
     put_row(&sheet, "meters", meters, limit, "--max-memory");
     put_row(&sheet, "tombstones", mebibytes(memory, "tombstones_bytes"), limit, "--max-memory");
