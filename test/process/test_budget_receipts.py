@@ -141,8 +141,8 @@ def add_with_ids(node, count):
 
 
 @pytest.mark.parametrize("flood", [charge_others, add_with_ids])
-def test_a_flood_of_new_ids_does_not_displace_those_of_a_failover(cluster, clock, flood):  # noqa: F811
-    east, west = nodes = start_in(cluster, [EAST, WEST], "--id-memory", MIB, environment=clock.environment)
+def test_a_flood_of_new_ids_does_not_displace_those_of_a_failover(cluster, flood):
+    east, west = nodes = start_in(cluster, [EAST, WEST], "--id-memory", MIB)
     settle(east, "before", 1)
     wait_digests(nodes)
     west.stop()
@@ -150,8 +150,8 @@ def test_a_flood_of_new_ids_does_not_displace_those_of_a_failover(cluster, clock
     east.kill()
     settle(west.start(), "resent", 2)
     charge_others(west, 100)  # these complete the chunk that holds its ids
-    clock.advance(10_000)
-    flood(wait_strict([west])[0], 2 * MIB // STEP_BYTES)
+    pass_time(6)  # younger ids are never abandoned
+    flood(west, 2 * MIB // STEP_BYTES)
     east.start()
     wait_digests(nodes, 30)
     wait_counted(nodes, 3, 2)
