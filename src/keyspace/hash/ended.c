@@ -3,6 +3,7 @@
 
 #include "keyspace/keys/copies.h"
 #include "keyspace/section.h"
+#include "keyspace/store/cell_prefetch.h"
 #include "keyspace/store/memory_usage.h"
 
 #define BLOCK_BYTES 512u /* a step journals and replicates its replica's whole copy */
@@ -88,17 +89,21 @@ enum err keyspace_ended_find(struct keyspace *k, const struct key_ref *key, stru
     struct read_result *hash = &lookup->hash;
     enum err err = key_read_as(&o, KEY_HASH, hash);
     const bool is_void = hash->expires_ms > 0 && hash->expires_ms <= lookup->void_until_ms;
-    uint32_t unread = err == ERR_OK && hash->exists && !is_void ? cell_set_count(&key_collection(&o)->members) : 0;
-    for (uint32_t level = 0; level < LEVELS && unread > 0 && err == ERR_OK; level++) {
-        const struct key_member block = block_find(&o, &path, level);
-        if (block.cell == 0) continue;
-        unread--;
-        const enum err found = block_visit(&o, block.cell, lookup->id, lookup->visit, lookup->context);
+    const uint32_t fields =
+        err == ERR_OK && hash->exists && !is_void ? cell_set_count(&key_collection(&o)->members) : 0;
+    struct key_member blocks[LEVELS];
+    uint32_t count = 0;
+    for (uint32_t level = 0; level < LEVELS && count < fields; level++) {
+        blocks[count] = block_find(&o, &path, level);
+        if (blocks[count].cell > 0) cell_prefetch_heap(o.s, stripe_cell(o.s, blocks[count++].cell));
+    }
+    for (uint32_t i = 0; i < count && err == ERR_OK; i++) {
+        const enum err found = block_visit(&o, blocks[i].cell, lookup->id, lookup->visit, lookup->context);
         if (found == ERR_NOT_FOUND) continue;
-        raise_commit(&o, &block, &hash->commit);
+        raise_commit(&o, &blocks[i], &hash->commit);
         err = found;
     }
-    lookup->has_other_fields = unread > 0;
+    lookup->has_other_fields = count < fields;
     key_unlock(&o);
     return err;
 }
@@ -125,6 +130,17 @@ static enum err block_append(struct open_key *o, struct key_member *block, struc
     return member_write_copy(o, block, bytes_of(text, own.len + record.len));
 }
 
+/* A block gets a child only when it is full, so the blocks above the last live one need not be decoded. */
+static uint32_t last_live_level(const struct open_key *o, const struct path *path)
+{
+    for (uint32_t level = 0; level < LEVELS; level++) {
+        const uint32_t cell = block_find(o, path, level).cell;
+        if (cell == 0 || collection_group(key_collection(o), stripe_cell(o->s, cell)).state >= GROUP_ENDED)
+            return level > 0 ? level - 1 : 0;
+    }
+    return LEVELS - 1;
+}
+
 enum err keyspace_ended_add(struct keyspace *k, const struct key_ref *key, struct request_id id,
                             struct ended_record record, uint64_t *commit)
 {
@@ -141,7 +157,7 @@ enum err keyspace_ended_add(struct keyspace *k, const struct key_ref *key, struc
     const struct path path = path_of(id);
     enum err err = keyspace_may_write(k);
     if (err == ERR_OK) err = ERR_TOO_LONG;
-    for (uint32_t level = 0; level < LEVELS && err == ERR_TOO_LONG; level++) {
+    for (uint32_t level = last_live_level(&o, &path); level < LEVELS && err == ERR_TOO_LONG; level++) {
         struct key_member block = block_find(&o, &path, level);
         err = block_append(&o, &block, bytes_of(bytes, HEADER_BYTES + record.fields.len));
         if (err == ERR_OK) raise_commit(&o, &block, commit);

@@ -2,7 +2,8 @@
 /* ended: a budget's ended requests, packed into the fields of a hash (docs/internals/BUDGETS.md). Any thread.
  *
  *  (1) The fields are a tree of blocks. Part of the id's hash selects a path from the root, and the record stores the
- *      rest as its fingerprint. A record goes into the first block on its path that has room, and never moves.
+ *      rest as its fingerprint. A record goes into the last block on its path, or into a new one below it if
+ *      that is full, and never moves.
  *  (2) A lookup reads the whole path, so blocks may arrive and expire in any order.
  *  (3) Each replica writes its own copy of a block (keys/copies.h), and the block is the concatenation of the copies.
  *      Commands that list or copy the hash see that concatenation, so an export loses no record. */
