@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from cluster import Cluster, wait_digests
 from support.meters import DAY, MINUTE, TODAY, usage
-from waiting import eventually
+from waiting import eventually, pass_time
 
 FLAGS = (*Cluster.QUICK, "--outage-grace-ms", 1000, "--budget-id-retention", "1s", "--id-window-ms", 1000)
 CAP = ("CAP", 10**9)
@@ -53,6 +53,7 @@ def test_requests_leave_nothing_behind_while_a_member_is_down(cluster):
     spent = run_traffic(nodes)
     absent.kill()
     eventually(lambda: all(node.members()[absent.id].get("excused") for node in survivors), 15, "it is excused")
+    pass_time(3)  # GC keeps the deletions of the grace period, and of 2 s more for clock skew
     spent += run_traffic(survivors)
     limit = max(map(stored, survivors)) + ROUNDS
     for _ in range(2):
