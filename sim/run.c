@@ -24,6 +24,7 @@
 #define FINALIZE_MS_MAX 60000u /* by then incarnations are finalized and tombstones collected */
 #define IDLE_WINDOW_MS 10000u
 #define LATE_WINDOWS_MAX 60u
+#define CONTROL_IN_TRANSIT_BYTES_MAX 4096u
 #define IDLE_BEFORE_MS 60000u            /* for duplicate links to close and incarnations to be finalized */
 #define NODE_BYTES_MAX (1280u << 10)     /* tables, buffers and the journal's 1 MB write buffer */
 #define IDLE_GROWTH_BYTES_MAX (8u << 10) /* per node */
@@ -414,6 +415,16 @@ static uint64_t poll_bytes_per_second(struct sim *s)
     return 0;
 }
 
+/* Bytes count as traffic when they are sent, so a transfer over a slow link can look idle for a whole window. */
+static bool has_transfer_in_transit(const struct sim *s)
+{
+    for (uint32_t i = 0; i < s->network.wires_count; i++) {
+        const struct wire *w = &s->network.wires[i];
+        if (w->used && w->ends[0].queued + w->ends[1].queued > CONTROL_IN_TRANSIT_BYTES_MAX) return true;
+    }
+    return false;
+}
+
 /* Invariant (10): idle traffic does not grow with the amount of past traffic. */
 static void check_control(struct run *r)
 {
@@ -424,7 +435,8 @@ static void check_control(struct run *r)
     sim_run_ms(s, s->options.has_gc ? 2 * IDLE_BEFORE_MS : IDLE_BEFORE_MS); /* GC follows finalization */
     measure_idle_traffic(s, &first);
     /* A redundant transfer may still be running over a slow link, but it must end. */
-    for (uint32_t i = 0; i < LATE_WINDOWS_MAX && first > most; i++) measure_idle_traffic(s, &first);
+    for (uint32_t i = 0; i < LATE_WINDOWS_MAX && (first > most || has_transfer_in_transit(s)); i++)
+        measure_idle_traffic(s, &first);
     uint64_t memory = mem_allocated();
     measure_idle_traffic(s, &second);
     if (mem_allocated() > memory + nodes * IDLE_GROWTH_BYTES_MAX)
