@@ -24,7 +24,7 @@ BULK_MUTANTS = tuple(Mutant(*fields[:5], scenario=fields[5]) for fields in (
     ("merging_not_reported", "a node reports each slice that it has merged", PACING,
      "reported + n->config.slice_cells)", "reported + UINT32_MAX)", "SIM-44d"),
     ("writers_await_sick_peer", "a bulk writer does not wait for a sick peer", PACING,
-     "b->spent_ms < n->config.barrier_timeout_ms &&", "!n->failed &&", "SIM-44i"),
+     "b->spent_ms < timeout_ms(n, TIMEOUT_BULK_PAUSE) &&", "!n->failed &&", "SIM-44i"),
     ("reclaiming_has_fixed_pace", "expiry and GC keep up with new entries", BULK,
      "DEBT_CELLS_PER_ENTRY 8u", "DEBT_CELLS_PER_ENTRY 0u", "SIM-44j"),
     ("foreign_backlog_read_at_once", "a backlog from another region is read in slices", PACING,

@@ -60,7 +60,7 @@ PROPOSALS = tuple(Mutant(*fields, scenario="SIM-43m") for fields in (
     ("strict_never_completes", "undecided writes are completed without clients", TURNS,
      "if (!has_accepted_value(n)) return false;", "if (!n->failed) return false;"),
     ("strict_waits_for_votes", "the wait for votes ends within a second", TURNS,
-     "#define VOTE_TIMEOUTS 3u", "#define VOTE_TIMEOUTS 5u"),
+     "is_overdue(n, TIMEOUT_VOTE)", "is_overdue(n, TIMEOUT_VOTE + TIMEOUT_ADMISSION)"),
 ))
 
 FAILED_TURNS = tuple(Mutant(*fields, scenario="SIM-43j") for fields in (
@@ -72,7 +72,7 @@ FAILED_TURNS = tuple(Mutant(*fields, scenario="SIM-43j") for fields in (
 
 SICK_MEMBERS = tuple(Mutant(*fields, scenario="SIM-43n") for fields in (
     ("strict_unlimited_ids", "a flapping node takes few replica IDs", TURNS,
-     " + timeouts_ms(n, NEW_ID_PERIOD_TIMEOUTS);", ";"),
+     " + timeout_ms(n, TIMEOUT_NEW_REPLICA_ID);", ";"),
     ("strict_never_hands_over", "the next number moves with the lock", PROPOSER,
      "    vote_link_hand_over(n, next, p->chosen);\n", ""),
     ("strict_waits_for_own_sync", "a proposal does not wait for its proposer's sync", PROPOSER,

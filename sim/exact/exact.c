@@ -377,7 +377,7 @@ void scenario_exact_in_a_crash_loop(uint64_t seed, struct tally *tally)
     struct exact e;
     begin(&e, &options, tally);
     e.loads[0].wait_ms_max +=
-        CATCH_UP_TIMEOUTS * BARRIER_TIMEOUT_MS_DEFAULT; /* its own clients wait for its catch-up */
+        TIMEOUT_CATCH_UP / ONE_TIMEOUT * BARRIER_TIMEOUT_MS_DEFAULT; /* its own clients wait for its catch-up */
     write_on_each_node(&e);
     exact_serve(&e, 500);
     for (uint32_t run = 0; run < 4; run++) {
@@ -471,7 +471,7 @@ void scenario_exact_with_backlog(uint64_t seed, struct tally *tally)
     scenario_add_many(e.sim, 0, "backlog", BACKLOG_KEYS);
     sim_run_ms(e.sim, FOUNDED_MS);
     set_resting(&e, false);
-    e.loads[2].wait_ms_max += CATCH_UP_TIMEOUTS * BARRIER_TIMEOUT_MS_DEFAULT;
+    e.loads[2].wait_ms_max += TIMEOUT_CATCH_UP / ONE_TIMEOUT * BARRIER_TIMEOUT_MS_DEFAULT;
     sim_start(e.sim, 2);
     linearizability_restarted(&e.history, 2, true);
     linearizability_fault_ends(&e.history, 2, true);

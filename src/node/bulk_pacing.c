@@ -43,11 +43,11 @@ static bool is_awaited(struct node *n, struct peer_link *l)
     const uint64_t merged = digest_lookup(&l->digest, n->own).known, lag = published - lesser(published, merged);
     const uint64_t elapsed_ms = n->now_ms - b->stepped_ms;
     b->spent_ms += b->is_outside ? elapsed_ms : 0;
-    b->spent_ms = lesser(b->spent_ms, n->config.barrier_timeout_ms);
+    b->spent_ms = lesser(b->spent_ms, timeout_ms(n, TIMEOUT_BULK_PAUSE));
     b->spent_ms -= lesser(b->spent_ms, earn_patience(n, l, merged) + (b->is_outside ? 0 : elapsed_ms));
     b->stepped_ms = n->now_ms;
     b->is_outside = lag > window(n);
-    return b->is_outside && b->spent_ms < n->config.barrier_timeout_ms &&
+    return b->is_outside && b->spent_ms < timeout_ms(n, TIMEOUT_BULK_PAUSE) &&
            lag <= (uint64_t)AWAITED_SLICES_MAX * n->config.slice_cells;
 }
 
@@ -97,7 +97,7 @@ void bulk_note_read(struct node *n, struct peer_link *l)
     if (!has_staged_slice(n) || !n->members.members[l->member].coordination.is_foreign) return;
     set_reading(n, l, BULK_AWAITS_MERGE);
     l->bulk.append = n->commits.appended + 1;
-    l->bulk.until_ms = n->now_ms + n->config.barrier_timeout_ms; /* the link also carries heartbeats */
+    l->bulk.until_ms = n->now_ms + timeout_ms(n, TIMEOUT_BULK_PAUSE); /* the link also carries heartbeats */
 }
 
 /* A step does not know how long it takes, so the next one measures the merge. */

@@ -15,6 +15,7 @@
 #include "crdt/replicas.h"
 #include "node/node.h"
 #include "node/peers/peer_link.h"
+#include "node/timeouts.h"
 
 #define OWN_SEQ_MAX (UINT64_MAX / 2) /* a million a second for 290,000 years */
 #define GOSSIP_MS 1000u              /* between the rounds of anti-entropy */
@@ -127,6 +128,11 @@ struct node {
     NODE_PARTS(X)
 #undef X
 };
+
+static inline uint64_t timeout_ms(const struct node *n, enum timeout timeout)
+{
+    return ((uint64_t)n->config.barrier_timeout_ms * (uint64_t)timeout + ONE_TIMEOUT - 1) / ONE_TIMEOUT;
+}
 
 /* The append up to which the peer blocks are both merged and synced. */
 static inline uint64_t commits_finished(const struct commit_progress *c)

@@ -10,7 +10,7 @@
 
 void stall_detect(struct node *n, uint64_t gap_ms)
 {
-    if (gap_ms >= n->config.barrier_timeout_ms / 2) peer_wait_after_stall(n);
+    if (gap_ms >= timeout_ms(n, TIMEOUT_STALL)) peer_wait_after_stall(n);
     if (stall_is_unnoticed(&catch_up_status(n)->stall, n->now_ms)) catch_up_after_stall(n);
     if (gap_ms > n->config.heartbeat_ms + LONG_STALL_MS) {
         n->started_ms += gap_ms; /* unknown members could not connect meanwhile (finalize.h) */

@@ -158,8 +158,7 @@ static void excuse_overdue(struct node *n)
 /* The shortest probation. It leaves the member time to catch up before its clients stop waiting. */
 static uint64_t base_probation_ms(const struct node *n)
 {
-    const uint64_t ms = (uint64_t)(CATCH_UP_TIMEOUTS - 2) * n->config.barrier_timeout_ms;
-    return lesser(ms, PROBATION_BASE_MS_MAX);
+    return lesser(timeout_ms(n, TIMEOUT_PROBATION), PROBATION_BASE_MS_MAX);
 }
 
 /* Sums up the version vectors: all that this node has, and how much of it the peer lacks. */

@@ -23,7 +23,6 @@
 #include "node/strict/vote_quorum.h"
 
 #define STOP_WITHIN_MS 1000u
-#define VOTE_TIMEOUTS 4u /* barrier timeouts that a stop waits for the vote, and a leave without strict clients */
 
 /* A request that waits for its reply. */
 struct admin_request {
@@ -63,7 +62,7 @@ static void begin_stop(struct node *n)
 
 static uint64_t vote_within_ms(const struct node *n)
 {
-    return lesser((uint64_t)VOTE_TIMEOUTS * n->config.barrier_timeout_ms, LEAVE_WITHIN_MS / 2);
+    return lesser(timeout_ms(n, TIMEOUT_STOP_VOTE), LEAVE_WITHIN_MS / 2);
 }
 
 /* A stopping node takes no more entries, and so cannot vote. */

@@ -141,9 +141,9 @@ void link_monitor_suspect(struct node *n, struct member *m)
 bool link_monitor_is_switching(const struct node *n, const struct member *m)
 {
     const struct link_health *h = &m->health;
-    const bool is_advancing = n->now_ms - h->check.round_us / 1000 < n->config.barrier_timeout_ms;
+    const bool is_advancing = n->now_ms - h->check.round_us / 1000 < timeout_ms(n, TIMEOUT_LINK_SWITCH);
     if (h->check.state != LINK_CHECK_IDLE && h->check.rounds > 0 && is_advancing) return true;
-    return h->switched_ms > 0 && n->now_ms - h->switched_ms < n->config.barrier_timeout_ms;
+    return h->switched_ms > 0 && n->now_ms - h->switched_ms < timeout_ms(n, TIMEOUT_LINK_SWITCH);
 }
 
 static void switch_to(struct node *n, struct member *m, struct peer_link *carrier, const char *cause)
@@ -170,7 +170,7 @@ static bool holds_up_the_lock(const struct node *n, const struct member *m)
 {
     const uint64_t needed_ms = m->coordination.needed_ms, switched_ms = m->health.switched_ms;
     const uint64_t waited_ms = n->now_ms - (needed_ms > switched_ms ? needed_ms : switched_ms);
-    return needed_ms > 0 && waited_ms >= n->config.barrier_timeout_ms && n->status.rank > 0 && m->status.rank > 0;
+    return needed_ms > 0 && waited_ms >= timeout_ms(n, TIMEOUT_REPLY) && n->status.rank > 0 && m->status.rank > 0;
 }
 
 /* Rule (2). */
@@ -329,7 +329,7 @@ void link_monitor_unlinked(struct node *n, const struct peer_link *l)
     struct member *m = &n->members.members[l->member];
     if (m->state != MEMBER_ALIVE || n->stopping) return;
     m->health.switched_ms = n->now_ms;
-    m->health.reconnect_by_ms = n->now_ms + n->config.barrier_timeout_ms;
+    m->health.reconnect_by_ms = n->now_ms + timeout_ms(n, TIMEOUT_LINK_SWITCH);
     relay_wake_by(n, m->health.reconnect_by_ms);
     const bool has_lasted = n->now_ms - l->established_ms >= n->config.heartbeat_ms;
     if (has_lasted) region_redial(n, m);

@@ -4,8 +4,6 @@
 #include "node/context.h"
 #include "node/replication/merge_queue.h"
 
-#define DELAYED_TIMEOUTS 3u
-
 _Static_assert(COORDINATION_WAITS == BARRIER_KINDS, "a member has a timeout for each kind of request");
 
 struct peer_wait {
@@ -57,21 +55,22 @@ bool peer_has_backlog(const struct node *n, struct peer_link *l, enum barrier_ki
     if (replica == REPLICA_NONE || replica >= n->syncs_count || n->journal_full) return false;
     if (l->barrier.out[kind].reply == BARRIER_REPLY_IN_ORDER) return true;
     const uint64_t progress_ms = greater(l->established_ms, greater(l->entries_ms, l->backlog_ms));
-    return n->now_ms - l->heard_ms < n->config.barrier_timeout_ms && n->now_ms - progress_ms < NO_PROGRESS_MS &&
+    return n->now_ms - l->heard_ms < timeout_ms(n, TIMEOUT_REPLY) && n->now_ms - progress_ms < NO_PROGRESS_MS &&
            barrier_has_more(n, l, replica) &&
            digest_lookup(&l->digest, replica).known >= n->syncs[replica].accepted + entries;
 }
 
 static enum peer_verdict judge(struct node *n, struct member *m, enum barrier_kind kind, uint64_t waited_ms)
 {
-    const uint32_t timeout_ms = n->config.barrier_timeout_ms;
     struct peer_link *l = region_link(n, m);
     const bool is_unread = merge_queue_is_merging(n) || node_intake(n) == INTAKE_NONE;
-    const bool is_flooded = l && (n->now_ms < l->backlog_ms + timeout_ms / 2 || is_unread);
-    if (is_flooded && waited_ms >= (kind == BARRIER_READ ? timeout_ms : timeout_ms / 2)) return PEER_HAS_BACKLOG;
-    if (waited_ms < timeout_ms) return PEER_IN_TIME;
-    const bool is_heard = (l && n->now_ms < l->entries_ms + timeout_ms / 2) || link_monitor_is_switching(n, m);
-    if (is_heard && waited_ms < DELAYED_TIMEOUTS * timeout_ms) return PEER_DELAYED;
+    const bool is_flooded = l && (n->now_ms < l->backlog_ms + timeout_ms(n, TIMEOUT_RECENT_TRAFFIC) || is_unread);
+    if (is_flooded && waited_ms >= timeout_ms(n, kind == BARRIER_READ ? TIMEOUT_REPLY : TIMEOUT_BACKLOG))
+        return PEER_HAS_BACKLOG;
+    if (waited_ms < timeout_ms(n, TIMEOUT_REPLY)) return PEER_IN_TIME;
+    const bool is_heard =
+        (l && n->now_ms < l->entries_ms + timeout_ms(n, TIMEOUT_RECENT_TRAFFIC)) || link_monitor_is_switching(n, m);
+    if (is_heard && waited_ms < timeout_ms(n, TIMEOUT_DELAYED_REPLY)) return PEER_DELAYED;
     return l && peer_has_backlog(n, l, kind, 1) ? PEER_HAS_BACKLOG : PEER_SILENT;
 }
 

@@ -3,7 +3,7 @@
  * Private to src/node.
  *
  *  (1) The member has one barrier timeout. A delay on this node, by a stall or a script, starts the timeout again.
- *  (2) It has DELAYED_TIMEOUTS while its entries arrive, or its link is being replaced (link_monitor.h).
+ *  (2) It has TIMEOUT_DELAYED_REPLY while its entries arrive, or its link is being replaced (link_monitor.h).
  *  (3) A member is not silent while its reply is queued behind a backlog: it is this node that is behind. The
  *      timeout starts again. Except for a read, which then ends, the node checks this after half a timeout. So the
  *      member has the other half once the backlog is gone, and the lock withdraws before its peers give up on it.

@@ -64,7 +64,7 @@ struct peer_link *region_link(const struct node *n, const struct member *m)
 void region_redial(struct node *n, struct member *m)
 {
     if (member_has_direct_link(m) || n->now_ms < m->coordination.redial_ms) return;
-    m->coordination.redial_ms = n->now_ms + n->config.barrier_timeout_ms / 2;
+    m->coordination.redial_ms = n->now_ms + timeout_ms(n, TIMEOUT_REDIAL);
     membership_dial_extra(&n->members, m);
     n->wake.members_ms = n->now_ms;
 }

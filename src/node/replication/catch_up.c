@@ -13,11 +13,6 @@ struct catch_up {
     uint64_t round_ends_ms; /* at the latest; 0: no client waits */
 };
 
-static uint32_t limit_ms_of(const struct node *n)
-{
-    return CATCH_UP_TIMEOUTS * n->config.barrier_timeout_ms;
-}
-
 static void poll_members(struct node *n, enum catch_up_state state)
 {
     struct catch_up *c = n->catch_up;
@@ -43,14 +38,14 @@ void catch_up_fall_behind(struct node *n)
 
 bool catch_up_is_overdue(const struct node *n)
 {
-    return n->catch_up->state != CATCH_UP_DONE && n->now_ms >= n->catch_up->began_ms + limit_ms_of(n);
+    return n->catch_up->state != CATCH_UP_DONE && n->now_ms >= n->catch_up->began_ms + timeout_ms(n, TIMEOUT_CATCH_UP);
 }
 
 void catch_up_start(struct node *n)
 {
     if (!membership_has_members(&n->members)) return;
     /* The first dial is under way. */
-    FOR_EACH_MEMBER (n, m) m->coordination.redial_ms = n->now_ms + n->config.barrier_timeout_ms / 2;
+    FOR_EACH_MEMBER (n, m) m->coordination.redial_ms = n->now_ms + timeout_ms(n, TIMEOUT_REDIAL);
     catch_up_begin(n);
 }
 
@@ -79,10 +74,10 @@ static struct peer_link *find_relay(const struct node *n, uint32_t replica, cons
 static bool is_unresponsive(const struct node *n, const struct peer_link *l)
 {
     return n->members.members[l->member].coordination.is_silent &&
-           n->now_ms - l->heard_ms >= n->config.barrier_timeout_ms / 2;
+           n->now_ms - l->heard_ms >= timeout_ms(n, TIMEOUT_RECENT_TRAFFIC);
 }
 
-static bool awaits_relay_of(struct node *n, uint32_t replica, uint32_t limit_ms)
+static bool awaits_relay_of(struct node *n, uint32_t replica, uint64_t limit_ms)
 {
     struct replica_sync *sync = &n->syncs[replica];
     const uint64_t known = replicas_version(n->replicas, replica)->known;
@@ -111,11 +106,11 @@ static bool awaits_relay_of(struct node *n, uint32_t replica, uint32_t limit_ms)
     const bool is_backlog = w->to > known + bulk_backlog(n);
     const uint64_t waited_ms = n->now_ms - w->since_ms;
     if (waited_ms >= (is_foreign ? limit_ms : NO_PROGRESS_MS)) return false;
-    if (!is_foreign && (is_backlog || waited_ms >= n->config.barrier_timeout_ms / 2)) catch_up_fall_behind(n);
+    if (!is_foreign && (is_backlog || waited_ms >= timeout_ms(n, TIMEOUT_BACKLOG))) catch_up_fall_behind(n);
     /* A request repeats the blocks that are on their way, which on a slow link take long. So requests back off. */
     const uint64_t age_ms = n->now_ms - w->began_ms;
-    if (age_ms >= n->config.barrier_timeout_ms && n->now_ms - w->asked_ms < age_ms / 2) return true;
-    const bool is_arriving = is_backlog && !is_new && waited_ms < n->config.barrier_timeout_ms;
+    if (age_ms >= timeout_ms(n, TIMEOUT_REPLY) && n->now_ms - w->asked_ms < age_ms / 2) return true;
+    const bool is_arriving = is_backlog && !is_new && waited_ms < timeout_ms(n, TIMEOUT_REPLY);
     if (sync->accepted < w->to && !is_arriving) {
         w->asked_ms = n->now_ms;
         sync_request_missing(n, relay, replica);
@@ -123,7 +118,7 @@ static bool awaits_relay_of(struct node *n, uint32_t replica, uint32_t limit_ms)
     return true;
 }
 
-bool catch_up_awaits_relay(struct node *n, uint32_t limit_ms)
+bool catch_up_awaits_relay(struct node *n, uint64_t limit_ms)
 {
     bool waits = false;
     for (uint32_t i = 1; i < n->syncs_count && !n->journal_full; i++) waits |= awaits_relay_of(n, i, limit_ms);
@@ -151,7 +146,7 @@ static void advance(struct node *n, bool lock_has_waiters)
     const bool is_blocking = c->state == CATCH_UP_BLOCKING;
     bool waits = false;
     FOR_EACH_MEMBER (n, m) waits |= awaits_member(n, m);
-    waits = waits || catch_up_awaits_relay(n, is_blocking ? limit_ms_of(n) : n->config.barrier_timeout_ms) ||
+    waits = waits || catch_up_awaits_relay(n, timeout_ms(n, is_blocking ? TIMEOUT_CATCH_UP : TIMEOUT_REPLY)) ||
             (is_blocking ? resync_is_pending(n) : resync_is_due(n, true));
     n->wake.barrier |= waits; /* so that a new link is polled at once */
     if (!waits) c->state = CATCH_UP_DONE;
@@ -191,7 +186,7 @@ static void end_round(struct node *n)
 {
     struct catch_up *c = n->catch_up;
     struct barrier_rounds *rounds = &c->status.rounds;
-    if (c->round_ends_ms == 0) c->round_ends_ms = n->now_ms + limit_ms_of(n);
+    if (c->round_ends_ms == 0) c->round_ends_ms = n->now_ms + timeout_ms(n, TIMEOUT_CATCH_UP);
     if (holds_clients(c) || (n->fenced && n->now_ms < c->round_ends_ms)) return;
     const uint64_t round = atomic_fetch_add(&rounds->started, 1) + 1;
     if (!n->fenced) atomic_store(&rounds->completed, round);

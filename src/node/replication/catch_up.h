@@ -7,8 +7,8 @@
  *  (2) It waits for each member until that has replied, is silent or has stopped (node/peers/peer_wait.h).
  *  (3) It also fetches what peers hold from members that this node cannot reach, and waits until the node has removed
  *      what they have collected (node/gc/resync.h). A member that returns meanwhile gets a new timeout.
- *  (4) Clients of the levels `local` and `fresh` wait at most CATCH_UP_TIMEOUTS barrier timeouts. The lock waits for as
- *      long as the node is behind its own region, which it can also become by meeting a backlog.
+ *  (4) Clients of the levels `local` and `fresh` wait at most TIMEOUT_CATCH_UP. The lock waits for as long as
+ *      the node is behind its own region, which it can also become by meeting a backlog.
  *  (5) Writes that meet the fence of a replica ID change (divergence.c) wait in the same bounded rounds.
  *  (6) After a restart, clients of all levels below `strict` also wait while a probe recovers acknowledged writes
  *      (strict/turns.h). The lock does not wait for that, since the probe needs it. */
@@ -18,8 +18,6 @@
 #include "cluster/link.h"
 #include "node/admission.h"
 #include "node/part.h"
-
-#define CATCH_UP_TIMEOUTS 8u
 
 enum catch_up_state {
     CATCH_UP_DONE,
@@ -47,12 +45,12 @@ void catch_up_step(struct node *n, bool lock_has_waiters, bool awaits_probe);
 
 /* Rule (3): requests those entries, and returns whether some are missing. If they take long, the node falls behind.
  * limit_ms bounds the wait for another region. */
-bool catch_up_awaits_relay(struct node *n, uint32_t limit_ms);
+bool catch_up_awaits_relay(struct node *n, uint64_t limit_ms);
 
 /* Whether the node has to be stepped every barrier_period_ms. */
 bool catch_up_is_timed(const struct node *n);
 enum catch_up_state catch_up_state(const struct node *n);
-/* Whether it has lasted CATCH_UP_TIMEOUTS barrier timeouts. */
+/* Whether it has lasted TIMEOUT_CATCH_UP. */
 bool catch_up_is_overdue(const struct node *n);
 struct catch_up_status *catch_up_status(struct node *n);
 

@@ -40,7 +40,7 @@ static bool competes(const struct node *n)
 
 static bool is_in_use(const struct node *n)
 {
-    return atomic_load(&n->lock->shared.is_open) && n->now_ms - n->lock->used_ms < n->config.barrier_timeout_ms;
+    return atomic_load(&n->lock->shared.is_open) && n->now_ms - n->lock->used_ms < timeout_ms(n, TIMEOUT_LOCK_IDLE);
 }
 
 static void set_queue(struct node *n, enum queue_state state)
@@ -53,11 +53,6 @@ static void set_queue(struct node *n, enum queue_state state)
 }
 
 /* --- Collecting permissions --- */
-
-static uint32_t lease_ms(const struct node *n)
-{
-    return n->config.barrier_timeout_ms - n->config.barrier_timeout_ms / 4;
-}
 
 static uint64_t permission_until_ms(const struct peer_link *l)
 {
@@ -74,7 +69,8 @@ static bool take_permission(struct node *n, struct member *m, struct peer_link *
 {
     const struct barrier_outgoing *out = &l->barrier.out[BARRIER_LOCK];
     if (!barrier_count_reply(n, l, BARRIER_LOCK)) return false;
-    const uint64_t until_ms = out->answered == ROUND_WITHDRAWN ? UINT64_MAX : out->requested_ms + lease_ms(n);
+    const uint64_t until_ms =
+        out->answered == ROUND_WITHDRAWN ? UINT64_MAX : out->requested_ms + timeout_ms(n, TIMEOUT_LOCK_LEASE);
     if (until_ms <= n->now_ms) return false;
     l->barrier.lock.permission_until_ms = until_ms;
     if (m->coordination.is_skip_logged) node_notice(n, NOTICE_LOCK_INCLUDES_PEER, m->name, 0, "");
@@ -116,7 +112,8 @@ static void pursue(struct node *n, struct member *m, bool is_wanted)
     struct peer_link *l = region_link(n, m);
     if (!region_includes(m) || lock_role(n) == ROLE_PAUSED) return;
     c->is_silent &= !peer_has_stopped(n, m); /* so that the node waits for it when it is back */
-    const bool is_due = is_wanted && permission_until_ms(l) <= n->now_ms + lease_ms(n) - n->config.barrier_period_ms;
+    const bool is_due = is_wanted && permission_until_ms(l) <=
+                                         n->now_ms + timeout_ms(n, TIMEOUT_LOCK_LEASE) - n->config.barrier_period_ms;
     if (l && competes(n) && (is_due || c->is_silent || l->barrier.lock.withdrawal != WITHDRAWAL_NONE)) ask(n, l);
     if (!is_due || !competes(n) || is_skipped(n, m)) {
         c->awaited_ms[BARRIER_LOCK] = c->needed_ms = 0;
@@ -134,7 +131,7 @@ static const char *skip_cause(const struct node *n, const struct member *m, cons
 {
     if (!m->coordination.is_silent) return m->has_shut_down ? "it has shut down" : "its port is closed";
     if (!l && m->health.is_refused) return "the link to it was refused";
-    const bool is_heard = l && n->now_ms - l->answered_us / 1000 < n->config.barrier_timeout_ms;
+    const bool is_heard = l && n->now_ms - l->answered_us / 1000 < timeout_ms(n, TIMEOUT_REPLY);
     return is_heard ? "it answers heartbeats, but gave no permission in time"
                     : "it answers neither directly nor through another member";
 }
@@ -154,7 +151,7 @@ static void log_skipped(struct node *n)
 static uint64_t collect(struct node *n, bool is_wanted)
 {
     struct lock *k = n->lock;
-    const uint64_t latest_ms = n->now_ms + n->config.barrier_timeout_ms / 2;
+    const uint64_t latest_ms = n->now_ms + timeout_ms(n, TIMEOUT_LOCK_RENEWAL);
     uint64_t until_ms = latest_ms;
     bool skips = false;
     FOR_EACH_MEMBER (n, m) {
@@ -170,7 +167,7 @@ static uint64_t collect(struct node *n, bool is_wanted)
     atomic_store(&k->shared.is_partial, skips || lock_role(n) == ROLE_BYPASSES || readiness_awaits_first_peer(n));
     if (lock_role(n) == ROLE_BYPASSES) return latest_ms;
     const bool was_held = n->now_ms < atomic_load(&k->shared.valid_until_ms);
-    if (!competes(n) || until_ms <= n->now_ms || (!was_held && catch_up_awaits_relay(n, n->config.barrier_timeout_ms)))
+    if (!competes(n) || until_ms <= n->now_ms || (!was_held && catch_up_awaits_relay(n, timeout_ms(n, TIMEOUT_REPLY))))
         return 0;
     if (skips && is_wanted) log_skipped(n);
     return until_ms;
@@ -319,7 +316,7 @@ static const char *check(const struct node *n)
         return "lock.h (2): a node in the queue has a timestamp";
     if (until_ms > 0 && !competes(n) && lock_role(n) != ROLE_BYPASSES)
         return "lock.h (1): a node that does not compete does not hold the lock";
-    if (until_ms > n->now_ms + n->config.barrier_timeout_ms / 2) return "lock.h (4): the lock ends by itself";
+    if (until_ms > n->now_ms + timeout_ms(n, TIMEOUT_LOCK_RENEWAL)) return "lock.h (4): the lock ends by itself";
     if (until_ms > 0 && k->locked_append != UINT64_MAX) return "lock.h (8): a held lock may add to any commit";
     if (k->queue == QUEUE_RESERVED && !competes(n)) return "lock.h (7): only a node that competes reserves a turn";
     if (k->timestamp > 0 && !k->is_timed) return "peer_wait.h: a node that waits is stepped";

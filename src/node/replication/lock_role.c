@@ -20,11 +20,6 @@ struct lock_role {
     bool is_bypass_logged; /* in this episode */
 };
 
-static uint64_t limit_ms(const struct node *n)
-{
-    return (uint64_t)CATCH_UP_TIMEOUTS * n->config.barrier_timeout_ms;
-}
-
 static void observe_pause(struct node *n, const struct region_lock *lock)
 {
     struct lock_role *r = n->lock_role;
@@ -51,9 +46,9 @@ static bool is_disk_stuck(struct node *n)
     struct lock_role *r = n->lock_role;
     const uint64_t write_ms = waited_ms(n, &r->write, n->commits.written);
     const uint64_t sync_ms = waited_ms(n, &r->sync, n->commits.synced);
-    if (r->now.pause == PAUSE_BEGUN) return n->now_ms - r->paused_ms >= limit_ms(n);
+    if (r->now.pause == PAUSE_BEGUN) return n->now_ms - r->paused_ms >= timeout_ms(n, TIMEOUT_CATCH_UP);
     const uint64_t awaited_ms = early_release_is_possible(n) ? write_ms : sync_ms;
-    return awaited_ms >= n->config.barrier_timeout_ms / 2 || sync_ms >= limit_ms(n);
+    return awaited_ms >= timeout_ms(n, TIMEOUT_LOCK_DISK) || sync_ms >= timeout_ms(n, TIMEOUT_CATCH_UP);
 }
 
 /* Rule (1). */
@@ -80,7 +75,8 @@ static bool gives_up(struct node *n, const struct region_lock *lock, enum role r
     FOR_EACH_PEER (n, l) {
         if (role == ROLE_BEHIND && r->withdrawn_ms > 0) r->withdrawn_ms = greater(r->withdrawn_ms, l->heard_ms);
     }
-    return role == ROLE_BYPASSES || (r->withdrawn_ms > 0 && n->now_ms - r->withdrawn_ms >= limit_ms(n));
+    return role == ROLE_BYPASSES ||
+           (r->withdrawn_ms > 0 && n->now_ms - r->withdrawn_ms >= timeout_ms(n, TIMEOUT_CATCH_UP));
 }
 
 static void log_bypass(struct node *n, enum role cause)
@@ -114,7 +110,7 @@ struct lock_condition lock_role_step(struct node *n, const struct region_lock *l
 bool lock_role_is_overdue(const struct node *n)
 {
     const struct lock_role *r = n->lock_role;
-    return r->now.role == ROLE_BEHIND && n->now_ms - r->competed_ms >= limit_ms(n);
+    return r->now.role == ROLE_BEHIND && n->now_ms - r->competed_ms >= timeout_ms(n, TIMEOUT_CATCH_UP);
 }
 
 enum role lock_role(const struct node *n)

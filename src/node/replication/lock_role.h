@@ -3,7 +3,7 @@
  * that does not compete grants every request. Private to src/node.
  *
  *  (1) It does not compete while it catches up, or while its disk is stuck. A sync that the lock does not wait for
- *      (early_release.h) may take CATCH_UP_TIMEOUTS timeouts before the disk counts as stuck, and so may a pause.
+ *      (early_release.h) may take TIMEOUT_CATCH_UP before the disk counts as stuck, and so may a pause.
  *  (2) If clients have waited for that long, or the disk is full, they run without the lock. But a node that is
  *      behind is not partitioned: its clients wait on for as long as it hears a peer.
  *  (3) It does not compete while its journal wants or has a pause (journal_pause.h). It allows the pause once the
@@ -37,7 +37,7 @@ struct lock_condition {
 struct lock_condition lock_role_step(struct node *n, const struct region_lock *lock, bool has_clients);
 /* As of the latest step. */
 enum role lock_role(const struct node *n);
-/* Whether clients have waited for CATCH_UP_TIMEOUTS timeouts because the node is behind. */
+/* Whether clients have waited for TIMEOUT_CATCH_UP because the node is behind. */
 bool lock_role_is_overdue(const struct node *n);
 /* Rule (3). Returns whether the journal is paused. */
 bool lock_role_allow_pause(struct node *n, const struct region_lock *lock, bool has_unwritten_locked_writes);

@@ -15,7 +15,7 @@ static void step_link(struct node *n, struct peer_link *l)
     barrier_step_poll(n, l);
     if (!region_includes(&n->members.members[l->member])) return;
     if (barrier_count_reply(n, l, BARRIER_READ))
-        link->is_lagging &= n->now_ms - link->out[BARRIER_READ].requested_ms >= n->config.barrier_timeout_ms;
+        link->is_lagging &= n->now_ms - link->out[BARRIER_READ].requested_ms >= timeout_ms(n, TIMEOUT_REPLY);
     if (link->is_lagging) barrier_ask(n, l, BARRIER_READ, atomic_load(&node_barrier_rounds(n)->started));
 }
 
@@ -63,7 +63,7 @@ static bool start_round(struct node *n)
     struct barrier_rounds *rounds = node_barrier_rounds(n);
     if (b->deadline_ms > 0 || atomic_load(&rounds->wanted) <= atomic_load(&rounds->started)) return false;
     atomic_fetch_add(&rounds->started, 1);
-    b->deadline_ms = n->now_ms + n->config.barrier_timeout_ms;
+    b->deadline_ms = n->now_ms + timeout_ms(n, TIMEOUT_REPLY);
     FOR_EACH_MEMBER (n, m) peer_wait_start(n, m, BARRIER_READ);
     stats_add(n->stats, STAT_barrier_rounds, 1);
     return true;

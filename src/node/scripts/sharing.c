@@ -108,7 +108,7 @@ void sharing_receive(struct node *n, struct peer_link *l, struct bytes body)
 void sharing_request(struct node *n, const struct event *event)
 {
     const struct waiter waiter = { event->as.admin.ticket, ++n->sharing->round,
-                                   n->now_ms + n->config.barrier_timeout_ms };
+                                   n->now_ms + timeout_ms(n, TIMEOUT_REPLY) };
     buffer_bytes(&n->sharing->waiters, bytes_of(&waiter, sizeof waiter));
     node_fail(n, buffer_end(&n->sharing->waiters));
     if (event->as.admin.kind != ADMIN_FLUSH_SCRIPTS) return;

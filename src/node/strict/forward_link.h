@@ -35,10 +35,4 @@ static inline void runner_link_release(struct runner_link *link)
     buffer_release(&link->results);
 }
 
-/* How long an offer is valid. */
-static inline uint32_t forward_offer_ms(uint32_t barrier_timeout_ms)
-{
-    return barrier_timeout_ms - barrier_timeout_ms / 4;
-}
-
 #endif

@@ -79,7 +79,8 @@ bool frontier_is_held(const struct node *n, const struct frontier *f)
  * timeout (node_intake), and a new link would restart the sender's scan. */
 static bool awaits_owner(struct node *n, struct peer_link *owner, uint64_t since_ms, bool is_backlog)
 {
-    const uint64_t patience_ms = n->config.barrier_timeout_ms / 2 + (is_backlog ? n->members.peer_timeout_ms / 4 : 0);
+    const uint64_t patience_ms =
+        timeout_ms(n, TIMEOUT_RECENT_TRAFFIC) + (is_backlog ? n->members.peer_timeout_ms / 4 : 0);
     if (n->now_ms - since_ms >= n->config.barrier_period_ms)
         link_monitor_suspect(n, &n->members.members[owner->member]);
     if (n->now_ms - since_ms < patience_ms || n->now_ms - owner->heard_ms < patience_ms) return true;

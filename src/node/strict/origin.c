@@ -9,7 +9,6 @@
 
 #define LATE_PERIODS 2u             /* a recall is always safe, and the node's own turn may need most of a second */
 #define LATE_PERIODS_UNWRITABLE 15u /* on a node that is stopping or full, a recall ends in UNCONFIRMED */
-#define AVOID_TIMEOUTS 2u
 
 struct open_step {
     struct forwarded_step *shared;
@@ -33,7 +32,7 @@ static struct forward_gate *gate_of(struct node *n)
 
 static void avoid(const struct node *n, struct peer_link *l)
 {
-    l->origin.avoid_until_ms = n->now_ms + (uint64_t)AVOID_TIMEOUTS * n->config.barrier_timeout_ms;
+    l->origin.avoid_until_ms = n->now_ms + timeout_ms(n, TIMEOUT_AVOID_RUNNER);
 }
 
 /* Rule (1). NULL: this node. One that would refuse a step, or could not merge its writes, forwards none. */
@@ -135,8 +134,7 @@ void forward_receive(struct node *n, struct peer_link *l, struct bytes body)
     const uint8_t kind = reader_u8(&r);
     bool is_valid = kind == FORWARD_OFFER;
     if (kind == FORWARD_OFFER)
-        n->origin->offers_until_ms = l->origin.offer_until_ms =
-            n->now_ms + forward_offer_ms(n->config.barrier_timeout_ms);
+        n->origin->offers_until_ms = l->origin.offer_until_ms = n->now_ms + timeout_ms(n, TIMEOUT_OFFER);
     if (kind == FORWARD_PERMIT) is_valid = runner_receive(n, l, &r);
     if (kind == FORWARD_RESULTS || kind == FORWARD_DECLINED) is_valid = read_results(n, l, &r, &floor);
     if (kind == FORWARD_DECLINED) avoid(n, l);

@@ -12,7 +12,6 @@
 #include "node/strict/voter.h"
 
 #define TRANSFER_BYTES_PER_MS 4096u
-#define HANDOVER_TIMEOUTS 240u /* without a turn for this long, the number stays behind when the lock moves */
 
 enum phase {
     PHASE_IDLE,
@@ -71,7 +70,7 @@ void proposer_hand_over(struct node *n)
     struct proposer *p = n->proposer;
     if (p->chosen.number == 0 || !has_next_number(n)) return;
     REQUIRE(p->phase == PHASE_IDLE);
-    if (n->now_ms - voter_voted_ms(n) > (uint64_t)HANDOVER_TIMEOUTS * n->config.barrier_timeout_ms) return;
+    if (n->now_ms - voter_voted_ms(n) > timeout_ms(n, TIMEOUT_HANDOVER)) return;
     struct peer_link *next = barrier_next_holder(n);
     if (!next || !takes_part(n, next)) return;
     vote_link_hand_over(n, next, p->chosen);
@@ -261,7 +260,7 @@ static void note_transfers(struct node *n)
     struct proposer *p = n->proposer;
     size_t bytes = writes_view(&acceptor_state(n)->writes).len;
     FOR_EACH_PEER (n, l) {
-        const bool is_arriving = n->now_ms - l->votes.part_ms < n->config.barrier_timeout_ms;
+        const bool is_arriving = n->now_ms - l->votes.part_ms < timeout_ms(n, TIMEOUT_REPLY);
         if (is_arriving && l->votes.parts.len > bytes) bytes = l->votes.parts.len;
     }
     if (bytes > p->transfer_bytes) p->transfer_bytes = bytes;

@@ -146,7 +146,7 @@ static uint64_t delay_ms(const struct node *n)
     if (vote_quorum_own_standing(n, c) == STANDING_NO_VOTER || n->stopping || n->journal_full) return UINT64_MAX;
     if (!reconfiguration_suggest(n, &next)) return UINT64_MAX;
     const struct vote_count earlier = vote_quorum_count(n, c, false, precedes);
-    return (uint64_t)(earlier.intact + earlier.no_history) * n->config.barrier_timeout_ms;
+    return (uint64_t)(earlier.intact + earlier.no_history) * timeout_ms(n, TIMEOUT_RECONFIGURE);
 }
 
 void reconfiguration_step(struct node *n, bool timed)

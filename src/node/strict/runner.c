@@ -201,7 +201,7 @@ void runner_note_own_step(struct node *n)
 {
     struct runner *r = n->runner;
     if (!r->run) return;
-    r->serves_until_ms = n->now_ms + n->config.barrier_timeout_ms;
+    r->serves_until_ms = n->now_ms + timeout_ms(n, TIMEOUT_RUNNER_IDLE);
     r->wants_offer = n->now_ms >= r->offer_again_ms && !r->writes_slowly;
 }
 
@@ -212,7 +212,7 @@ void runner_note_write_time(struct node *n, uint64_t ms)
 
 static void offer(struct node *n)
 {
-    n->runner->offer_until_ms = n->now_ms + forward_offer_ms(n->config.barrier_timeout_ms);
+    n->runner->offer_until_ms = n->now_ms + timeout_ms(n, TIMEOUT_OFFER);
     n->runner->offer_again_ms = n->now_ms + n->config.barrier_period_ms;
     FOR_EACH_PEER (n, l) {
         if (!(l->options & OPTION_FORWARD) || !electorate_includes(n, &n->members.members[l->member])) continue;

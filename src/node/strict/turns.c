@@ -18,14 +18,9 @@
 #include "node/strict/vote_quorum.h"
 #include "node/strict/voter.h"
 
-#define ADMISSION_TIMEOUTS 2u /* to become a voter, and for probes; the lock has taken up to one more */
-#define VOTE_TIMEOUTS 3u
-#define PROBE_AGAIN_TIMEOUTS 2u     /* rule (6) */
-#define UNLOCKED_PROBE_TIMEOUTS 24u /* no client waits, and the region may be too slow ever to have one */
-#define UNLOCKED_BACKOFF_MAX 9u     /* doublings of barrier_period_ms */
-/* Rule (3): after this many new replica IDs in a row, the node takes one per period. */
+#define UNLOCKED_BACKOFF_MAX 9u /* doublings of barrier_period_ms */
+/* Rule (3): after this many new replica IDs in a row, the node takes one per TIMEOUT_NEW_REPLICA_ID. */
 #define NEW_IDS_BURST 16u
-#define NEW_ID_PERIOD_TIMEOUTS 240u
 
 enum turn_stage {
     TURN_IDLE,
@@ -61,16 +56,11 @@ struct strict_gate *node_strict_gate(struct node *n)
     return &n->turns->gate;
 }
 
-static uint64_t timeouts_ms(const struct node *n, uint32_t timeouts)
-{
-    return (uint64_t)timeouts * n->config.barrier_timeout_ms;
-}
-
 /* Starts the timeout at the first call. */
-static bool is_overdue(struct node *n, uint32_t timeouts)
+static bool is_overdue(struct node *n, enum timeout timeout)
 {
     struct turns *t = n->turns;
-    if (t->deadline_ms == 0) t->deadline_ms = n->now_ms + timeouts_ms(n, timeouts);
+    if (t->deadline_ms == 0) t->deadline_ms = n->now_ms + timeout_ms(n, timeout);
     return n->now_ms >= t->deadline_ms + proposer_transfer_ms(n);
 }
 
@@ -137,7 +127,7 @@ static enum strict_refusal find_obstacle(const struct node *n)
 
 static bool is_unstable(const struct node *n)
 {
-    return n->turns->ids_repaid_ms > n->now_ms + timeouts_ms(n, (NEW_IDS_BURST - 1) * NEW_ID_PERIOD_TIMEOUTS);
+    return n->turns->ids_repaid_ms > n->now_ms + (NEW_IDS_BURST - 1) * timeout_ms(n, TIMEOUT_NEW_REPLICA_ID);
 }
 
 enum strict_refusal turns_expected_refusal(const struct node *n)
@@ -182,7 +172,7 @@ static bool needs_probe(const struct node *n)
     if (n->stopping) return false;
     if (n->now_ms >= reconfiguration_due_ms(n)) return true;
     if (!has_accepted_value(n)) return false;
-    return acceptor_has_orphan(n) || n->now_ms - voter_voted_ms(n) >= timeouts_ms(n, VOTE_TIMEOUTS);
+    return acceptor_has_orphan(n) || n->now_ms - voter_voted_ms(n) >= timeout_ms(n, TIMEOUT_VOTE);
 }
 
 /* A voter without its history may be the only one left to give itself a new seat. */
@@ -203,7 +193,7 @@ bool turns_awaits_recovery(struct node *n)
         has_orphan |= l->votes.report.flags & REPORT_ORPHAN && region_includes(&n->members.members[l->member]);
     if (!has_orphan && catch_up_state(n) == CATCH_UP_DONE) t->recovery_ends_ms = n->now_ms;
     if (!has_orphan) return false;
-    if (t->recovery_ends_ms == 0) t->recovery_ends_ms = n->now_ms + timeouts_ms(n, CATCH_UP_TIMEOUTS);
+    if (t->recovery_ends_ms == 0) t->recovery_ends_ms = n->now_ms + timeout_ms(n, TIMEOUT_CATCH_UP);
     return true;
 }
 
@@ -227,7 +217,7 @@ static bool request_lock(struct node *n)
     }
     const enum strict_refusal obstacle = must_probe ? STRICT_ADMITTED : find_obstacle(n);
     if ((obstacle != STRICT_ADMITTED && obstacle != STRICT_NO_MAJORITY) || t->is_reassigning) {
-        if (is_overdue(n, ADMISSION_TIMEOUTS)) refuse_waiters(n);
+        if (is_overdue(n, TIMEOUT_ADMISSION)) refuse_waiters(n);
         return false;
     }
     if (!acceptor_is_used(n)) {
@@ -251,7 +241,7 @@ static bool leave_lock(struct node *n)
 
 static bool give_up(struct node *n, enum strict_refusal refusal)
 {
-    n->turns->probe_at_ms = n->now_ms + timeouts_ms(n, PROBE_AGAIN_TIMEOUTS);
+    n->turns->probe_at_ms = n->now_ms + timeout_ms(n, TIMEOUT_PROBE_AGAIN);
     if (refusal == STRICT_NO_MAJORITY)
         refuse_waiters(n);
     else
@@ -279,7 +269,7 @@ static bool drain(struct node *n)
 {
     struct turns *t = n->turns;
     const struct commit_progress *c = &n->commits;
-    const bool is_stuck = c->published < c->appended && n->now_ms - c->began_ms >= timeouts_ms(n, ADMISSION_TIMEOUTS);
+    const bool is_stuck = c->published < c->appended && n->now_ms - c->began_ms >= timeout_ms(n, TIMEOUT_ADMISSION);
     if (replicas_version(n->replicas, n->own)->known < n->own_seq) publish_soon(n);
     const bool is_published = replicas_version(n->replicas, n->own)->known == n->own_seq;
     const bool may_run = !t->is_reassigning && has_waiters(n) && proposer_is_current(n);
@@ -317,8 +307,8 @@ static bool end_unlocked_probe(struct node *n)
     struct turns *t = n->turns;
     const enum proposal_outcome outcome = proposer_step(n);
     const bool is_late = has_waiters(n) || acceptor_is_used(n)
-                             ? is_overdue(n, ADMISSION_TIMEOUTS)
-                             : n->now_ms - t->probe_began_ms >= timeouts_ms(n, UNLOCKED_PROBE_TIMEOUTS);
+                             ? is_overdue(n, TIMEOUT_ADMISSION)
+                             : n->now_ms - t->probe_began_ms >= timeout_ms(n, TIMEOUT_UNLOCKED_PROBE);
     if (outcome == PROPOSAL_PENDING && !is_late) return false;
     proposer_close(n);
     if (outcome != PROPOSAL_CHOSEN) {
@@ -337,8 +327,8 @@ static bool end_probe(struct node *n)
 {
     const uint64_t electorate = electorate_id(n);
     const enum proposal_outcome outcome = proposer_step(n);
-    const bool is_late = is_overdue(n, ADMISSION_TIMEOUTS);
-    const bool is_recent = n->now_ms - n->turns->probe_began_ms < n->config.barrier_timeout_ms / 2;
+    const bool is_late = is_overdue(n, TIMEOUT_ADMISSION);
+    const bool is_recent = n->now_ms - n->turns->probe_began_ms < timeout_ms(n, TIMEOUT_PROBE_MIN);
     if (outcome == PROPOSAL_PENDING && (!is_late || is_recent)) return false;
     proposer_close(n);
     if (outcome == PROPOSAL_CHOSEN && proposer_is_current(n) && find_obstacle(n) == STRICT_ADMITTED) return admit(n);
@@ -388,7 +378,7 @@ static void abandon(struct node *n)
 {
     struct turns *t = n->turns;
     node_fail(n, commit_abort_proposal(n));
-    t->ids_repaid_ms = greater(t->ids_repaid_ms, n->now_ms) + timeouts_ms(n, NEW_ID_PERIOD_TIMEOUTS);
+    t->ids_repaid_ms = greater(t->ids_repaid_ms, n->now_ms) + timeout_ms(n, TIMEOUT_NEW_REPLICA_ID);
     stats_add(n->stats, STAT_strict_abandoned, 1);
     t->stage = TURN_ABANDONING;
 }
@@ -458,7 +448,7 @@ enum commit_demand turns_seal(struct node *n, enum commit_demand demand)
 static bool end_vote(struct node *n)
 {
     struct turns *t = n->turns;
-    const bool is_late = is_overdue(n, VOTE_TIMEOUTS);
+    const bool is_late = is_overdue(n, TIMEOUT_VOTE);
     const enum proposal_outcome outcome = is_late ? PROPOSAL_REFUSED : proposer_step(n);
     if (outcome == PROPOSAL_PENDING) return false;
     if (outcome == PROPOSAL_CHOSEN && n->commits.proposed > 0) {

@@ -6,8 +6,6 @@
 #include "node/replication/gossip.h"
 #include "node/strict/electorate.h"
 
-#define REQUEST_TIMEOUTS 8u /* by then its sender has given up */
-
 struct voter {
     uint64_t voted_for, voted_ms; /* the incarnation that got the latest vote, and when */
     uint64_t heard, highest;      /* numbers: of the peers' requests; also of own ones and those that replies reveal */
@@ -64,7 +62,7 @@ static bool would_displace(const struct node *n, const struct peer_link *l)
 {
     const struct voter *v = n->voter;
     const struct vote_request *request = &l->votes.request;
-    const bool is_contested = v->has_accepted_turn && n->now_ms - v->voted_ms < n->config.barrier_timeout_ms / 2;
+    const bool is_contested = v->has_accepted_turn && n->now_ms - v->voted_ms < timeout_ms(n, TIMEOUT_VOTE_CONTEST);
     return request->kind != VOTE_PROPOSE && is_contested && l->incarnation_id != v->voted_for &&
            request->follows < acceptor_state(n)->promised;
 }
@@ -100,7 +98,7 @@ static enum vote_message decide(struct node *n, struct peer_link *l)
 static bool answer(struct node *n, struct peer_link *l)
 {
     struct vote_link *link = &l->votes;
-    if (n->now_ms - link->received_ms >= REQUEST_TIMEOUTS * n->config.barrier_timeout_ms) return false;
+    if (n->now_ms - link->received_ms >= timeout_ms(n, TIMEOUT_VOTE_REQUEST)) return false;
     n->voter->is_timed = true;
     if (link->request.id.electorate != electorate_id(n)) return true;
     if (link->verdict == VOTE_NONE) {
