@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/budgets/long_outage.h"
+#include "sim/world/regions.h"
 
 #include "node/context.h"
 #include "sim/application/cluster.h"
@@ -66,7 +67,7 @@ static struct outage_run begin_run(uint64_t seed, bool has_events, struct tally 
                                                            .retention_ms = 1000,
                                                            .backoff_ms_max = 1000 });
     r.sim->tally = tally;
-    if (nodes > HOME_NODES) sim_machine(r.sim, HOME_NODES)->region = "west";
+    if (nodes > HOME_NODES) sim_put_in_west(r.sim, HOME_NODES);
     for (uint32_t node = 0; node < nodes; node++) start_node(&r, node);
     sim_run_ms(r.sim, FOUNDED_MS);
     paid_traffic_add_customer(&r.traffic, 0, HOME_NODES);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/budgets/resends.h"
+#include "sim/world/regions.h"
 
 #include "keyspace/receipts/receipts.h"
 #include "sim/application/cluster.h"
@@ -122,7 +123,7 @@ static void start_cluster(struct outage *o, uint64_t seed, struct random *random
     o->foreign = o->plan.layout == ONE_REGION      ? NO_NODE
                  : o->plan.layout == ABSENT_REGION ? o->absent
                                                    : draw_survivor(o);
-    if (o->foreign != NO_NODE) sim_machine(s, o->foreign)->region = "west";
+    if (o->foreign != NO_NODE) sim_put_in_west(s, o->foreign);
     for (uint32_t node = 0; node < options.nodes; node++) start_node(o, node);
     sim_run_ms(s, FOUNDED_MS);
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/bulk/events.h"
+#include "sim/world/regions.h"
 
 #include "keyspace/ops/tombstones.h"
 #include "node/context.h"
@@ -56,7 +57,7 @@ static struct event_run *begin(uint64_t seed, uint32_t foreign_nodes, struct tal
                                                             .segment_bytes = 1u << 20 });
     r->sim->tally = tally;
     r->is_strict = seed % 2;
-    for (uint32_t node = NODES; node < r->sim->options.nodes; node++) sim_machine(r->sim, node)->region = "west";
+    for (uint32_t node = NODES; node < r->sim->options.nodes; node++) sim_put_in_west(r->sim, node);
     if (r->is_strict) {
         availability_begin(&r->strict, r->sim, &r->sim->random);
         r->strict.clients.think_ms_max = 40;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/limits/limits.h"
+#include "sim/world/regions.h"
 
 #include "node/context.h"
 #include "sim/application/cluster.h"
@@ -453,7 +454,7 @@ void scenario_limits(uint64_t seed, struct tally *tally)
     const uint32_t skew_ms = draw(&l, 3) == 0 ? 0 : s->options.skew_ms;
     for (uint32_t node = 0; node < nodes && skew_ms == 0; node++) sim_wall_offset(s, node, 0);
     for (uint32_t node = draw(&l, 4) > 0 ? east : nodes; node < nodes; node++) {
-        sim_machine(s, node)->region = "west";
+        sim_put_in_west(s, node);
         l.west_nodes |= 1u << node;
     }
     wrong_clocks_init(&l.clocks, &l.run);

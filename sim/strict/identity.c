@@ -6,6 +6,7 @@
 #include "sim/strict/scripted.h"
 #include "sim/strict/strict.h"
 #include "sim/world/lifecycle.h"
+#include "sim/world/regions.h"
 #include "sim/world/world.h"
 
 #include <stdio.h>
@@ -61,13 +62,13 @@ static void run_rolling_rename(uint64_t seed, struct tally *tally)
 static void run_occupied_region(uint64_t seed, struct tally *tally)
 {
     struct strict_clients *c = scripted_prepare((struct sim_options){ .seed = seed, .nodes = 3, .seeds = 3 }, tally);
-    sim_machine(c->sim, 2)->region = "west";
+    sim_put_in_west(c->sim, 2);
     c->idle_nodes = 1u << 2;
     sim_start_all(c->sim);
     scripted_expect_service(c, 0, true, "the region serves");
     for (uint32_t i = 0; i < 2; i++) restart_in(c, i, "west", false);
     scripted_expect_service(c, 1, false, "a node cannot take its votes into a region that has voters");
-    restart_in(c, 0, NULL, false);
+    restart_in(c, 0, "east", false);
     scripted_expect_service(c, 0, true, "it still votes in its former region");
     c->idle_nodes |= 1u << 1;
     restart_in(c, 1, "west", true);

@@ -6,6 +6,7 @@
 #include "sim/strict/availability.h"
 #include "sim/strict/strict.h"
 #include "sim/world/lifecycle.h"
+#include "sim/world/regions.h"
 #include "sim/world/world.h"
 
 #define ADMIN_MS_MAX 12000u
@@ -35,7 +36,7 @@ static void start(struct availability *a, uint64_t seed, struct tally *tally, st
     options.sync_ms_max = 1 + (uint32_t)random_below(&random, 8);
     struct sim *s = sim_new(&options);
     s->tally = tally;
-    for (uint32_t i = layout.east; i < options.nodes; i++) sim_machine(s, i)->region = "west";
+    for (uint32_t i = layout.east; i < options.nodes; i++) sim_put_in_west(s, i);
     availability_begin(a, s, &random);
     a->clients.idle_nodes = a->foreign_nodes = (1u << options.nodes) - (1u << layout.east);
     availability_serve(a, 200);

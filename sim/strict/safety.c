@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/strict/strict.h"
+#include "sim/world/regions.h"
 
 #include "node/context.h"
 #include "node/strict/electorate.h"
@@ -310,7 +311,9 @@ static void shape_all_faults(struct run *r)
     r->follows_manual = true;
     if (!r->corrupts && run_draw(r, 2) == 0) o->forget_after_ms = 1 + run_draw(r, 3000);
     safety->clients.idle_nodes = safety->west_nodes;
-    for (uint32_t i = 0; i < o->nodes; i++) sim_machine(r->sim, i)->region = is_east(safety, i) ? NULL : "west";
+    for (uint32_t i = 0; i < o->nodes; i++) {
+        if (!is_east(safety, i)) sim_put_in_west(r->sim, i);
+    }
     r->hooks = (struct run_hooks){ permits, tick, check_recovery };
     commands_allow(r, 0);
     commands_enable_gc(r);

@@ -6,6 +6,7 @@
 #include "sim/strict/scripted.h"
 #include "sim/strict/strict.h"
 #include "sim/world/lifecycle.h"
+#include "sim/world/regions.h"
 #include "sim/world/world.h"
 
 #define DOWN_MS (2 * SIM_PEER_TIMEOUT_MS) /* until a member can be forgotten */
@@ -254,7 +255,7 @@ static struct strict_clients *start_regions(uint64_t seed, struct tally *tally, 
 {
     struct strict_clients *c = scripted_prepare(
         (struct sim_options){ .seed = seed, .nodes = 5, .forget_after_ms = forget_after_ms, .relays = true }, tally);
-    for (uint32_t i = 0; i < 3; i++) sim_machine(c->sim, i)->region = "west"; /* n0 is every node's seed */
+    for (uint32_t i = 0; i < 3; i++) sim_put_in_west(c->sim, i); /* n0 is every node's seed */
     c->idle_nodes = 7;
     sim_start_all(c->sim);
     sim_run_ms(c->sim, 3000);

@@ -36,6 +36,7 @@ static void begin_rollout(struct rollouts *o)
     o->nodes_left = is_west ? o->west_nodes : all & ~o->west_nodes;
     if (draw(o, 3) == 0) o->nodes_left &= draw(o, all);
     o->region = regions[is_west][draw(o, 3)];
+    if (!o->region && o->west_nodes != 0) o->region = "east"; /* two regions both need a name */
     o->pause_ms_max = 50u << draw(o, 7);
     o->due_ms = o->run->sim->now_ms + draw(o, 6000);
 }

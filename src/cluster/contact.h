@@ -30,7 +30,10 @@ struct contact {
     enum extra_dial extra_dial;
     char error[LINK_ERROR_BYTES]; /* why the last attempt failed; empty if none has since it was last requested */
     bool was_refused;             /* ... in the handshake, so a retry will not help */
+    bool is_loading;              /* ... because the node there is loading its data directory */
     bool was_reported;            /* NOTICE_PEER_UNREACHED was logged */
+    uint64_t probe_ms;            /* when its next probe is due (node/peers/alias_probe.h); 0: none is scheduled */
+    struct backoff probe_backoff;
 };
 
 /* Whether the operator named it in --peers, directly or through DNS. */

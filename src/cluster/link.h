@@ -18,6 +18,10 @@
 #define LINK_GREETING "QUIPU/1\n"
 #define LINK_GREETING_BYTES 8u
 
+/* All that a node sends on a link while it loads its data directory, before it closes the link. It is too short for a
+ * frame or an authentication message, so earlier releases see only a closed link. */
+#define LINK_LOADING 'L'
+
 #define LINK_PORT_DEFAULT "8000"
 #define LINK_ERROR_BYTES 160
 #define ADDRESS_BYTES_MAX 261 /* host name of 253, brackets or colon, port of 5, NUL */
@@ -29,6 +33,7 @@ enum link_failure {
     LINK_FAILURE_OTHER,
     LINK_FAILURE_NO_LISTENER, /* the host refused the connection, so no node runs there */
     LINK_FAILURE_CLOSED,      /* by the other end */
+    LINK_FAILURE_LOADING,     /* ... after LINK_LOADING */
     LINK_FAILURE_REJECTED,    /* a node answered, but TLS or the peer secret failed */
 };
 

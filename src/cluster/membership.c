@@ -52,13 +52,18 @@ const struct member *membership_find_hash(const struct membership *m, uint64_t n
     return NULL;
 }
 
-static struct contact *contact_find(struct membership *m, struct bytes address)
+static struct contact *contact_find(const struct membership *m, struct bytes address)
 {
     for (uint32_t i = 0; i < m->contacts_count; i++) {
         struct contact *c = &m->contacts[i];
         if (!c->gone && name_is(c->address, address)) return c;
     }
     return NULL;
+}
+
+const struct contact *membership_find_contact(const struct membership *m, struct bytes address)
+{
+    return contact_find(m, address);
 }
 
 static enum err contact_allocate(struct membership *m, struct contact **ret_contact)
@@ -110,7 +115,8 @@ enum err membership_contact(struct membership *m, struct bytes address, enum con
                            .is_seed = kind == CONTACT_SEED,
                            .member = find_active(m, address),
                            .next_ms = now_ms,
-                           .backoff = { m->backoff_ms_min, m->backoff_ms_max, 0 } };
+                           .backoff = { m->backoff_ms_min, m->backoff_ms_max, 0 },
+                           .probe_backoff = { m->backoff_ms_min, m->backoff_ms_max, 0 } };
     name_set(c->address, address);
     return ERR_OK;
 }
@@ -128,14 +134,6 @@ enum err membership_resolved(struct membership *m, struct bytes address, uint64_
     const enum err err = membership_contact(m, address, CONTACT_CANDIDATE, now_ms);
     if (err == ERR_OK) contact_find(m, address)->resolved_until_ms = now_ms + RESOLVED_KEPT_MS;
     return err;
-}
-
-bool membership_awaits_first_peer(const struct membership *m)
-{
-    for (uint32_t i = 0; m->members_count == 0 && i < m->contacts_count; i++) {
-        if (contact_is_configured(&m->contacts[i]) && !m->contacts[i].reached_self) return true;
-    }
-    return false;
 }
 
 bool membership_is_refused(const struct membership *m)
@@ -166,10 +164,57 @@ bool membership_has_members(const struct membership *m)
     return false;
 }
 
+static bool is_member_name(const struct membership *m, const struct contact *c)
+{
+    return membership_find(m, bytes_of_text(c->address)) != MEMBER_NONE;
+}
+
+static bool has_answered(const struct membership *m, const struct contact *c)
+{
+    return c->reached_self || c->member != MEMBER_NONE || is_member_name(m, c);
+}
+
 bool membership_is_unreached(const struct membership *m, const struct contact *c)
 {
-    if (c->gone || !c->is_seed || c->reached_self || c->member != MEMBER_NONE) return false;
-    return membership_find(m, bytes_of_text(c->address)) == MEMBER_NONE;
+    return !c->gone && c->is_seed && !has_answered(m, c);
+}
+
+bool membership_is_alias(const struct membership *m, const struct contact *c)
+{
+    return !c->gone && c->is_seed && !is_member_name(m, c);
+}
+
+/* The nodes may listen on only one IP version. So a version of which no address answers is ignored, if the other's do.
+ */
+const struct contact *membership_find_unanswered(const struct membership *m, uint64_t now_ms)
+{
+    enum { IPV4, IPV6, IP_VERSIONS };
+    const struct contact *unanswered[IP_VERSIONS] = { NULL, NULL };
+    bool is_used[IP_VERSIONS] = { false, false };
+    for (uint32_t i = 0; i < m->contacts_count; i++) {
+        const struct contact *c = &m->contacts[i];
+        if (membership_is_unreached(m, c)) return c;
+        if (c->gone || now_ms >= c->resolved_until_ms) continue;
+        const int version = c->address[0] == '[' ? IPV6 : IPV4;
+        if (has_answered(m, c))
+            is_used[version] = true;
+        else if (!unanswered[version])
+            unanswered[version] = c;
+    }
+    if (is_used[IPV4] != is_used[IPV6]) return unanswered[is_used[IPV4] ? IPV4 : IPV6];
+    return unanswered[IPV4] ? unanswered[IPV4] : unanswered[IPV6];
+}
+
+const struct contact *membership_find_loading(const struct membership *m)
+{
+    for (uint32_t i = 0; i < m->contacts_count; i++) {
+        const struct contact *c = &m->contacts[i];
+        if (c->gone || !c->is_loading) continue;
+        const bool is_missing = c->member == MEMBER_NONE ? contact_is_configured(c) && !has_answered(m, c)
+                                                         : m->members[c->member].link == 0;
+        if (is_missing) return c;
+    }
+    return NULL;
 }
 
 bool membership_is_alone(const struct membership *m)
@@ -179,7 +224,7 @@ bool membership_is_alone(const struct membership *m)
         const struct contact *c = &m->contacts[i];
         if (c->gone || c->is_self) continue;
         /* A configured peer is still dialled after it has left or was forgotten, but nothing waits for it. */
-        if (!c->is_seed || membership_find(m, bytes_of_text(c->address)) == MEMBER_NONE) return false;
+        if (!c->is_seed || !is_member_name(m, c)) return false;
     }
     return true;
 }

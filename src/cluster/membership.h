@@ -146,10 +146,16 @@ static inline struct membership_status membership_status_of(const struct member 
 }
 bool membership_has_members(const struct membership *m);  /* other active members */
 bool membership_has_unlinked(const struct membership *m); /* an active member has no link */
-/* A configured peer that has not answered since the start, and is not the name of a present or former member. */
+/* An address in --peers that has not answered since the start, and is not the name of a present or former member. */
 bool membership_is_unreached(const struct membership *m, const struct contact *c);
-/* The node has configured peers other than itself, and has never had a member, not even before a restart. */
-bool membership_awaits_first_peer(const struct membership *m);
+/* The first such address, or else such an address of a configured DNS name. NULL: all have answered. */
+const struct contact *membership_find_unanswered(const struct membership *m, uint64_t now_ms);
+/* The first configured peer or member whose node was loading its data directory at the last attempt, or NULL. */
+const struct contact *membership_find_loading(const struct membership *m);
+/* An address in --peers that is not the name of a present or former member. */
+bool membership_is_alias(const struct membership *m, const struct contact *c);
+/* NULL if the node does not dial that address. */
+const struct contact *membership_find_contact(const struct membership *m, struct bytes address);
 /* The node has reached no peer since it started, and a member or configured peer refused its last attempt. */
 bool membership_is_refused(const struct membership *m);
 /* True if there is no peer to dial or to wait for. */

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cluster/message.h"
 
+/* Follows the sample of a probe. Older releases take it for one more hash. */
+#define PROBE_TAG "a probe."
+#define PROBE_TAG_BYTES (sizeof PROBE_TAG - 1)
+
 void hello_write(struct buffer *out, const struct hello *hello)
 {
     buffer_u16(out, hello->version);
@@ -10,8 +14,9 @@ void hello_write(struct buffer *out, const struct hello *hello)
     buffer_id(out, &hello->replica);
     buffer_u64(out, hello->incarnation_id);
     /* Older releases reject any further field, but ignore this one, so a byte after the sample's hashes has to do. */
-    buffer_varint(out, hello->sample.len + hello->reads_scoped);
+    buffer_varint(out, hello->sample.len + (hello->is_probe ? PROBE_TAG_BYTES : 0) + hello->reads_scoped);
     buffer_bytes(out, hello->sample);
+    if (hello->is_probe) buffer_text(out, PROBE_TAG);
     if (hello->reads_scoped) buffer_u8(out, FEATURE_SCOPED_NAMES);
 }
 
@@ -28,6 +33,9 @@ enum err hello_read(struct bytes body, struct hello *ret_hello)
     h.sample = reader_string(&r, 255);
     h.reads_scoped = h.sample.len % sizeof(uint64_t) == 1 && h.sample.ptr[h.sample.len - 1] == FEATURE_SCOPED_NAMES;
     h.sample.len -= h.reads_scoped;
+    h.is_probe = h.sample.len >= PROBE_TAG_BYTES &&
+                 bytes_starts_with(bytes_after(h.sample, h.sample.len - PROBE_TAG_BYTES), PROBE_TAG);
+    if (h.is_probe) h.sample.len -= PROBE_TAG_BYTES;
     /* A later version may append fields, and decides itself whether it is compatible with this one. */
     if (r.failed || (h.version == PROTOCOL_VERSION && reader_left(&r) > 0)) return ERR_CORRUPT;
     if (!address_is_valid(h.node) || id128_is_zero(&h.replica) || h.incarnation_id == 0) return ERR_CORRUPT;

@@ -165,6 +165,7 @@ static bool wants_secret(struct tcp_link *k, struct bytes input)
 
 void tcp_link_receive(struct tcp_link *k, struct bytes input)
 {
+    if (input.len > 0) k->is_peer_loading = !k->has_received && input.len == 1 && input.ptr[0] == LINK_LOADING;
     if (wants_secret(k, input)) {
         log_event(LOG_WARN, "link from {peer} refused: the peer uses a secret, but this node has no --peer-secret-file",
                   log_kind("link_refused"), log_text("peer", k->address));
@@ -206,10 +207,12 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
     if (got == 0 || k->state == LINK_ENDED) return;
     if (got < 0) {
         k->failure = k->state == LINK_AUTHENTICATING && k->auth.step > 0 ? LINK_FAILURE_REJECTED : LINK_FAILURE_CLOSED;
-        bool was_closing = k->state == LINK_CLOSING;
-        tcp_link_end(k, was_closing     ? NULL
-                        : got == UV_EOF ? "closed by the peer; see its log for the reason"
-                                        : loop_strerror((int)got));
+        const char *reason = got == UV_EOF ? "closed by the peer; see its log for the reason" : loop_strerror((int)got);
+        if (k->is_peer_loading) {
+            k->failure = LINK_FAILURE_LOADING;
+            reason = "it is loading its data directory";
+        }
+        tcp_link_end(k, k->state == LINK_CLOSING ? NULL : reason);
         return;
     }
     const struct bytes received = bytes_of(buf->base, (size_t)got);

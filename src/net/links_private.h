@@ -54,12 +54,13 @@ struct tcp_link {
     LIST_ENTRY(tcp_link) unflushed_entry;
     bool is_unflushed, is_writing, is_reading, is_down_reported, is_looking_up, has_shut_down, has_received;
     bool is_unauthenticated;
-    bool is_paused;    /* by the core */
-    bool reads_little; /* since it was paused, each read has filled its buffer */
-    uint64_t network;  /* the remote IPv4 address or IPv6 /64 prefix of an incoming link */
-    bool is_known;     /* the core knows this link */
-    uint32_t handles;  /* open handles: socket and timer */
-    int idle_fd;       /* its socket while links_try_send may write to it, otherwise -1 */
+    bool is_peer_loading; /* all that has arrived is LINK_LOADING */
+    bool is_paused;       /* by the core */
+    bool reads_little;    /* since it was paused, each read has filled its buffer */
+    uint64_t network;     /* the remote IPv4 address or IPv6 /64 prefix of an incoming link */
+    bool is_known;        /* the core knows this link */
+    uint32_t handles;     /* open handles: socket and timer */
+    int idle_fd;          /* its socket while links_try_send may write to it, otherwise -1 */
 
     uv_tcp_t tcp;
     uv_timer_t timer; /* connect, authentication and close timeouts */

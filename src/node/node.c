@@ -19,6 +19,8 @@
 #include "node/meters/confirmation.h"
 #include "node/meters/sweeper.h"
 #include "node/peers/admin_requests.h"
+#include "node/peers/alias_probe.h"
+#include "node/peers/bootstrap.h"
 #include "node/peers/query.h"
 #include "node/peers/removal.h"
 #include "node/peers/roster.h"
@@ -179,8 +181,9 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     identity_announce(n);
     corrector_start(n);
     acceptor_reset_floor(n);
-    begin_append(n, COMMIT_NOW);
     initial_sync_start(n);
+    bootstrap_start(n);
+    begin_append(n, COMMIT_NOW);
     catch_up_start(n);
     keyspace_set_catching_up(n->keyspace, !membership_is_alone(&n->members));
     roster_tick(n);
@@ -336,6 +339,7 @@ static enum commit_demand maintain(struct node *n)
 static void follow_up(struct node *n, const struct event *event, bool timed)
 {
     if (timed) roster_tick(n);
+    if (timed) alias_probe_tick(n);
     if (timed) removal_step(n);
     if (timed) rotation_step(n);
     timekeeper_step(n, timed, catch_up_state(n) == CATCH_UP_BLOCKING);
@@ -347,7 +351,8 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     finalize_step(n);
     enum commit_demand demand = keyspace_is_proposing(n->keyspace) ? COMMIT_IF_NEEDED : maintain(n);
     reconcile_step(n);
-    initial_sync_step(n, timed);
+    initial_sync_step(n, timed, bootstrap_knows_cluster(n));
+    bootstrap_step(n, timed);
     const struct configuration *voters = electorate_configuration(n, 0);
     founding_step(n, voters, voters->count == 1 && pull_is_behind(n), timed);
     electorate_step(n, timed);

@@ -111,7 +111,7 @@ void node_report_usage(struct node *n, const struct member_usage *usage);
 void node_force_unready(struct node *n, bool is_forced);
 
 /* For a pod of a Kubernetes StatefulSet, before node_start. Its peers have no DNS records while they are pending, so
- * their absence does not show that it is alone. Only the number of replicas does (peers/initial_sync.h, rule 7). */
+ * their absence does not show that it is alone. Only the number of replicas does (peers/bootstrap.h, rule 3). */
 void node_runs_in_pod(struct node *n);
 /* After node_start, with the result of each attempt to read that number. The caller has the node stepped. */
 #define PODS_UNKNOWN 0u

@@ -54,6 +54,8 @@
     X(CLOCK_ALIGNED, INFO)   /* ... and no longer */                                                                   \
     X(MERGE_REFUSED, ERROR)  /* detail: the remedy */                                                                  \
     X(PEER_UNREACHED, WARN)  /* node: a configured address; detail: the last error */                                  \
+    X(BOOTSTRAP_WAITS, WARN) /* node: the peer; detail: bootstrap_wait_text */                                         \
+    X(BOOTSTRAP_DONE, INFO)                                                                                            \
     X(SETTING_DIFFERS, WARN) /* detail: its name */                                                                    \
     X(PEER_FAR, WARN)        /* clients wait for it; number: the round trip in milliseconds */                         \
     X(SYNC_PROGRESS, INFO)   /* number: percent */                                                                     \

@@ -4,6 +4,7 @@
 #include "node/boot_marker.h"
 #include "node/context.h"
 #include "node/ids/step_sync.h"
+#include "node/peers/bootstrap.h"
 #include "node/peers/format.h"
 #include "node/peers/region.h"
 #include "node/strict/voters_record.h"
@@ -91,6 +92,7 @@ static void write_members(const struct node *n, struct buffer *out)
     if (n->epoch > 0) member_put(out, &self);
     voters_record_put_items(n, out);
     boot_marker_write(n, out);
+    bootstrap_write(n, out);
 }
 
 static void write_vector(const struct node *n, struct buffer *out)

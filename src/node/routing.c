@@ -9,7 +9,7 @@ enum fitness { UNFIT, FIT_TO_READ, FIT_READY, FIT_CAUGHT_UP };
 
 static enum fitness fitness_of(const struct view *v, const struct view_member *m)
 {
-    if (v->awaits_first_peer) return UNFIT;
+    if (bootstrap_is_waiting(v->bootstrap.state)) return UNFIT;
     if (m->status.is_ready) return m->status.rank > 0 ? FIT_CAUGHT_UP : FIT_READY;
     return m->is_self && v->ready ? FIT_TO_READ : UNFIT;
 }

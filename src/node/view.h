@@ -8,6 +8,7 @@
 #include "cluster/link.h"
 #include "cluster/member_state.h"
 #include "cluster/member_status.h"
+#include "node/bootstrap_state.h"
 #include "node/bottleneck.h"
 #include "node/strict_gate.h"
 
@@ -104,8 +105,9 @@ struct view {
     struct id128 replica;
     bool ready; /* recovered, and has met a peer or waited long enough for one */
     bool stopping;
-    bool awaits_first_peer, is_refused; /* see cluster/membership.h */
-    uint64_t forget_after_ms;           /* the setting */
+    bool is_refused;          /* see cluster/membership.h */
+    uint64_t forget_after_ms; /* the setting */
+    struct view_bootstrap bootstrap;
     enum sync_state sync_state;
     uint32_t sync_percent;
     struct view_strict strict;

@@ -142,7 +142,7 @@ void scaling_tick(struct scaling *s)
     if (atomic_exchange(&s->is_leave_due, false)) request_leave(s);
     if (s->phase != SCALING_RUNNING || s->is_reading) return;
     const struct view *view = node_thread_view(s->node_thread);
-    bool is_needed = view->awaits_first_peer;
+    bool is_needed = bootstrap_is_waiting(view->bootstrap.state);
     for (uint32_t i = 0; i < view->members_count; i++)
         is_needed |= is_down_from(s, &view->members[i], s->source->pod.ordinal);
     view_drop(view);

@@ -236,7 +236,8 @@ static void on_event(void *context, struct event *event)
     } else if (event->kind == EVENT_LINK_SENT) {
         k->unsent_bytes -= event->as.link.sent;
     } else {
-        const bool is_refused = event->as.link.failure == LINK_FAILURE_CLOSED; /* as by a node without shards */
+        const bool is_refused = event->as.link.failure == LINK_FAILURE_CLOSED /* as by a node without shards */ ||
+                                event->as.link.failure == LINK_FAILURE_LOADING;
         if (k->line && k->line->agreement == LINE_SILENT && is_refused) k->line->agreement = LINE_DISAGREES;
         link_end(w, k, event->as.link.reason);
     }

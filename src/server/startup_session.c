@@ -2,6 +2,7 @@
 #include "server/startup_session.h"
 
 #include "access/password.h"
+#include "cluster/link.h"
 #include "http/answer.h"
 #include "http/request.h"
 #include "http/router.h"
@@ -76,6 +77,7 @@ static void reply(struct startup_session *s)
         if (s->protocol == SNIFF_MORE) return;
         head_scan_init(&s->head);
     }
+    if (s->protocol == SNIFF_PEER) buffer_u8(&s->out, LINK_LOADING);
     if (s->protocol == SNIFF_PEER || s->protocol == SNIFF_TLS || !tls_context_admits_client(s->tls_context, s->tls))
         s->is_done = true;
     else if (s->protocol == SNIFF_HTTP)

@@ -323,6 +323,9 @@ bool status_warn(const struct output *out, const json_t *cluster)
     int64_t percent = 0;
     bool warned = state && strcmp(state, "idle") != 0 && ask_integer(sync, "percent", &percent);
     if (warned) output_error(out, "initial sync is %s: %" PRId64 " %% received", state, percent);
+    const char *awaited = ask_text(cluster, "waiting_for");
+    if (awaited) output_error(out, "the node does not know its cluster yet, and is waiting for %s", awaited);
+    warned |= awaited != NULL;
     for (size_t i = 0; i < json_array_size(contacts); i++) {
         const json_t *contact = json_array_get(contacts, i);
         const char *address = ask_text(contact, "address"), *error = ask_text(contact, "error");

@@ -8,6 +8,7 @@
 #include "http/exchange.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 /* Adds a member to an object that already has one. */
 static void write_text(struct buffer *out, const char *key, const char *text)
@@ -98,6 +99,15 @@ static void write_waits(struct buffer *out, const struct view *view)
     buffer_u8(out, ']');
 }
 
+static void write_bootstrap(struct buffer *out, const struct view_bootstrap *bootstrap)
+{
+    buffer_printf(out, ",\"knows_cluster\":%s", bootstrap->state == BOOTSTRAP_DONE ? "true" : "false");
+    if (!bootstrap_is_waiting(bootstrap->state)) return;
+    char text[ADDRESS_BYTES_MAX + 256];
+    (void)snprintf(text, sizeof text, "%s%s", bootstrap->peer, bootstrap_wait_text(bootstrap->state));
+    write_text(out, "waiting_for", text);
+}
+
 static void write_figures(struct buffer *out, const struct service *service, const struct view *view)
 {
     struct service_info info = { 0 };
@@ -118,6 +128,7 @@ static void write_figures(struct buffer *out, const struct service *service, con
     if (info.certificate) buffer_printf(out, ",\"certificate\":\"%s\"", info.certificate);
     buffer_printf(out, ",\"initial_sync\":{\"state\":\"%s\",\"percent\":%" PRIu32 "}",
                   sync_state_text(view->sync_state), view->sync_percent);
+    write_bootstrap(out, &view->bootstrap);
 }
 
 static void write_memory(struct buffer *out, const struct service *service)
@@ -277,26 +288,32 @@ static const char *unready_reason(const struct service *service, const struct vi
     if (!view->ready && forced) return forced;
     if (is_ready) return NULL;
     if (view->sync_state == SYNC_LOADING) return "not ready: initial sync in progress";
-    if (view->awaits_first_peer) return "not ready: no peer reached yet; check --peers and the log";
+    if (view->bootstrap.state == BOOTSTRAP_AWAITS_REGION) return "not ready: its region is ambiguous";
+    if (bootstrap_is_waiting(view->bootstrap.state))
+        return view->ring_count > 1 ? "not ready: its cluster is not known yet" : "not ready: no peer reached yet";
     return "not ready: recovering, or no peer reached yet";
 }
 
-static void answer_health(struct exchange *x, const char *prefix, const char *reason)
+/* A second line says which peer the node waits for. */
+static void answer_health(struct exchange *x, const struct view *view, const char *prefix, const char *reason)
 {
     x->answer->status = reason ? 503 : 200;
     x->answer->media = "text/plain; charset=utf-8";
     buffer_printf(&x->answer->body, "%s%s\n", prefix, reason ? reason : "ok");
+    if (reason && bootstrap_is_waiting(view->bootstrap.state))
+        buffer_printf(&x->answer->body, "waiting for %s%s\n", view->bootstrap.peer,
+                      bootstrap_wait_text(view->bootstrap.state));
 }
 
 void live_get(struct exchange *x)
 {
-    answer_health(x, "", NULL); /* liveness only needs a responsive event loop */
+    answer_health(x, NULL, "", NULL); /* liveness only needs a responsive event loop */
 }
 
 void ready_get(struct exchange *x)
 {
     const struct view *view = x->service->ops->view(x->service->server);
-    answer_health(x, "", unready_reason(x->service, view, view->ready));
+    answer_health(x, view, "", unready_reason(x->service, view, view->ready));
     view_drop(view);
 }
 
@@ -306,9 +323,9 @@ static void ready_to_route(struct exchange *x, bool must_be_primary)
     const char *reason = NULL;
     if (must_be_primary && view->primary != view->self) reason = "not the primary";
     if (view->self->status.rank == 0) reason = "not synced: catching up, no majority reachable, or clock skewed";
-    if (view->awaits_first_peer) reason = "not synced: no configured peer has been reached";
+    if (bootstrap_is_waiting(view->bootstrap.state)) reason = "not synced: its cluster is not known yet";
     const char *unready = unready_reason(x->service, view, view->ready);
-    answer_health(x, "", unready ? unready : reason);
+    answer_health(x, view, "", unready ? unready : reason);
     view_drop(view);
 }
 
@@ -339,8 +356,8 @@ void strict_get(struct exchange *x)
     const struct view *view = x->service->ops->view(x->service->server);
     const char *reason = unready_for_strict(x->service, view), *obstacle = command_strict_obstacle(x->service, view);
     if (reason || !obstacle)
-        answer_health(x, "", reason);
+        answer_health(x, view, "", reason);
     else
-        answer_health(x, "not ready for strict: ", obstacle);
+        answer_health(x, view, "not ready for strict: ", obstacle);
     view_drop(view);
 }

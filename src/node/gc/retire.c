@@ -6,6 +6,7 @@
 #include "node/context.h"
 #include "node/gc/discards.h"
 #include "node/gc/reconcile.h"
+#include "node/peers/bootstrap.h"
 #include "node/replication/finalize.h"
 
 #define SCAN_EVERY_MS 15000u
@@ -23,9 +24,7 @@ struct retire {
 /* An absent member may own any replica, since it can have changed its id. */
 static bool may_retire(const struct node *n)
 {
-    /* The node has configured peers, and has never reached one. */
-    if (n->members.members_count == 0 && !membership_is_alone(&n->members)) return false;
-    return finalize_knows_all_owners(n) && reconcile_may_remove(n);
+    return bootstrap_knows_cluster(n) && finalize_knows_all_owners(n) && reconcile_may_remove(n);
 }
 
 /* Returns whether a replica without an owner has entries. */

@@ -4,10 +4,10 @@
 #include "keyspace/ops/step_audit.h"
 #include "node/context.h"
 #include "node/meters/full_poll.h"
+#include "node/peers/bootstrap.h"
 #include "node/peers/timekeeper.h"
 
 #define TIMEOUT_MS 2000u
-#define NEW_NODE_MS 1900u
 
 struct confirmations {
     struct buffer waiters; /* oldest first */
@@ -64,12 +64,6 @@ static void answer_oldest(struct node *n, size_t count, enum admin_result result
     c->polled -= count < c->polled ? count : c->polled;
 }
 
-/* A node without data and without configured peers may be a member whose disk was replaced. Its peers would dial it. */
-static bool awaits_unknown_peers(const struct node *n)
-{
-    return n->has_new_id && !membership_has_members(&n->members) && n->now_ms < n->started_ms + NEW_NODE_MS;
-}
-
 void confirmation_step(struct node *n)
 {
     struct confirmations *c = n->confirmations;
@@ -81,7 +75,7 @@ void confirmation_step(struct node *n)
             c->polled = waiter_count(c);
             c->poll = full_poll_start(n);
         }
-        if (!awaits_unknown_peers(n) && full_poll_has_ended(n, &c->poll) && !step_audit_is_pending(n->keyspace))
+        if (!bootstrap_may_be_dialled(n) && full_poll_has_ended(n, &c->poll) && !step_audit_is_pending(n->keyspace))
             answer_oldest(n, c->polled, ADMIN_RESULT_DONE);
         else if (waiter_at(c, 0)->deadline_ms <= n->now_ms)
             answer_oldest(n, 1, ADMIN_RESULT_UNCONFIRMED);

@@ -2,10 +2,12 @@
 #include "node/meters/full_poll.h"
 
 #include "node/context.h"
+#include "node/peers/bootstrap.h"
 #include "node/strict/announcer.h"
 
 enum admin_result full_poll_obstacle(const struct node *n)
 {
+    if (bootstrap_is_waiting(bootstrap_state(n))) return ADMIN_RESULT_UNREACHABLE;
     uint32_t missing = 0;
     FOR_EACH_MEMBER (n, m) missing += member_is_active(m);
     if (missing == 0 && !membership_is_alone(&n->members)) return ADMIN_RESULT_UNREACHABLE;
@@ -45,7 +47,7 @@ static bool is_consistent(const struct node *n)
     for (uint32_t replica = 1; replica < replicas_count(n->replicas); replica++) {
         if (replica != n->own && !link_of_owner(n, replica) && !peers_hold_the_same(n, replica)) return false;
     }
-    return !n->fenced && !n->reassignments_due;
+    return bootstrap_knows_cluster(n) && !n->fenced && !n->reassignments_due;
 }
 
 bool full_poll_has_ended(struct node *n, struct full_poll *p)

@@ -5,7 +5,7 @@
  *  (1) This node's own writes from before the start are on its disk.
  *  (2) All members hold the same entries of each replica that has no owner. Equal version vectors do not prove that,
  *      since a transfer omits the entries that were superseded beyond its end.
- *  (3) The node is not reassigning entries to another replica ID.
+ *  (3) The node knows its cluster (peers/bootstrap.h), and is not reassigning entries to another replica ID.
  *  (4) No member holds the writes of an interrupted strict turn, which may still take effect. */
 #ifndef QUIPU_NODE_METERS_FULL_POLL_H
 #define QUIPU_NODE_METERS_FULL_POLL_H

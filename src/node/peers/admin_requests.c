@@ -126,13 +126,20 @@ static struct bytes complete_name(const struct node *n, struct bytes name)
     return count == 1 ? bytes_of_text(found) : name;
 }
 
+/* Forgetting such an address ends the wait for it (bootstrap.h). */
+static bool is_unanswered_peer(const struct node *n, struct bytes address)
+{
+    const struct contact *c = membership_find_contact(&n->members, address);
+    return c && contact_is_configured(c) && !c->reached_self && c->member == MEMBER_NONE;
+}
+
 static enum admin_result forget_objection(const struct node *n, struct bytes name)
 {
     if (bytes_equal(name, bytes_of_text(n->name))) return ADMIN_RESULT_SELF;
     uint32_t index = membership_find(&n->members, name);
-    if (index == MEMBER_NONE) return ADMIN_RESULT_UNKNOWN;
+    if (index == MEMBER_NONE && !is_unanswered_peer(n, name)) return ADMIN_RESULT_UNKNOWN;
     /* A member that others can reach would only reconnect and rejoin. */
-    enum member_state state = n->members.members[index].state;
+    const enum member_state state = index == MEMBER_NONE ? MEMBER_JOINING : n->members.members[index].state;
     if (state == MEMBER_ALIVE || state == MEMBER_INDIRECT) return ADMIN_RESULT_REACHABLE;
     return n->journal_full ? ADMIN_RESULT_FULL : ADMIN_RESULT_DONE;
 }
@@ -144,7 +151,11 @@ static void forget(struct node *n, struct admin_request *request, struct bytes n
         node_admin_reply(n, request->ticket, objection);
         return;
     }
-    const uint32_t member = membership_find(&n->members, name);
+    uint32_t member = membership_find(&n->members, name);
+    if (member == MEMBER_NONE && roster_add_left(n, name, &member) != ERR_OK) {
+        node_admin_reply(n, request->ticket, ADMIN_RESULT_UNKNOWN);
+        return;
+    }
     const struct member *m = &n->members.members[member];
     /* An operator who restores a backup has given up the later writes of its voters. */
     const bool is_restoring =

@@ -10,10 +10,8 @@ struct initial_sync {
     enum sync_state state;
     atomic_bool is_loading; /* initial_sync_blocks, for other threads */
     bool is_new;            /* it started without peers' data and has not met all peers yet: a sync may still begin */
-    bool needs_peer;        /* (6), (7): it started empty, and has had no digest */
-    bool is_first_seed;     /* its list of peers starts with its own name */
     bool was_empty;         /* at the start */
-    bool has_other_pods;    /* (7): as far as it knows */
+    bool is_held;           /* (6) */
     bool is_unfinished;     /* the marker of (5) */
     bool marker_due;        /* ... has changed and is not in the journal yet */
     uint64_t connect_by_ms; /* first connection attempts are awaited until then */
@@ -84,8 +82,6 @@ void initial_sync_start(struct node *n)
     const uint64_t held = sequences_held(n);
     s->is_new = s->is_unfinished || held == replicas_version(n->replicas, n->own)->known;
     s->was_empty = held == 0;
-    s->has_other_pods &= n->members.members_count == 0;
-    s->needs_peer = s->was_empty && (n->members.forget_after_ms > 0 || s->has_other_pods) && !n->config.serves_partial;
     s->began_ms = n->now_ms;
     s->connect_by_ms = n->now_ms + CONNECT_WAIT_MS;
     if (s->is_unfinished || (held == 0 && !membership_is_alone(&n->members))) set_state(n, SYNC_CONNECTING);
@@ -170,43 +166,6 @@ static bool awaits_digest(const struct node *n, bool untried_only)
     return false;
 }
 
-bool initial_sync_awaits_peer(const struct node *n)
-{
-    const struct membership *m = &n->members;
-    if (!n->initial_sync->needs_peer) return false;
-    if (n->initial_sync->has_other_pods) return true;
-    if (m->contacts_count == 0) return false;
-    const bool is_founder = n->initial_sync->is_first_seed || m->contacts[0].reached_self; /* seeds are added first */
-    for (uint32_t i = 0; i < m->contacts_count; i++) {
-        const struct contact *c = &m->contacts[i];
-        /* The addresses of a DNS name have no order, so none of them is the first. */
-        if (contact_is_configured(c) && !c->reached_self && !(is_founder && c->is_seed)) return true;
-    }
-    return false;
-}
-
-bool initial_sync_awaits_first_member(const struct node *n)
-{
-    return membership_awaits_first_peer(&n->members) ||
-           (n->initial_sync->has_other_pods && n->members.members_count == 0);
-}
-
-void node_runs_in_pod(struct node *n)
-{
-    REQUIRE(!n->started);
-    n->initial_sync->has_other_pods = true;
-}
-
-void node_report_pods(struct node *n, uint64_t count)
-{
-    struct initial_sync *s = n->initial_sync;
-    REQUIRE(n->started);
-    if (!s->has_other_pods || count > 1 || (count == PODS_UNKNOWN && s->was_empty)) return;
-    s->has_other_pods = s->needs_peer = false;
-    n->wake.readiness = true;
-    n->view_version++;
-}
-
 /* --- Transitions --- */
 
 static void begin_loading(struct node *n)
@@ -238,7 +197,6 @@ static void stall(struct node *n, const char *why)
 void initial_sync_peer_met(struct node *n, const struct peer_link *l)
 {
     struct initial_sync *s = n->initial_sync;
-    s->needs_peer = false;
     if (!s->is_new) return;
     uint64_t unseen = 0;
     bool offers_more = false;
@@ -252,6 +210,14 @@ void initial_sync_peer_met(struct node *n, const struct peer_link *l)
     }
     if (!offers_more || s->state == SYNC_LOADING) return;
     if (s->state != SYNC_IDLE || unseen > sequences_held(n)) begin_loading(n);
+}
+
+void initial_sync_hold(struct node *n, bool is_held)
+{
+    struct initial_sync *s = n->initial_sync;
+    if (s->is_held && !is_held) s->connect_by_ms = n->now_ms + CONNECT_WAIT_MS;
+    s->is_held = is_held && s->was_empty;
+    if (s->is_held && s->is_new && s->state == SYNC_IDLE) set_state(n, SYNC_CONNECTING);
 }
 
 static void watch_transfer(struct node *n, const struct missing *missing)
@@ -277,13 +243,14 @@ static void watch_transfer(struct node *n, const struct missing *missing)
     }
 }
 
-void initial_sync_step(struct node *n, bool timed)
+void initial_sync_step(struct node *n, bool timed, bool knows_cluster)
 {
     struct initial_sync *s = n->initial_sync;
     if (!s->is_new || n->stopping || (!timed && (s->state == SYNC_IDLE || s->state == SYNC_STALLED))) return;
     if (s->state == SYNC_IDLE) {
         /* Discovery may find the other new nodes before it finds the cluster. */
-        s->is_new = n->now_ms - n->started_ms < READY_AFTER_MS || !has_peer(n) || awaits_digest(n, false);
+        s->is_new =
+            n->now_ms - n->started_ms < READY_AFTER_MS || !knows_cluster || !has_peer(n) || awaits_digest(n, false);
         return;
     }
     const struct missing missing = find_missing(n);
@@ -292,7 +259,7 @@ void initial_sync_step(struct node *n, bool timed)
         finish(n); /* every member that had the rest was removed, or has lost it */
     } else if (missing.any) {
         watch_transfer(n, &missing);
-    } else if (n->now_ms >= s->connect_by_ms || !awaits_digest(n, true)) {
+    } else if (!s->is_held && (n->now_ms >= s->connect_by_ms || !awaits_digest(n, true))) {
         if (s->is_unfinished && s->state != SYNC_LOADING && !has_peer(n))
             stall(n, "no peer is reachable");
         else
@@ -300,9 +267,4 @@ void initial_sync_step(struct node *n, bool timed)
     }
 }
 
-static void init(struct node *n, const struct node_options *options)
-{
-    n->initial_sync->is_first_seed = options->seeds_count > 0 && strcmp(options->seeds[0], options->name) == 0;
-}
-
-const struct node_part initial_sync_part = { .size = sizeof(struct initial_sync), .init = init };
+const struct node_part initial_sync_part = { .size = sizeof(struct initial_sync) };

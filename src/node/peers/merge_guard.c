@@ -6,7 +6,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#define SAMPLE_HASHES_MAX 31u /* the field holds 255 bytes */
+#define SAMPLE_HASHES_MAX 30u /* the field holds 255 bytes, which include a probe's tag */
 #define SAMPLE_MEMBERS_MAX 12u
 #define MERGE_REFUSED_MAX 4u
 
@@ -20,6 +20,12 @@ struct merge_guard {
 static uint64_t hash_name(const char *name)
 {
     return XXH3_64bits(name, strlen(name));
+}
+
+/* It differs from the hash of that name, or any receiver would recognize the address at which it was dialled. */
+static uint64_t hash_alias(const struct contact *c)
+{
+    return ~hash_name(c->address);
 }
 
 static uint64_t hash_replica(const struct node *n, uint32_t replica)
@@ -41,6 +47,8 @@ void merge_guard_sample(const struct node *n, const struct contact *to, struct b
     if (to->kind == CONTACT_MEMBER || to->may_merge || !is_established(n)) return;
     uint64_t hashes[SAMPLE_HASHES_MAX] = { hash_name(n->name) };
     uint32_t count = 1;
+    const bool leads_here = to->member != MEMBER_NONE || to->reached_self;
+    if (leads_here && membership_is_alias(&n->members, to)) hashes[count++] = hash_alias(to);
     for (uint32_t i = 0; i < n->members.members_count && count < SAMPLE_MEMBERS_MAX; i++) {
         if (member_is_active(&n->members.members[i])) hashes[count++] = hash_name(n->members.members[i].name);
     }
@@ -68,7 +76,9 @@ static bool is_related(const struct node *n, const struct hello *hello)
     const struct membership *m = &n->members;
     if (sample_contains(hello->sample, hash_name(n->name))) return true;
     for (uint32_t i = 0; i < m->contacts_count; i++) { /* current members and listed addresses */
-        if (!m->contacts[i].gone && sample_contains(hello->sample, hash_name(m->contacts[i].address))) return true;
+        const struct contact *c = &m->contacts[i];
+        if (!c->gone && sample_contains(hello->sample, hash_name(c->address))) return true;
+        if (sample_contains(hello->sample, hash_alias(c)) && membership_is_alias(m, c)) return true;
     }
     for (uint32_t i = 0; i < m->members_count; i++) {
         if (id128_equal(&m->members[i].replica, &hello->replica)) return true;

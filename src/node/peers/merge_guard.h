@@ -3,7 +3,10 @@
  *
  * A node is established if it holds data and has another member. When it dials a configured address, its HELLO carries
  * a cluster sample: hashes of member names and replica IDs. An established receiver that recognizes none of them
- * refuses the link before either side records the other. `join` and discovery send no sample. */
+ * refuses the link before either side records the other. `join` and discovery send no sample.
+ *
+ * An alias (alias_probe.h) that has led the sender to its own cluster is part of the sample. A receiver that lists the
+ * same alias recognizes it, since both groups were then configured as one cluster. */
 #ifndef QUIPU_NODE_PEERS_MERGE_GUARD_H
 #define QUIPU_NODE_PEERS_MERGE_GUARD_H
 

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 node_sources += files(
+  'alias_probe.c',
+  'bootstrap.c',
   'heartbeat.c',
   'initial_sync.c',
   'link_monitor.c',

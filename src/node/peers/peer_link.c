@@ -86,19 +86,25 @@ void link_remove(struct node *n, struct peer_link *l)
     link_free(l);
 }
 
-void link_dial(struct node *n, struct contact *c)
+struct peer_link *link_connect(struct node *n, const char *address)
 {
     link_id id = 2 * n->link_table->dials + 1;
-    struct peer_link *l = link_new(n, id, c->address);
+    struct peer_link *l = link_new(n, id, address);
     struct action *a = l ? node_act(n, ACTION_CONNECT) : NULL;
-    if (!a) return;
+    if (!a) return NULL;
     n->link_table->dials++;
     l->dialled = true;
     l->stage = LINK_DIALLING;
     a->as.link.link = id;
-    memcpy(a->as.link.address, c->address, sizeof a->as.link.address);
-    membership_dialled(&n->members, c, id, n->now_ms);
+    text_copy(a->as.link.address, sizeof a->as.link.address, address);
     stats_add(n->stats, STAT_peer_connects, 1);
+    return l;
+}
+
+void link_dial(struct node *n, struct contact *c)
+{
+    const struct peer_link *l = link_connect(n, c->address);
+    if (l) membership_dialled(&n->members, c, l->id, n->now_ms);
 }
 
 void link_close(struct node *n, struct peer_link *l, const char *why)

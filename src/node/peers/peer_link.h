@@ -135,6 +135,8 @@ bool link_is_present(const struct node *n, const struct peer_link *l);
 /* Adds the link to n->links. NULL: no memory, `failed` is set. */
 struct peer_link *link_new(struct node *n, link_id id, const char *remote);
 void link_remove(struct node *n, struct peer_link *l); /* and frees it */
+/* Opens a link that belongs to no contact. NULL: no memory. */
+struct peer_link *link_connect(struct node *n, const char *address);
 void link_dial(struct node *n, struct contact *c);
 void link_close(struct node *n, struct peer_link *l, const char *why);
 void link_close_refused(struct node *n, struct peer_link *l, const char *peer, const char *why); /* and logs it */

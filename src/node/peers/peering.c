@@ -17,6 +17,7 @@
 #include "node/gc/horizon.h"
 #include "node/gc/reconcile.h"
 #include "node/ids/step_sync.h"
+#include "node/peers/alias_probe.h"
 #include "node/peers/format.h"
 #include "node/peers/heartbeat.h"
 #include "node/peers/merge_guard.h"
@@ -35,11 +36,13 @@ static void send_hello(struct node *n, struct peer_link *l)
 {
     struct buffer body = { 0 }, sample = { 0 };
     const struct contact *contact = l->dialled ? membership_contact_of(&n->members, l->id) : NULL;
+    if (l->peering.is_probe) contact = membership_find_contact(&n->members, bytes_of_text(l->remote));
     if (contact) merge_guard_sample(n, contact, &sample);
     body.failed = sample.failed;
     struct hello hello = { .version = PROTOCOL_VERSION,
                            .features = FEATURES_FORMAT_3,
                            .reads_scoped = true,
+                           .is_probe = l->peering.is_probe,
                            .cluster = bytes_of_text(n->cluster),
                            .node = bytes_of_text(n->name),
                            .replica = *replicas_id(n->replicas, n->own),
@@ -199,6 +202,10 @@ static void receive_hello(struct node *n, struct peer_link *l, const struct hell
         return;
     }
     if (objected(n, l, hello)) return;
+    if (alias_probe_is_redundant(n, hello)) {
+        link_close(n, l, "already connected");
+        return;
+    }
     if (merge_guard_refuses(n, hello)) {
         refuse(n, l, hello, MERGE_REFUSAL);
         return;
@@ -370,6 +377,7 @@ static void dial_ended(struct node *n, struct peer_link *l, const char *reason, 
 {
     struct contact *c = membership_contact_of(&n->members, l->id);
     if (!c) return;
+    c->is_loading = failure == LINK_FAILURE_LOADING;
     struct member *member = c->member == MEMBER_NONE ? NULL : &n->members.members[c->member];
     if (member && member->link != l->id && member_has_direct_link(member)) {
         c->link = 0; /* the pair has another link: no failure */

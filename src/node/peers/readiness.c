@@ -3,6 +3,7 @@
 
 #include "cluster/quorum.h"
 #include "node/context.h"
+#include "node/peers/bootstrap.h"
 #include "node/peers/region.h"
 #include "node/routing.h"
 #include "node/strict/electorate.h"
@@ -13,15 +14,15 @@ struct readiness {
     uint64_t resumed_us;    /* the end of the last stall */
     uint64_t view_version;  /* for which status.primary was computed */
     bool has_majority;
-    bool caught_up;                     /* with the peers, once since the start */
-    bool awaits_first_peer, is_refused; /* see membership.h */
+    bool caught_up;  /* with the peers, once since the start */
+    bool is_refused; /* see membership.h */
     bool is_forced_unready;
     bool has_changed; /* since the status was last sent */
 };
 
 static bool readiness_serves(const struct node *n)
 {
-    return n->ready && !n->stopping && !n->fenced && !initial_sync_blocks(n) && !initial_sync_awaits_peer(n) &&
+    return n->ready && !n->stopping && !n->fenced && !initial_sync_blocks(n) && bootstrap_allows_ready(n) &&
            !n->readiness->is_refused && !n->readiness->is_forced_unready;
 }
 
@@ -105,12 +106,10 @@ static void review_members(struct node *n)
         reachable += member_is_reachable(m);
         review_settings(n, m);
     }
-    const bool awaits_first_peer = initial_sync_awaits_first_member(n);
     const bool is_refused = membership_is_refused(&n->members);
-    n->view_version += awaits_first_peer != r->awaits_first_peer || is_refused != r->is_refused;
-    r->awaits_first_peer = awaits_first_peer;
+    n->view_version += is_refused != r->is_refused;
     r->is_refused = is_refused;
-    r->has_majority = !awaits_first_peer && quorum_is_majority(&n->members, reachable);
+    r->has_majority = bootstrap_knows_cluster(n) && quorum_is_majority(&n->members, reachable);
 }
 
 /* 0 while the node has not caught up. */
@@ -171,14 +170,15 @@ void readiness_drop_rank(struct node *n)
     n->view_version++;
 }
 
-/* The node is ready once it has caught up with the peers that it has met, or after ten seconds in which it has
+/* The node is ready once it knows its cluster and has caught up with it, or after ten seconds in which it has
  * made no progress and was not behind its region. */
 static void update_ready(struct node *n)
 {
     bool alone = membership_is_alone(&n->members);
     bool met = false;
     FOR_EACH_PEER (n, l) met |= l->digest.received_full && (l->clock.is_known || !(l->options & OPTION_CLOCK));
-    if (!n->readiness->caught_up && n->commits.synced >= 1 && met && !pull_is_behind(n) && !resync_is_pending(n)) {
+    if (!n->readiness->caught_up && n->commits.synced >= 1 && met && bootstrap_knows_cluster(n) && !pull_is_behind(n) &&
+        !resync_is_pending(n)) {
         n->readiness->caught_up = true;
         node_notice(n, NOTICE_CAUGHT_UP, n->name, n->now_ms - n->started_ms, "");
     }
@@ -220,15 +220,9 @@ bool readiness_has_majority(const struct node *n)
     return n->readiness->has_majority;
 }
 
-bool readiness_awaits_first_peer(const struct node *n)
-{
-    return n->readiness->awaits_first_peer;
-}
-
 void readiness_show(const struct node *n, struct view *v)
 {
     v->ready = readiness_serves(n);
-    v->awaits_first_peer = n->readiness->awaits_first_peer;
     v->is_refused = n->readiness->is_refused;
 }
 

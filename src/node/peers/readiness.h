@@ -3,7 +3,7 @@
  * observes replication; its output is the view, from which node/routing.h chooses. Private to src/node.
  *
  *  (1) A node takes a rank when it is ready, reaches a majority (cluster/quorum.h) and holds all that its peers report.
- *      A node that has never reached a configured peer has no majority, and one that is refused is not ready.
+ *      A node that does not know its cluster (bootstrap.h) has no majority, and one that is refused is not ready.
  *  (2) That rank is above all that it knows, so a returning node does not displace the primary.
  *  (3) It drops the rank when it is not ready, loses the majority or has stalled, and then has to catch up again.
  *  (4) A report ends with its link, so clients leave a crashed node before the peer timeout. It counts again while
@@ -19,9 +19,8 @@ struct readiness_link {
     bool has_status; /* the peer was sent this node's current status */
 };
 
-/* As of the last step; see cluster/quorum.h and cluster/membership.h. */
+/* As of the last step; see cluster/quorum.h. */
 bool readiness_has_majority(const struct node *n);
-bool readiness_awaits_first_peer(const struct node *n);
 void readiness_show(const struct node *n, struct view *v);
 /* Whether the member's last report still holds (4). */
 bool readiness_has_report(const struct member *m);

@@ -47,6 +47,12 @@ void region_review(struct node *n, const struct peer_link *l, uint64_t voting_re
     n->view_version++;
 }
 
+void region_change(struct node *n, uint64_t voting_region)
+{
+    FOR_EACH_MEMBER (n, m) m->coordination.local_epoch = 0;
+    FOR_EACH_PEER (n, l) region_review(n, l, voting_region);
+}
+
 bool region_is_foreign_replica(const struct node *n, uint32_t replica)
 {
     FOR_EACH_MEMBER (n, m) {

@@ -24,8 +24,10 @@ static inline bool region_includes(const struct member *m)
     return member_is_active(m) && !m->coordination.is_foreign;
 }
 
-/* Call when the peer has reported its region, or the region in which it or this node votes has changed. */
+/* Call when the peer has reported its region, or the region in which it votes has changed. */
 void region_review(struct node *n, const struct peer_link *l, uint64_t voting_region);
+/* Call when this node votes in another region. It forgets which members have been in the former one. */
+void region_change(struct node *n, uint64_t voting_region);
 /* Whether the member is included, and has not announced that it votes in another region than that. */
 bool region_votes_in(const struct node *n, const struct member *m, uint64_t region);
 /* Whether a member of another region writes under that replica ID. */

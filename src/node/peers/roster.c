@@ -86,6 +86,16 @@ void roster_forget(struct node *n, uint32_t member, const char *source)
     if (change == MEMBERSHIP_LEFT) apply_change(n, member, change, 0, source);
 }
 
+enum err roster_add_left(struct node *n, struct bytes name, uint32_t *ret_member)
+{
+    enum membership_change change;
+    const enum err err =
+        membership_merge(&n->members, name, (struct membership_status){ 0, true }, n->now_ms, ret_member, &change);
+    if (err == ERR_OK) apply_change(n, *ret_member, MEMBERSHIP_LEFT, 0, "a local command");
+    if (err == ERR_NOMEM) n->failed = true;
+    return err;
+}
+
 /* Sends the members that changed after change `since`. The peer's own item is included only if it has ever rejoined.
  * So is this node's, since the peers may have lost its epoch in a crash, and founding.h needs all to agree on it. */
 void roster_send_members(struct node *n, struct peer_link *l, uint64_t since)

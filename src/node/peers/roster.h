@@ -24,6 +24,8 @@ MUST_USE enum err roster_admit(struct node *n, struct peer_link *l, const struct
 void roster_set_replica(struct node *n, const struct peer_link *l, const struct id128 *replica);
 /* Removes the member from the cluster. The log names the source. */
 void roster_forget(struct node *n, uint32_t member, const char *source);
+/* Records a name that was never a member as one that has left. ERR_TOO_LONG: too many members. ERR_NOMEM. */
+MUST_USE enum err roster_add_left(struct node *n, struct bytes name, uint32_t *ret_member);
 /* Frames. */
 void roster_members(struct node *n, struct peer_link *l, struct bytes body);
 void roster_ask(struct node *n, struct peer_link *l, struct bytes body);

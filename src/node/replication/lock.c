@@ -2,6 +2,7 @@
 #include "node/replication/lock.h"
 
 #include "node/context.h"
+#include "node/peers/bootstrap.h"
 #include "node/peers/peer_wait.h"
 #include "node/replication/early_release.h"
 
@@ -164,7 +165,7 @@ static uint64_t collect(struct node *n, bool is_wanted)
             until_ms = lesser(until_ms, permission_until_ms(region_link(n, m)));
     }
     k->is_timed |= skips;
-    atomic_store(&k->shared.is_partial, skips || lock_role(n) == ROLE_BYPASSES || readiness_awaits_first_peer(n));
+    atomic_store(&k->shared.is_partial, skips || lock_role(n) == ROLE_BYPASSES || !bootstrap_knows_cluster(n));
     if (lock_role(n) == ROLE_BYPASSES) return latest_ms;
     const bool was_held = n->now_ms < atomic_load(&k->shared.valid_until_ms);
     if (!competes(n) || until_ms <= n->now_ms || (!was_held && catch_up_awaits_relay(n, timeout_ms(n, TIMEOUT_REPLY))))

@@ -2,6 +2,7 @@
 #include "node/strict/announcer.h"
 
 #include "node/context.h"
+#include "node/peers/bootstrap.h"
 #include "node/peers/initial_sync.h"
 #include "node/replication/catch_up.h"
 #include "node/replication/pull.h"
@@ -19,8 +20,7 @@ struct announcer {
 
 static bool has_caught_up(struct node *n)
 {
-    const enum sync_state state = initial_sync_state(n);
-    if (!n->ready || state == SYNC_CONNECTING || state == SYNC_LOADING) return false;
+    if (!n->ready || !bootstrap_knows_cluster(n) || initial_sync_state(n) == SYNC_CONNECTING) return false;
     FOR_EACH_PEER (n, l) {
         if (!l->digest.received_full && !n->members.members[l->member].coordination.is_foreign) return false;
     }
@@ -105,7 +105,7 @@ void announcer_receive(struct node *n, struct peer_link *l, struct bytes body)
     n->announcer->peers_version++;
     n->view_version++;
     electorate_step(n, false); /* the region may have been renamed */
-    if (report.flags & REPORT_USED) electorate_note_use(n, report.region, report.flags & REPORT_SAME_REGION);
+    if (report.flags & REPORT_USED) electorate_note_peer_use(n, &report);
     region_review(n, l, electorate_configuration(n, 0)->region);
 }
 

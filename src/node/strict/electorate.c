@@ -99,8 +99,56 @@ static void change_region(struct node *n, uint64_t region)
     e->current_id = e->latest_id = configuration_id(&e->current);
     acceptor_clear_value(n);
     note_change(n);
-    FOR_EACH_PEER (n, l) region_review(n, l, region);
+    region_change(n, region);
     review_voters(n);
+}
+
+static bool has_name(const struct member *m, uint64_t region)
+{
+    return member_name_hash(m->status.region) == region;
+}
+
+/* A node without a disk, or one that has missed the first use, learns only from a peer that it is moving. */
+static void rejoin_former_region(struct node *n, const struct voter_report *peer)
+{
+    const struct electorate *e = n->electorate;
+    if (!e->is_founding || electorate_is_moving(n) || peer->region == e->current.region) return;
+    const struct configuration *c = find_known(n, peer->region);
+    const uint32_t seat = c ? configuration_find(c, e->own.name_hash) : SEAT_NONE;
+    const bool was_member = seat != SEAT_NONE ? !(c->forced_out >> seat & 1) : peer->flags & REPORT_SAME_REGION;
+    if (was_member && !acceptor_is_reserved(n)) change_region(n, peer->region);
+}
+
+/* Rule (8). A member that has not reported may still have the former name. */
+static bool may_move_without_vote(const struct node *n)
+{
+    const struct electorate *e = n->electorate;
+    if (!electorate_is_moving(n) || acceptor_is_used(n) || acceptor_is_reserved(n)) return false;
+    bool is_name_in_use = false;
+    FOR_EACH_MEMBER (n, m) {
+        if (!region_includes(m)) continue;
+        const struct peer_link *l = region_link(n, m);
+        const bool has_reported = l && m->status_link == l->id;
+        if (has_reported && l->votes.report.region == e->named_region && l->votes.report.flags & REPORT_FIT &&
+            l->votes.report.configuration_id != 0)
+            return true;
+        is_name_in_use |= !has_reported || has_name(m, e->current.region);
+    }
+    return !is_name_in_use;
+}
+
+static void review_unused_region(struct node *n)
+{
+    struct electorate *e = n->electorate;
+    FOR_EACH_PEER (n, l) {
+        const struct member *m = &n->members.members[l->member];
+        if (l->votes.report.token != 0 && m->status_link == l->id && has_name(m, l->votes.report.region))
+            rejoin_former_region(n, &l->votes.report);
+    }
+    if (!may_move_without_vote(n)) return;
+    e->own.token = 1 + random_below(&n->random, TOKEN_FORWARD - 1); /* it leaves its votes behind */
+    change_region(n, e->named_region);
+    node_notice(n, NOTICE_REGION_RENAMED, n->name, 0, "");
 }
 
 /* Rule (3). */
@@ -126,7 +174,9 @@ void electorate_step(struct node *n, bool timed)
         e->installed_append = acceptor_persist(n);
         if (!electorate_is_moving(n)) node_notice(n, NOTICE_REGION_RENAMED, n->name, 0, "");
     }
-    if (timed || e->view_version != node_view_version(n)) review_voters(n);
+    if (!timed && e->view_version == node_view_version(n)) return;
+    review_voters(n);
+    review_unused_region(n);
 }
 
 uint64_t electorate_id(const struct node *n)
@@ -217,17 +267,17 @@ bool electorate_cannot_move(const struct node *n)
     return c && !configuration_is_forward(c) && has_voters(n, c);
 }
 
-/* A node without a disk, or one that has missed the first use, learns only from a peer that it is moving. */
-void electorate_note_use(struct node *n, uint64_t region, bool was_member)
+void electorate_note_use(struct node *n)
 {
-    const struct electorate *e = n->electorate;
-    const struct configuration *c = e->is_founding && !electorate_is_moving(n) ? find_known(n, region) : NULL;
-    const uint32_t seat = c ? configuration_find(c, e->own.name_hash) : SEAT_NONE;
-    if (c && (seat != SEAT_NONE ? !(c->forced_out >> seat & 1) : was_member) && !acceptor_is_reserved(n))
-        change_region(n, region);
-    if (region != e->current.region || acceptor_is_used(n)) return;
+    if (acceptor_is_used(n)) return;
     acceptor_set_used(n, true);
     note_change(n);
+}
+
+void electorate_note_peer_use(struct node *n, const struct voter_report *peer)
+{
+    rejoin_former_region(n, peer);
+    if (peer->region == n->electorate->current.region) electorate_note_use(n);
 }
 
 uint64_t electorate_version(const struct node *n)
@@ -284,7 +334,8 @@ void electorate_finish_recovery(struct node *n, enum directory_state directory)
     struct electorate *e = n->electorate;
     e->latest = e->current;
     e->current_id = e->latest_id = configuration_id(&e->current);
-    const bool is_bound = acceptor_is_used(n) && directory != DIRECTORY_RESTORED;
+    const bool is_shared = acceptor_is_used(n) || (n->config.gc_enabled && membership_has_members(&n->members));
+    const bool is_bound = is_shared && directory != DIRECTORY_RESTORED;
     const bool moves = electorate_is_moving(n) && !is_bound, was_renamed = e->recovered_name != e->own.name_hash;
     if (was_renamed) electorate_force_out(n, e->recovered_name);
     if (moves) change_region(n, e->named_region);

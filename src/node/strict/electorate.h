@@ -16,14 +16,16 @@
  *      operator forces a voter out, and a renamed node its former self. Without a configuration, or if all its voters
  *      are gone, the region's members vote (founding.h).
  *  (7) So only a stop changes the region in which a node votes. Until then, a node with another --region is moving. The
- *      stop leaves a forward under the former name. A backup, and a node whose region has never had a strict client,
- *      have no votes to keep, and take their --region at once. */
+ *      stop leaves a forward under the former name. A backup has no votes to keep, and takes its --region at once.
+ *  (8) A region that has never had a strict client has no votes to keep either, but its members share the region lock.
+ *      They move without a stop once none of them has the former name, or if their new region is already running. */
 #ifndef QUIPU_NODE_STRICT_ELECTORATE_H
 #define QUIPU_NODE_STRICT_ELECTORATE_H
 
 #include "cluster/membership.h"
 #include "node/part.h"
 #include "node/strict/configuration.h"
+#include "node/strict/vote_link.h"
 
 #define REGIONS_MAX 255u
 
@@ -57,9 +59,10 @@ bool electorate_includes(const struct node *n, const struct member *m);
 bool electorate_is_moving(const struct node *n);
 bool electorate_cannot_move(const struct node *n);
 
-/* That region has had a strict client. For the node's own, this sets acceptor_is_used and has it announced.
- * was_member: a peer has known this node as one of its members. */
-void electorate_note_use(struct node *n, uint64_t region, bool was_member);
+/* The node's region has had a strict client. This sets acceptor_is_used and has it announced. */
+void electorate_note_use(struct node *n);
+/* The same for a peer's region, to which this node may belong. */
+void electorate_note_peer_use(struct node *n, const struct voter_report *peer);
 /* Rises with each change of a configuration, and at the first use. */
 uint64_t electorate_version(const struct node *n);
 /* Whether the region's configuration is on this node's disk. */

@@ -2,7 +2,7 @@
 #include "node/strict/founding.h"
 
 #include "node/context.h"
-#include "node/peers/initial_sync.h"
+#include "node/peers/bootstrap.h"
 #include "node/peers/region.h"
 
 struct founding {
@@ -18,14 +18,6 @@ static uint64_t member_hash(uint64_t name_hash, uint32_t epoch)
     return replicas_fingerprint_of(name_hash + epoch);
 }
 
-static bool has_unreached_peer(const struct node *n)
-{
-    for (uint32_t i = 0; i < n->members.contacts_count; i++) {
-        if (membership_is_unreached(&n->members, &n->members.contacts[i])) return true;
-    }
-    return membership_awaits_first_peer(&n->members);
-}
-
 /* Whether the members that were added at since_ms or later have sent their configurations and versions. */
 static bool has_heard_members(const struct node *n, uint64_t since_ms)
 {
@@ -37,28 +29,12 @@ static bool has_heard_members(const struct node *n, uint64_t since_ms)
     return true;
 }
 
-/* An address that does not answer may belong to a member from before the start that --peers does not name. */
-static bool has_unlisted_member(const struct node *n)
-{
-    FOR_EACH_MEMBER (n, m) {
-        bool is_listed = m->added_ms > 0 || m->link != 0;
-        for (uint32_t i = 0; i < n->members.contacts_count; i++)
-            is_listed |= n->members.contacts[i].is_seed && strcmp(n->members.contacts[i].address, m->name) == 0;
-        if (!is_listed) return true;
-    }
-    return false;
-}
-
-static bool has_met_peers(const struct node *n)
-{
-    return (!has_unreached_peer(n) || has_unlisted_member(n)) && has_heard_members(n, 1);
-}
-
 /* The members that are moving here count too, so that new nodes wait for them instead of founding a second region. */
 void founding_step(struct node *n, const struct configuration *current, bool is_behind, bool timed)
 {
     struct founding *f = n->founding;
-    if (!f->has_met_peers && (current->count != 1 || (!is_behind && has_met_peers(n)))) {
+    if (!f->has_met_peers &&
+        (current->count != 1 || (!is_behind && bootstrap_knows_cluster(n) && has_heard_members(n, 1)))) {
         f->has_met_peers = true;
         n->view_version++;
     }
@@ -73,7 +49,7 @@ void founding_step(struct node *n, const struct configuration *current, bool is_
         f->size++;
     }
     f->id = (sum | 3) - 1;
-    f->has_reached_peers = !has_unreached_peer(n) && !initial_sync_awaits_first_member(n);
+    f->has_reached_peers = bootstrap_is_unanimous(n);
     f->view_version = version;
 }
 

@@ -5,10 +5,10 @@
  *  (1) The electorate consists of the region's members, and its ID is a hash of their names and epochs.
  *  (2) None of them has a history in it, so every round needs all of them (vote_quorum.h). An accepted value outlasts a
  *      change of members. So no later electorate that shares a member can choose another first configuration.
- *  (3) A node takes part only once all its configured peers have answered.
+ *  (3) A node takes part only once it knows its cluster, and all its configured peers have answered (bootstrap.h).
  *  (4) A quorum that is no majority also waits for all members of the region, since one may have voted under another
  *      name. Without an intact voter its configuration may be outdated, so it waits for the configured peers too.
- *  (5) A node that starts as the only voter first catches up with the configured peers that it has never met. */
+ *  (5) A node that starts as the only voter must know its cluster, and catch up with the members that are new to it. */
 #ifndef QUIPU_NODE_STRICT_FOUNDING_H
 #define QUIPU_NODE_STRICT_FOUNDING_H
 

@@ -117,7 +117,7 @@ bool reconfiguration_suggest(const struct node *n, struct configuration *ret_nex
     const bool needs_voters = acceptor_is_used(n) || (n->config.gc_enabled && membership_has_members(&n->members));
     if (!c && !(needs_voters && reconfiguration_can_found(n))) return false;
     struct configuration next = choose_voters(n, announcer_own_report(n));
-    if (all_are_moving(n)) {
+    if (acceptor_is_used(n) && all_are_moving(n)) {
         const struct configuration *former = electorate_destination(n);
         next.region = member_name_hash(n->status.region);
         if (former) next.number = greater(next.number, former->number + OVERRIDE_INCREMENT);

@@ -3,6 +3,7 @@
 
 #include "keyspace/proposal.h"
 #include "node/context.h"
+#include "node/peers/bootstrap.h"
 #include "node/peers/initial_sync.h"
 #include "node/peers/region.h"
 #include "node/replication/catch_up.h"
@@ -113,6 +114,7 @@ static enum strict_refusal find_obstacle(const struct node *n)
 {
     const struct configuration *c = electorate_voters(n);
     if (!n->config.gc_enabled && founding_size(n) > 1) return STRICT_UNSUPPORTED;
+    if (bootstrap_state(n) == BOOTSTRAP_AWAITS_REGION) return STRICT_REGION_UNNAMED;
     const struct vote_count count = vote_quorum_reachable(n, c);
     const bool has_quorum = c ? vote_quorum_is_met(count) : reconfiguration_can_found(n);
     if (!has_quorum && has_peer_without_votes(n)) return STRICT_UNSUPPORTED;
@@ -208,7 +210,7 @@ static bool request_lock(struct node *n)
     if (!is_wanted) t->deadline_ms = 0;
     if (!is_wanted || atomic_load(&t->gate.turns.holders) > 0) return false;
     if (has_waiters(n) && !acceptor_is_used(n)) {
-        electorate_note_use(n, electorate_configuration(n, 0)->region, false);
+        electorate_note_use(n);
         announcer_step(n, false); /* before the request for the lock, so that no peer goes on without it */
     }
     if (!must_probe && is_unstable(n)) {

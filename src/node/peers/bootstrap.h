@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* bootstrap: whether this node knows its cluster. Private to src/node.
+ *
+ * Nodes that have met only each other cannot tell a new cluster from one whose data is on a node that has not answered
+ * yet. So the initial sync, the probes, complete answers and the founding of a region all depend on this rule:
+ *
+ *  (1) A node knows its cluster once it has copied the data of a peer that knows it. If there is no such peer, it needs
+ *      the data of all members, each of which must have had an answer from all its configured peers. A node without
+ *      configured peers is therefore a cluster of its own.
+ *  (2) The node keeps that knowledge, also over a restart, unless it has to begin another initial sync. A node that has
+ *      never had a member must meet the peers with which it restarts.
+ *  (3) A pod (node/node.h) counts the other pods of its StatefulSet as a configured peer until it has met one.
+ *  (4) If only some members have a --region, the cluster may be one region that is being named. So a node that would
+ *      found a region beside members of the other kind does not know its cluster.
+ *
+ * A node that does not know its cluster is not synced, gives no complete answers and founds no region. It may still
+ * become ready, so that an operator can create a cluster one node at a time (bootstrap_allows_ready). */
+#ifndef QUIPU_NODE_PEERS_BOOTSTRAP_H
+#define QUIPU_NODE_PEERS_BOOTSTRAP_H
+
+#include "cluster/message.h"
+#include "node/part.h"
+#include "node/view.h"
+
+/* Call after initial_sync_start, and bootstrap_step after initial_sync_step. */
+void bootstrap_start(struct node *n);
+void bootstrap_step(struct node *n, bool timed);
+
+enum bootstrap_state bootstrap_state(const struct node *n);
+static inline bool bootstrap_knows_cluster(const struct node *n)
+{
+    return bootstrap_state(n) == BOOTSTRAP_DONE;
+}
+/* Whether the node knows its cluster, and all its own configured peers have answered. A decision that no majority of
+ * the voters backs needs both, since any of those peers could have made another. */
+bool bootstrap_is_unanimous(const struct node *n);
+/* Whether this is a new node without members, which the peers of a lost disk may still dial. */
+bool bootstrap_may_be_dialled(const struct node *n);
+/* False if the node has evidence that its cluster exists, and so must not serve without it. */
+bool bootstrap_allows_ready(const struct node *n);
+void bootstrap_show(const struct node *n, struct view *v);
+
+/* The OPTION_* bits that tell the peers this node's state. */
+uint64_t bootstrap_options(const struct node *n);
+
+/* Rule (2). The members record has a marker until the node knows its cluster. bootstrap_recover returns whether the
+ * item is that marker, and bootstrap_discard forgets the previous record's. */
+void bootstrap_write(const struct node *n, struct buffer *members);
+bool bootstrap_recover(struct node *n, const struct member_item *item);
+void bootstrap_discard(struct node *n);
+
+#endif
