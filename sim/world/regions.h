@@ -5,12 +5,13 @@
 
 #include "sim/world/world.h"
 
-/* Call before the nodes start. The nodes that have no region yet are in the east. */
+/* Call before the nodes start. The nodes that have no region yet are in the east, and so are later ones. */
 static inline void sim_put_in_west(struct sim *s, uint32_t node)
 {
     sim_machine(s, node)->region = "west";
+    s->default_region = "east";
     for (uint32_t i = 0; i < s->options.nodes; i++) {
-        if (!sim_machine(s, i)->region) sim_machine(s, i)->region = "east";
+        if (!sim_machine(s, i)->region) sim_machine(s, i)->region = s->default_region;
     }
 }
 

@@ -49,7 +49,7 @@ static void *await_loaded(void *session, const atomic_bool *flag, uint32_t timeo
                           void *context)
 {
     struct sim_session *x = session;
-    REQUIRE(flag == x->service.is_loading);
+    x->loading_flag = flag;
     x->loading_wait = (struct sim_callback){ done, context, x->sim->now_ms + timeout_ms };
     return &x->loading_wait;
 }
@@ -167,7 +167,7 @@ enum request_verdict sim_session_poll(struct sim_session *x)
 {
     step_if_needed(x, false);
     if (!sim_session_is_open(x)) return ADMIT_WAIT;
-    if (x->loading_wait.due_ms < UINT64_MAX && !status_is_loading(&x->service)) x->loading_wait.due_ms = 0;
+    if (x->loading_wait.due_ms < UINT64_MAX && !atomic_load(x->loading_flag)) x->loading_wait.due_ms = 0;
     run_if_due(x, &x->loading_wait);
     run_if_due(x, &x->waker);
     if (wait_queue_claim_wakeup(&x->waits)) wait_queue_resume(&x->waits);

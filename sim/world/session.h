@@ -30,7 +30,8 @@ struct sim_session {
     bool is_slice;                /* of a request that has been admitted */
     enum request_verdict verdict; /* of that request */
     struct sim_callback waker, loading_wait;
-    uint64_t section_clock; /* the worker thread's own (keyspace/section.h) */
+    const atomic_bool *loading_flag; /* for which loading_wait waits */
+    uint64_t section_clock;          /* the worker thread's own (keyspace/section.h) */
 };
 
 /* The node is up. The session is zeroed, closed, or from an earlier incarnation. */

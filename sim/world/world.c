@@ -404,6 +404,7 @@ uint32_t sim_add_node(struct sim *s)
     m->disk = disk_new(random_u64(&s->random), 0);
     m->clock = (struct clock){ .sim_ms = s->now_ms, .node_ms = s->now_ms, .rate = 1000 };
     network_fit(s, s->options.nodes);
+    m->region = s->default_region;
     return node;
 }
 

@@ -120,6 +120,7 @@ struct machine {
 
 struct sim {
     struct sim_options options;
+    const char *default_region; /* of a machine that is added; NULL: none */
     struct random random;
     uint64_t now_ms, trace;
     struct schedule schedule;

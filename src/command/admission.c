@@ -36,7 +36,8 @@ static void on_loading_wait_ended(void *context)
     struct command_context *c = context;
     if (c->service->waits) wait_changes_add(&c->service->waits->times.ended, TARGET_CATCH_UP);
     const bool is_down = shard_table_own_state(c->service->shard_table) == OWN_SLOTS_DOWN;
-    c->waits.loading_timeout_ms = is_down || status_is_loading(c->service) ? wall_ms(c) : 0;
+    c->waits.loading_timeout_ms =
+        is_down || status_is_loading(c->service) || status_lacks_cluster(c->service) ? wall_ms(c) : 0;
     blocked_complete(&c->blocked);
 }
 
@@ -172,6 +173,9 @@ static enum request_verdict decide(struct command_context *c, const struct reque
         return await_data(c, &c->service->shard_table->is_down, ADMIT_SHARD_DOWN);
     if (r->use == USES_ALL_VALUES && status_is_loading(c->service))
         return await_data(c, c->service->is_loading, ADMIT_LOADING);
+    const bool may_be_replay = r->may_be_replay || (r->may_forward && r->level != CONSISTENCY_STRICT);
+    if (may_be_replay && status_lacks_cluster(c->service))
+        return await_data(c, c->service->waits->options.admission.lacks_cluster, ADMIT_LOADING);
     if (r->is_queued) return ADMIT_RUN;
     if (needs_catch_up(c, r)) return await_catch_up(c);
     const size_t bytes = greater(c->waits.input_bytes, r->body_bytes);
@@ -237,7 +241,8 @@ const char *command_refusal_text(const struct command_context *c, enum request_v
 #undef X
     if (verdict == ADMIT_ABANDONED) return "request discarded: the connection was closed while this node was stalled";
     if (verdict == ADMIT_UNCONFIRMED) return UNCONFIRMED_TEXT;
-    if (verdict == ADMIT_LOADING) return LOADING_TEXT;
+    if (verdict == ADMIT_LOADING)
+        return status_lacks_cluster(c->service) && !status_is_loading(c->service) ? NO_CLUSTER_TEXT : LOADING_TEXT;
     if (verdict == ADMIT_SHARD_DOWN) return "CLUSTERDOWN " SHARD_DOWN_TEXT;
     REQUIRE(verdict == ADMIT_NO_REPLICAS && c->waits.refusal != STRICT_ADMITTED);
     return no_replicas[c->waits.refusal];

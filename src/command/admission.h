@@ -19,6 +19,8 @@
 #include "command/forward.h"
 
 #define LOADING_WAIT_MS 1000u
+#define NO_CLUSTER_TEXT                                                                                                \
+    "this node does not know its cluster yet, so it cannot recognize a resend; retry, or see quipu status"
 #define BULK_INPUT_BYTES (16u << 10) /* several hundred commands */
 #define UNCONFIRMED_DETAIL                                                                                             \
     "no majority of the region answered in time, so the command may or may not have taken effect; resend "             \
@@ -40,6 +42,7 @@ struct request_profile {
     bool is_queued;          /* it runs later, in a transaction that is admitted as a whole */
     bool is_followed;        /* by more of the client's input */
     bool may_forward;        /* it has an id, and its handler follows forward.h */
+    bool may_be_replay;      /* it has an event whose id the meter keeps (event_is_remembered) */
     size_t body_bytes;       /* of its input, if the session has consumed that already */
     lock_set locks;          /* of its keys; needed only while key_locks_are_on */
     claim_lister *list_keys; /* lists its keys and their modes; NULL: it has none, or claims them itself */
@@ -141,6 +144,12 @@ static inline bool command_context_is_idle(const struct command_context *c)
 {
     return !c->blocked.handle && c->waits.hold == HOLD_NONE && !c->jobs && !c->has_atomic_writes &&
            c->claim.state == CLAIM_NONE && !command_holds_replies(c);
+}
+
+static inline bool status_lacks_cluster(const struct service *service)
+{
+    const atomic_bool *flag = service->waits ? service->waits->options.admission.lacks_cluster : NULL;
+    return flag && atomic_load(flag);
 }
 
 static inline bool status_is_loading(const struct service *service)

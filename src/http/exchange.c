@@ -38,6 +38,7 @@ static struct request_profile describe(const struct exchange *x, bool uses_value
         .writes = x->writes,
         .is_followed = x->is_followed,
         .may_forward = x->may_forward,
+        .may_be_replay = x->may_be_replay,
         .list_keys = list_keys,
         .request = x,
     };

@@ -69,6 +69,7 @@ struct exchange {
     bool writes;             /* set by the router */
     bool is_followed;        /* by a pipelined request */
     bool may_forward;        /* as in struct request_profile */
+    bool may_be_replay;      /* likewise */
     bool is_admitted;
     enum consistency level; /* set by the router */
     bool is_deferred;       /* the client is blocked, and the handler runs again later */

@@ -53,6 +53,7 @@ struct admission {
     struct catch_up_status *catch_up;
     struct region_lock *lock;
     struct bulk_gate *bulk;
+    const atomic_bool *lacks_cluster; /* it does not know its cluster (peers/bootstrap.h); may be NULL in tests */
 };
 
 /* Valid as long as the node. */

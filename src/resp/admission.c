@@ -13,9 +13,14 @@
 
 #define EVENT_WORDS_MAX 7u /* with AT and ID */
 
+bool request_may_be_replay(const struct request *q, const struct command *c)
+{
+    return c->traits & TRAIT_RECORDS_EVENT && q->argc == EVENT_WORDS_MAX;
+}
+
 static bool increment_is_conditional(const struct request *q, const struct command *c)
 {
-    if (c->traits & TRAIT_RECORDS_EVENT) return q->argc == EVENT_WORDS_MAX;
+    if (c->traits & TRAIT_RECORDS_EVENT) return request_may_be_replay(q, c);
     return c->traits & TRAIT_TTL_OPTION &&
            (request_has_word(q, "lbound") || request_has_word(q, "ubound") || request_has_word(q, "enx"));
 }
@@ -62,6 +67,7 @@ enum request_verdict request_admit(struct resp_session *s, const struct request 
         .is_queued = s->transaction && !is_exec && transaction_length(s) >= 0,
         .is_followed = q->end < s->input_bytes,
         .may_forward = is_budget && budget_has_id(q),
+        .may_be_replay = request_may_be_replay(q, c),
         .list_keys = is_exec || is_budget ? NULL : claimant_list_keys,
         .request = &claimant,
     };

@@ -526,7 +526,8 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     s->is_monitored = monitors_exist(&s->service->resp->monitors);
     s->sample_limit = sample_limit(s->service->sample, SAMPLE_REQUESTS);
     s->may_defer = status_is_loading(s->service) | s->service->may_be_behind | (s->consistency != CONSISTENCY_LOCAL);
-    s->may_defer = s->may_defer || command_is_paced(&s->context) || !command_try_gate(&s->context);
+    s->may_defer = s->may_defer || status_lacks_cluster(s->service) || command_is_paced(&s->context) ||
+                   !command_try_gate(&s->context);
     s->needs_slow_path = s->times_all || s->is_monitored || !s->context.is_unrestricted;
     if (s->service->resp->is_cluster_mode || s->service->resp->failover.name ||
         s->service->own_slots != OWN_SLOTS_SERVED)

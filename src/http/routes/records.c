@@ -159,7 +159,8 @@ void route_record(struct exchange *x)
     REQUIRE(name_set(&item.name, x->path_key) == ERR_OK);
     if (!read_body(x, &item) || !exchange_check_key(x)) return;
     if (uses_header_id(x, &item)) take_header_id(x, &item, x->request->key.id);
-    if (!exchange_admit(x, event_is_remembered(x->service, &item.event)) || !meets_precondition(x, &item)) return;
+    x->may_be_replay = event_is_remembered(x->service, &item.event);
+    if (!exchange_admit(x, x->may_be_replay) || !meets_precondition(x, &item)) return;
     const enum fault fault = record(x, &item, &result, &detail);
     if (fault != FAULT_NONE) answer_fail(x->answer, fault, detail);
 }
@@ -170,16 +171,15 @@ void route_record(struct exchange *x)
 static bool check_batch(struct http_batch *batch)
 {
     struct exchange *x = batch->exchange;
-    bool needs_ids = false;
     for (size_t at = 0; at < json_array_size(batch->items); at++) {
         struct item item;
         const char *error = read_tree_item(json_array_get(batch->items, at), true, &item);
         if (error) return http_batch_refuse_item(batch, at, error);
         if (!http_batch_accept_item(batch, at, name_view(&item.name), uses_header_id(x, &item))) return false;
         item.event.has_id |= uses_header_id(x, &item);
-        needs_ids |= event_is_remembered(x->service, &item.event);
+        x->may_be_replay |= event_is_remembered(x->service, &item.event);
     }
-    if (!exchange_owns_keys(x) || !exchange_admit(x, needs_ids)) return false;
+    if (!exchange_owns_keys(x) || !exchange_admit(x, x->may_be_replay)) return false;
     if (!request_is_conditional(x->request))
         return exchange_succeeded(x, keyspace_writes_refused(x->service->keyspace));
     return exchange_fail(x, FAULT_PRECONDITION, "a batch of events takes neither If-Match nor If-None-Match");

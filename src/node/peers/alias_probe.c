@@ -25,7 +25,7 @@ void alias_probe_tick(struct node *n)
         struct contact *c = &n->members.contacts[i];
         if (n->now_ms < c->probe_ms || !is_idle_alias(n, c) || !peers_take_probes(n)) continue;
         struct peer_link *l = c->probe_ms > 0 ? link_connect(n, c->address) : NULL;
-        if (l) l->peering.is_probe = true;
+        if (l) l->is_probe = true;
         c->probe_ms = n->now_ms + backoff_fail(&c->probe_backoff, &n->random);
     }
 }

@@ -13,16 +13,22 @@
 struct bootstrap {
     struct view_bootstrap now;
     enum bootstrap_state logged;
-    uint64_t options;    /* as sent to the peers */
-    bool has_marker;     /* in the recovered journal */
-    bool was_empty;      /* at the start */
-    bool is_first_seed;  /* its list of peers starts with its own name */
-    bool has_other_pods; /* rule (3), as far as it knows */
+    atomic_bool lacks_cluster; /* bootstrap_flag */
+    uint64_t options;          /* as sent to the peers */
+    bool has_marker;           /* in the recovered journal */
+    bool was_empty;            /* at the start */
+    bool is_first_seed;        /* its list of peers starts with its own name */
+    bool has_other_pods;       /* rule (3), as far as it knows */
 };
 
 enum bootstrap_state bootstrap_state(const struct node *n)
 {
     return n->bootstrap->now.state;
+}
+
+const atomic_bool *bootstrap_flag(const struct node *n)
+{
+    return &n->bootstrap->lacks_cluster;
 }
 
 static bool has_data(const struct node *n)
@@ -240,6 +246,7 @@ void bootstrap_step(struct node *n, bool timed)
     if (!keeps_knowledge(n)) {
         review(n);
         announce(n);
+        atomic_store(&n->bootstrap->lacks_cluster, !bootstrap_knows_cluster(n) && !n->config.serves_partial);
     }
     if (timed) log_wait(n);
 }

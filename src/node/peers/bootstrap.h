@@ -13,8 +13,9 @@
  *  (4) If only some members have a --region, the cluster may be one region that is being named. So a node that would
  *      found a region beside members of the other kind does not know its cluster.
  *
- * A node that does not know its cluster is not synced, gives no complete answers and founds no region. It may still
- * become ready, so that an operator can create a cluster one node at a time (bootstrap_allows_ready). */
+ * A node that does not know its cluster is not synced, gives no complete answers, founds no region, and takes no event
+ * that only the meter's ids could show to be a replay. It may still become ready, so that an operator can create a
+ * cluster one node at a time (bootstrap_allows_ready). */
 #ifndef QUIPU_NODE_PEERS_BOOTSTRAP_H
 #define QUIPU_NODE_PEERS_BOOTSTRAP_H
 
@@ -31,6 +32,8 @@ static inline bool bootstrap_knows_cluster(const struct node *n)
 {
     return bootstrap_state(n) == BOOTSTRAP_DONE;
 }
+/* Set while it does not, unless the operator lets it serve partial data. Any thread may read it. */
+const atomic_bool *bootstrap_flag(const struct node *n);
 /* Whether the node knows its cluster, and all its own configured peers have answered. A decision that no majority of
  * the voters backs needs both, since any of those peers could have made another. */
 bool bootstrap_is_unanimous(const struct node *n);

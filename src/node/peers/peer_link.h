@@ -50,6 +50,9 @@ struct peer_link {
     uint64_t incarnation_id;        /* the peer's */
     uint64_t opened_ms, established_ms;
 
+    /* Written by alias_probe.c. */
+    bool is_probe;
+
     /* Written by peer_link.c, peering.c, roster.c. */
     uint64_t heard_ms, ping_ms;
 

@@ -36,13 +36,13 @@ static void send_hello(struct node *n, struct peer_link *l)
 {
     struct buffer body = { 0 }, sample = { 0 };
     const struct contact *contact = l->dialled ? membership_contact_of(&n->members, l->id) : NULL;
-    if (l->peering.is_probe) contact = membership_find_contact(&n->members, bytes_of_text(l->remote));
+    if (l->is_probe) contact = membership_find_contact(&n->members, bytes_of_text(l->remote));
     if (contact) merge_guard_sample(n, contact, &sample);
     body.failed = sample.failed;
     struct hello hello = { .version = PROTOCOL_VERSION,
                            .features = FEATURES_FORMAT_3,
                            .reads_scoped = true,
-                           .is_probe = l->peering.is_probe,
+                           .is_probe = l->is_probe,
                            .cluster = bytes_of_text(n->cluster),
                            .node = bytes_of_text(n->name),
                            .replica = *replicas_id(n->replicas, n->own),

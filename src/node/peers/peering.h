@@ -10,7 +10,6 @@
 
 struct peering_link {
     bool to_self;
-    bool is_probe;              /* alias_probe.h */
     struct id128 hello_replica; /* that the peer named in its HELLO */
     struct buffer input;        /* the start of an incomplete frame */
     size_t input_credited;      /* how much of it has counted as a sign of life */

@@ -26,7 +26,8 @@ struct lock {
 
 struct admission node_admission(struct node *n)
 {
-    return (struct admission){ node_barrier_rounds(n), catch_up_status(n), &n->lock->shared, bulk_gate(n) };
+    return (struct admission){ node_barrier_rounds(n), catch_up_status(n), &n->lock->shared, bulk_gate(n),
+                               bootstrap_flag(n) };
 }
 
 bool lock_has_holders(const struct node *n)

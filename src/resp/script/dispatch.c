@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The checks between redis.call and a command's handler. */
 #include "command/atomic.h"
+#include "resp/admission.h"
 #include "resp/call.h"
 #include "resp/commands/counter.h"
 #include "resp/commands/login.h"
@@ -66,6 +67,7 @@ static const char *refusal(const struct script_run *run, const struct request *q
         return "ERR Script attempted to access a non local key in a cluster node; give its keys one {hash tag}";
     if (c->flags & COMMAND_WRITE && run->is_read_only)
         return "ERR Write commands are not allowed from read-only scripts.";
+    if (request_may_be_replay(q, c) && status_lacks_cluster(s->service)) return "LOADING " NO_CLUSTER_TEXT;
     if (request_locks(s, q, c) & ~s->context.section) /* only if analysis.c is wrong */
         return "ERR script used a key that it has not locked; pass the key in KEYS";
     return NULL;
