@@ -14,8 +14,8 @@
     X(AWAITS_PEERS_PEER, ", which has not reached one of its own --peers; its log and quipu status name that peer")    \
     X(AWAITS_LOAD, ", because it or one of its peers is loading its data directory")                                   \
     X(AWAITS_POD, "another pod of the StatefulSet; start one, or set its replicas to 1")                               \
-    X(AWAITS_REGION, ", because only one of the two has a --region, so both could grant the same credit; give this "   \
-                     "node the same one, or first name the unnamed region")
+    X(AWAITS_REGION, ": only one of the two has a --region, so both could grant the same credit; give this node the "  \
+                     "same one, or first name the unnamed region")
 
 #define X(name, text) BOOTSTRAP_##name,
 enum bootstrap_state {

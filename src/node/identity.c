@@ -323,7 +323,8 @@ enum err identity_finish_recovery(struct node *n)
 {
     const bool may_be_outdated = rotation_is_copy(n) || salvage_is_corrupt(n);
     if (may_be_outdated || n->config.grace_ms == 0) outage_discard(n);
-    enum directory_state directory = may_be_outdated ? DIRECTORY_MAY_BE_OUTDATED : DIRECTORY_INTACT;
+    enum directory_state directory = bootstrap_was_unfinished(n) ? DIRECTORY_NEW : DIRECTORY_INTACT;
+    if (may_be_outdated) directory = DIRECTORY_MAY_BE_OUTDATED;
     if (n->own != REPLICA_NONE && rotation_restore_point(n).replica == n->own) directory = DIRECTORY_RESTORED;
     enum err err = salvage_is_corrupt(n) ? salvage_finish(n) : take_identity(n);
     if (err == ERR_OK) err = check_own(n);

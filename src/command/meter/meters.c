@@ -152,6 +152,9 @@ static void name_unreachable_member(const struct service *service, char ret_deta
         snprintf(ret_detail, METER_DETAIL_BYTES,
                  "the member %s is unreachable; restore it, or remove it with quipu forget", m->node);
     }
+    if (bootstrap_is_waiting(view->bootstrap.state))
+        snprintf(ret_detail, METER_DETAIL_BYTES,
+                 "this node does not know its cluster yet; quipu status says which peer it waits for");
     view_drop(view);
 }
 

@@ -10,6 +10,11 @@
 #define MARKER_TAG "bootstrapping"
 #define DIALLED_WITHIN_MS 1900u /* peers redial a lost member twice by then; less than a complete answer waits */
 
+#define X(name, text)                                                                                                  \
+    _Static_assert(sizeof(text) <= sizeof((struct notice *)NULL)->detail, "the log has the whole text");
+BOOTSTRAP_WAIT_LIST(X)
+#undef X
+
 struct bootstrap {
     struct view_bootstrap now;
     enum bootstrap_state logged;
@@ -248,7 +253,7 @@ void bootstrap_step(struct node *n, bool timed)
         announce(n);
         atomic_store(&n->bootstrap->lacks_cluster, !bootstrap_knows_cluster(n) && !n->config.serves_partial);
     }
-    if (timed) log_wait(n);
+    if (timed && !n->stopping) log_wait(n);
 }
 
 /* --- The journal --- */
@@ -267,6 +272,11 @@ bool bootstrap_recover(struct node *n, const struct member_item *item)
     const bool is_marker = id128_equal(&item->replica, &marker);
     n->bootstrap->has_marker |= is_marker;
     return is_marker;
+}
+
+bool bootstrap_was_unfinished(const struct node *n)
+{
+    return n->bootstrap->has_marker;
 }
 
 void bootstrap_discard(struct node *n)

@@ -51,5 +51,7 @@ uint64_t bootstrap_options(const struct node *n);
 void bootstrap_write(const struct node *n, struct buffer *members);
 bool bootstrap_recover(struct node *n, const struct member_item *item);
 void bootstrap_discard(struct node *n);
+/* Whether the recovered journal has that marker. */
+bool bootstrap_was_unfinished(const struct node *n);
 
 #endif

@@ -16,7 +16,8 @@
  *      operator forces a voter out, and a renamed node its former self. Without a configuration, or if all its voters
  *      are gone, the region's members vote (founding.h).
  *  (7) So only a stop changes the region in which a node votes. Until then, a node with another --region is moving. The
- *      stop leaves a forward under the former name. A backup has no votes to keep, and takes its --region at once.
+ *      stop leaves a forward under the former name. A backup and a node that has not finished joining take their
+ *      --region at once, with a new token.
  *  (8) A region that has never had a strict client has no votes to keep either, but its members share the region lock.
  *      They move without a stop once none of them has the former name, or if their new region is already running. */
 #ifndef QUIPU_NODE_STRICT_ELECTORATE_H
@@ -74,7 +75,12 @@ MUST_USE enum err electorate_recover(struct node *n, struct reader *r);
 /* During recovery: drops the configurations and the token. */
 void electorate_discard(struct node *n);
 /* Rules (4) and (7), after recovery. */
-enum directory_state { DIRECTORY_INTACT, DIRECTORY_MAY_BE_OUTDATED, DIRECTORY_RESTORED };
+enum directory_state {
+    DIRECTORY_INTACT,
+    DIRECTORY_NEW, /* intact, but the node has not finished joining (peers/bootstrap.h) */
+    DIRECTORY_MAY_BE_OUTDATED,
+    DIRECTORY_RESTORED,
+};
 void electorate_finish_recovery(struct node *n, enum directory_state directory);
 
 #endif
