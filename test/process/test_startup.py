@@ -9,27 +9,13 @@ import pytest
 import redis
 
 from certificates import Authority, Visitor
-from cluster import PRELOAD, wait_counts
+from cluster import wait_counts
 from raw_resp import encode
 from support.cli import run_at as quipu
+from support.recovering import recovering
 from waiting import eventually
 
 LOADING = b"-LOADING Redis is loading the dataset in memory\r\n"
-
-
-@contextlib.contextmanager
-def recovering(node):
-    """Starts the node and stalls its recovery, at the first write to disk, until the block ends."""
-    faults = node.cluster.folder / "faults"
-    faults.mkdir()
-    node.data.mkdir(exist_ok=True)
-    node.environment |= {"LD_PRELOAD": str(PRELOAD), "QUIPU_POWER_DIR": str(node.data),
-                         "QUIPU_POWER_LOG": str(faults / "log"), "QUIPU_POWER_FAULTS": str(faults)}
-    with open(faults / "stuck", "w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        node.start(wait=False)
-        eventually(lambda: node.http.get("/livez").status == 200, 10)
-        yield node
 
 
 @pytest.mark.parametrize("tls", [False, True], ids=["plain", "tls"])
