@@ -185,6 +185,22 @@ static void test_hello_round_trip(void **state)
     buffer_release(&body);
 }
 
+static void test_hello_says_whether_it_is_a_probe(void **state)
+{
+    (void)state;
+    for (uint32_t variant = 0; variant < 4; variant++) {
+        struct hello hello = example_hello(), back;
+        struct buffer body = { 0 };
+        hello.reads_scoped = true;
+        hello.is_probe = variant & 1;
+        hello.sample = bytes_of_text(variant & 2 ? "one hash" : "");
+        hello_write(&body, &hello);
+        assert_ok(hello_read(buffer_view(&body), &back));
+        assert_true(back.reads_scoped && back.is_probe == hello.is_probe && bytes_equal(back.sample, hello.sample));
+        buffer_release(&body);
+    }
+}
+
 static void test_invalid_hello_is_rejected(void **state)
 {
     (void)state;
@@ -460,6 +476,7 @@ int main(void)
         cmocka_unit_test(test_invalid_header_is_rejected_before_the_body_arrives),
         cmocka_unit_test(test_checksum_covers_the_kind),
         cmocka_unit_test(test_hello_round_trip),
+        cmocka_unit_test(test_hello_says_whether_it_is_a_probe),
         cmocka_unit_test(test_invalid_hello_is_rejected),
         cmocka_unit_test(test_digests_and_range_requests_reject_partial_items),
         cmocka_unit_test(test_incarnation_history_example),

@@ -335,6 +335,44 @@ static void test_dial_rate_limit_holds_in_every_sliding_second(void **state)
     }
 }
 
+static const char *unanswered(const struct rig *r, uint64_t now_ms)
+{
+    const struct contact *c = membership_find_unanswered(&r->m, now_ms);
+    return c ? c->address : "";
+}
+
+static void test_seed_is_unanswered_until_it_is_a_member_or_forgotten(void **state)
+{
+    (void)state;
+    struct rig r;
+    rig_init(&r, 1);
+    assert_ok(membership_contact(&r.m, bytes_of_text("a:1"), CONTACT_SEED, START));
+    assert_ok(membership_contact(&r.m, bytes_of_text("b:1"), CONTACT_SEED, START));
+    assert_ok(membership_invite(&r.m, bytes_of_text("discovered:1"), START));
+    assert_string_equal(unanswered(&r, START), "a:1");
+    admit(&r, "a:1");
+    assert_string_equal(unanswered(&r, START), "b:1");
+    merge(&r, "b:1", 0, true);
+    assert_string_equal(unanswered(&r, START), "");
+    rig_release(&r);
+}
+
+static void test_addresses_of_a_name_are_awaited_in_the_ip_version_that_answers(void **state)
+{
+    (void)state;
+    static const char *const addresses[] = { "[fd00::1]:1", "10.0.0.1:1", "10.0.0.2:1" };
+    struct rig r;
+    rig_init(&r, 1);
+    for (size_t i = 0; i < 3; i++) assert_ok(membership_resolved(&r.m, bytes_of_text(addresses[i]), START));
+    assert_string_equal(unanswered(&r, START), "10.0.0.1:1");
+    admit(&r, "10.0.0.1:1");
+    assert_string_equal(unanswered(&r, START), "10.0.0.2:1");
+    assert_string_equal(unanswered(&r, START + RESOLVED_KEPT_MS), ""); /* DNS no longer has it */
+    admit(&r, "10.0.0.2:1");
+    assert_string_equal(unanswered(&r, START), "");
+    rig_release(&r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -347,6 +385,8 @@ int main(void)
         cmocka_unit_test(test_a_seed_is_dialled_also_when_its_member_left),
         cmocka_unit_test(test_discovered_address_of_a_departed_member_is_tried_and_dropped),
         cmocka_unit_test(test_aliases_of_a_departed_member_are_dropped),
+        cmocka_unit_test(test_seed_is_unanswered_until_it_is_a_member_or_forgotten),
+        cmocka_unit_test(test_addresses_of_a_name_are_awaited_in_the_ip_version_that_answers),
         cmocka_unit_test(test_readmission_is_atomic_under_allocation_failure),
         cmocka_unit_test(test_dial_rate_limit_holds_in_every_sliding_second),
     };
