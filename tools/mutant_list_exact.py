@@ -131,7 +131,7 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
      "(!was_held && catch_up_awaits_relay(", "(!was_held && n->failed && catch_up_awaits_relay("),
 )) + tuple(Mutant(*fields, scenario="SIM-41u") for fields in (
     ("lock_ignores_stuck_disk", "a node whose disk is stuck does not blame its peers", ROLE,
-     "return w->since_ms > 0 ?", "return n->failed ?"),
+     "return disk_health_holds_up_lock(", "return n->failed && disk_health_holds_up_lock("),
 )) + tuple(Mutant(*fields, scenario="SIM-40d") for fields in (
     ("own_sync_deferred", "only the sync of peers' entries is deferred", COMMIT,
      "= !is_own && next->batch.count == 0 && next->number >", "= next->number > 1 && next->number >"),

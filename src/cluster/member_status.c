@@ -7,11 +7,13 @@
 #define FLAG_READY 1u
 #define FLAG_OUTRANKED 2u
 #define FLAG_LEGACY_LIMITS 4u
+#define FLAG_DISK_STUCK 8u
 
 void member_status_write(struct buffer *out, const struct member_status *status, struct bytes replacements)
 {
     buffer_u8(out, (status->is_ready ? FLAG_READY : 0) | (status->is_outranked ? FLAG_OUTRANKED : 0) |
-                       (status->usage.has_legacy_limits ? FLAG_LEGACY_LIMITS : 0));
+                       (status->usage.has_legacy_limits ? FLAG_LEGACY_LIMITS : 0) |
+                       (status->disk.is_stuck ? FLAG_DISK_STUCK : 0));
     buffer_u32(out, status->rank);
     buffer_string(out, bytes_of_text(status->usage.version));
     buffer_varint(out, status->usage.memory_bytes);
@@ -23,6 +25,7 @@ void member_status_write(struct buffer *out, const struct member_status *status,
     buffer_string(out, replacements);
     buffer_u8(out, (uint8_t)status->consistency);
     buffer_string(out, bytes_of_text(status->region));
+    buffer_u8(out, status->disk.delay_s);
 }
 
 static void read_consistency(struct reader *r, struct member_status *status)
@@ -62,6 +65,8 @@ enum err member_status_read(struct bytes body, struct member_status *ret_status,
     read_settings(&r, &status);
     const struct bytes replacements = reader_string(&r, reader_left(&r));
     read_consistency(&r, &status);
+    status.disk.is_stuck = flags & FLAG_DISK_STUCK;
+    if (reader_left(&r) > 0) status.disk.delay_s = reader_u8(&r);
     if (r.failed) return ERR_CORRUPT;
     for (size_t i = 0; i < version.len; i++) {
         if (version.ptr[i] < ' ' || version.ptr[i] > '~') return ERR_CORRUPT;

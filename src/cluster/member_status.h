@@ -36,6 +36,19 @@ struct member_usage {
     uint64_t has_legacy_limits;              /* 0 or 1; a bool would add padding, and the struct is compared as bytes */
 };
 
+/* A member's judgement of its own disk (node/disk_health.h). */
+struct disk_report {
+    uint8_t delay_s; /* the longest recent wait for a sync */
+    bool is_stuck;   /* the member has stepped aside */
+};
+
+enum disk_state { DISK_OK, DISK_SLOW, DISK_STUCK };
+
+static inline enum disk_state disk_state_of(struct disk_report disk)
+{
+    return disk.is_stuck ? DISK_STUCK : disk.delay_s > 0 ? DISK_SLOW : DISK_OK;
+}
+
 struct member_status {
     bool is_ready;     /* as /readyz */
     bool is_outranked; /* it knows of a member that precedes it as the primary */
@@ -45,6 +58,7 @@ struct member_status {
     bool has_consistency; /* it has reported a level that this version knows */
     enum consistency consistency;
     char region[REGION_BYTES];
+    struct disk_report disk; /* zero from release 0.8.0 */
 };
 
 /* replacements: see quorum.h. */

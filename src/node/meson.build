@@ -7,6 +7,7 @@ node_sources = files(
   'bulk_pacing.c',
   'check.c',
   'commit.c',
+  'disk_health.c',
   'flush.c',
   'identity.c',
   'journal_pause.c',

@@ -10,6 +10,7 @@
 #include "keyspace/replica.h"
 #include "node/boot_marker.h"
 #include "node/context.h"
+#include "node/disk_health.h"
 #include "node/gc/gc.h"
 #include "node/gc/reconcile.h"
 #include "node/identity.h"
@@ -338,6 +339,7 @@ static enum commit_demand maintain(struct node *n)
 
 static void follow_up(struct node *n, const struct event *event, bool timed)
 {
+    disk_health_step(n);
     if (timed) roster_tick(n);
     if (timed) alias_probe_tick(n);
     if (timed) removal_step(n);
@@ -422,6 +424,7 @@ uint64_t node_wake_at_ms(const struct node *n)
     wake = lesser(wake, acks_wake_at_ms(n));
     wake = lesser(wake, read_barrier_wake_at_ms(n));
     wake = lesser(wake, origin_wake_at_ms(n));
+    wake = lesser(wake, disk_health_wake_at_ms(n));
     wake = lesser(wake, sharing_deadline_ms(n));
     if (lock_is_timed(n) || catch_up_is_timed(n) || voter_is_timed(n) || turns_is_timed(n))
         wake = lesser(wake, n->now_ms + n->config.barrier_period_ms);

@@ -32,6 +32,8 @@
     X(PAUSED, WARN)          /* this process was suspended; number: milliseconds */                                    \
     X(WRITES_REFUSED, ERROR) /* detail: why */                                                                         \
     X(WRITES_TAKEN, INFO)                                                                                              \
+    X(DISK_STUCK, ERROR) /* number: milliseconds that a sync has taken so far */                                       \
+    X(DISK_RECOVERED, INFO)                                                                                            \
     X(LEAVING, INFO)        /* writes are refused until the peers have all of this node's data */                      \
     X(LEAVE_FAILED, WARN)   /* detail: why; writes are accepted again */                                               \
     X(DAMAGED, ERROR)       /* number: corrupt journal ranges; detail: the first, and the replica id */                \

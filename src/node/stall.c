@@ -20,7 +20,8 @@ void stall_check_resumed(struct stall_client *c, const struct stall_status *s, u
     const uint64_t began_ms = began_ms_of(s, c->served_ms, now_ms);
     if (began_ms > 0)
         delay(c, began_ms < c->served_ms ? began_ms : c->served_ms);
-    else if (c->served_ms > 0 && c->served_ms < atomic_load(&s->held_until_ms))
+    else if (c->served_ms > 0 &&
+             (c->served_ms < atomic_load(&s->held_until_ms) || c->served_ms < atomic_load(&s->disk_until_ms)))
         delay(c, c->served_ms);
 }
 

@@ -9,7 +9,8 @@
  *  (2) Input is also delayed if it waited in the socket for STALL_MS. This covers stalls that the node overlooks
  *      because it had no step planned, and those of a single worker. The check costs a system call, so a worker makes
  *      it only after a gap in its own work.
- *  (3) So are requests that were blocked for STALL_MS while the node caught up for another reason, as after a restart.
+ *  (3) So are requests that were blocked for STALL_MS while the node caught up for another reason, as after a restart,
+ *      or while its disk kept it from taking the region lock.
  *  (4) Other input always runs, so a client may send and close at once.
  *  (5) A connection that has delayed input and is closed, or half-closed, is abandoned permanently. */
 #ifndef QUIPU_NODE_STALL_H
@@ -30,6 +31,7 @@ struct stall_status {
     atomic_uint_fast64_t began_ms, resumed_ms; /* the latest stall that the node has noticed lies between these */
     atomic_uint_fast64_t discards_until_ms;    /* UINT64_MAX while it catches up after that */
     atomic_uint_fast64_t held_until_ms; /* the end of the latest catch-up or initial sync; UINT64_MAX during one */
+    atomic_uint_fast64_t disk_until_ms; /* likewise for a wait for the disk (replication/lock_role.c) */
 };
 
 /* One per worker. */

@@ -23,6 +23,8 @@ bool resp_session_is_killed(const struct resp_session *s);
 bool resp_session_needs_login(const struct resp_session *s);
 /* Whether a reload has removed or changed the session's user. */
 bool resp_session_is_revoked(const struct resp_session *s);
+/* Whether this node's disk is stuck, and the client would find another node if its connection closed. */
+bool resp_session_must_move(const struct resp_session *s);
 /* Whether the session holds no resource of its worker, and so can move to another worker's service. */
 bool resp_session_can_move(const struct resp_session *s);
 void resp_session_move(struct resp_session *s, const struct service *service);

@@ -34,6 +34,9 @@ static const char *const templates[NOTICE_COUNT] = {
     [NOTICE_PAUSED] = "this process stalled for %u ms",
     [NOTICE_WRITES_REFUSED] = "writes are refused: %d",
     [NOTICE_WRITES_TAKEN] = "writes are accepted again",
+    [NOTICE_DISK_STUCK] = ("the disk is stuck: a write has not been synced for %u ms; this node is not ready until the "
+                           "disk recovers, so that clients use the other members"),
+    [NOTICE_DISK_RECOVERED] = "the disk is no longer stuck",
     [NOTICE_LEAVING] = "leaving the cluster: writes are refused while this node hands its data to its peers",
     [NOTICE_LEAVE_FAILED] = "cannot leave the cluster: %d",
     [NOTICE_DAMAGED] = "the journal has %u corrupt ranges, first in %d; valid records are kept",
@@ -83,6 +86,7 @@ static const char *const number_keys[NOTICE_COUNT] = {
     [NOTICE_SPLIT] = "sequence",         [NOTICE_HISTORIES] = "sequence",    [NOTICE_PAUSED] = "duration_ms",
     [NOTICE_FORMAT_UPGRADED] = "format", [NOTICE_CLOCK_OFF] = "skew_s",      [NOTICE_SYNC_PROGRESS] = "percent",
     [NOTICE_SYNC_DONE] = "duration_ms",  [NOTICE_CAUGHT_UP] = "duration_ms", [NOTICE_CLOCK_SKEWED] = "skew_s",
+    [NOTICE_DISK_STUCK] = "duration_ms",
 };
 
 static void put(char *text, size_t *len, const char *piece)

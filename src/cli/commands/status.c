@@ -316,6 +316,15 @@ static bool warn_of_settings(const struct output *out, const char *node, const j
     return json_array_size(names) > 0;
 }
 
+static bool warn_of_disk(const struct output *out, const char *node, const json_t *member)
+{
+    const bool is_stuck = ask_text_is(member, "disk", "stuck");
+    if (is_stuck) output_error(out, "the disk of %s is stuck, so clients are sent to the other members", node);
+    if (ask_text_is(member, "disk", "slow")) /* one slow sync does not fail --check */
+        output_error(out, "warning: the disk of %s is slow: a recent sync took a second or more", node);
+    return is_stuck;
+}
+
 bool status_warn(const struct output *out, const json_t *cluster)
 {
     const json_t *sync = json_object_get(cluster, "initial_sync"), *contacts = json_object_get(cluster, "contacts");
@@ -340,6 +349,7 @@ bool status_warn(const struct output *out, const json_t *cluster)
         if (node && json_is_true(json_object_get(member, "excused")))
             output_error(out, "member %s is excused: memory is freed without it until it returns", node);
         if (node) warned |= warn_of_relay(out, ask_text(cluster, "node"), node, ask_text(member, "relay"));
+        if (node) warned |= warn_of_disk(out, node, member);
         if (node) warned |= warn_of_settings(out, node, json_object_get(member, "differing_settings"));
     }
     return warned;

@@ -33,6 +33,7 @@ static void write_status(struct buffer *out, const struct member_status *status,
     json_write_text(out, bytes_of_text(usage->version));
     buffer_printf(out, ",\"memory_bytes\":%" PRIu64 ",\"disk_bytes\":%" PRIu64 ",\"disk_free_bytes\":%" PRIu64,
                   usage->memory_bytes, usage->disk_bytes, usage->disk_free_bytes);
+    if (disk_state_of(status->disk) != DISK_OK) write_text(out, "disk", status->disk.is_stuck ? "stuck" : "slow");
     if (status->has_consistency) buffer_printf(out, ",\"consistency\":\"%s\"", consistency_name(status->consistency));
     if (status->region[0]) write_text(out, "region", status->region);
 }
@@ -284,6 +285,7 @@ static const char *unready_reason(const struct service *service, const struct vi
     const char *forced = service->shard_table ? atomic_load(&service->shard_table->unready) : NULL;
     if (view->stopping) return "not ready: shutting down";
     if (keyspace_writes_refused(service->keyspace) != ERR_OK) return "not ready: writes are refused";
+    if (view->self->status.disk.is_stuck) return "not ready: the disk is stuck; other members serve until it recovers";
     if (view->is_refused) return "not ready: its peers refuse this node; see the log";
     if (!view->ready && forced) return forced;
     if (is_ready) return NULL;

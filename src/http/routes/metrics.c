@@ -237,6 +237,8 @@ static void write_cluster(struct buffer *out, const struct service *service)
     metric_gauge(out, "quipu_ready", is_ready, "Whether /readyz returns 200.");
     write_strict(out, &view->strict, cluster_is_ready_for_strict(service, view));
     metric_gauge(out, "quipu_writes_refused", !accepts, "Whether writes are refused: disk full or shutting down.");
+    metric_gauge(out, "quipu_disk_stuck", view->self->status.disk.is_stuck,
+                 "Whether this node is not ready because its disk is stuck.");
     metric_gauge(out, "quipu_loading", status_is_loading(service), "Whether reads wait for the initial sync.");
     metric_header(out, "quipu_initial_sync_ratio", "gauge", "Progress of the initial sync, 1 if none is pending.");
     buffer_text(out, "quipu_initial_sync_ratio");

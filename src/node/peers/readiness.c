@@ -3,6 +3,7 @@
 
 #include "cluster/quorum.h"
 #include "node/context.h"
+#include "node/disk_health.h"
 #include "node/peers/bootstrap.h"
 #include "node/peers/region.h"
 #include "node/routing.h"
@@ -23,7 +24,7 @@ struct readiness {
 static bool readiness_serves(const struct node *n)
 {
     return n->ready && !n->stopping && !n->fenced && !initial_sync_blocks(n) && bootstrap_allows_ready(n) &&
-           !n->readiness->is_refused && !n->readiness->is_forced_unready;
+           !n->readiness->is_refused && !n->readiness->is_forced_unready && !n->status.disk.is_stuck;
 }
 
 bool readiness_has_report(const struct member *m)
@@ -66,7 +67,8 @@ void readiness_receive(struct node *n, struct peer_link *l, struct bytes body)
     region_review(n, l, electorate_configuration(n, 0)->region);
     if (has_adopted) n->readiness->has_changed = n->wake.readiness = true;
     if (!had_report || before.is_ready != m->status.is_ready || before.rank != m->status.rank ||
-        before.is_outranked != m->status.is_outranked || before.primary != m->status.primary)
+        before.is_outranked != m->status.is_outranked || before.primary != m->status.primary ||
+        disk_state_of(before.disk) != disk_state_of(m->status.disk))
         n->view_version++;
 }
 
@@ -193,9 +195,19 @@ static void update_ready(struct node *n)
     n->view_version++;
 }
 
+static void update_disk(struct node *n)
+{
+    const struct disk_report disk = disk_health_report(n);
+    if (disk.delay_s == n->status.disk.delay_s && disk.is_stuck == n->status.disk.is_stuck) return;
+    n->status.disk = disk;
+    n->readiness->has_changed = true;
+    n->view_version++;
+}
+
 void readiness_step(struct node *n, bool timed)
 {
     struct readiness *r = n->readiness;
+    update_disk(n);
     if (!r->caught_up || !n->ready) update_ready(n);
     if (!timed && !n->wake.readiness && n->status.rank > 0 && r->view_version == node_view_version(n)) return;
     if (timed || n->wake.readiness) review_members(n);

@@ -4,6 +4,7 @@
  *
  *  (1) A node takes a rank when it is ready, reaches a majority (cluster/quorum.h) and holds all that its peers report.
  *      A node that does not know its cluster (bootstrap.h) has no majority, and one that is refused is not ready.
+ *      Nor is a node whose disk is stuck (node/disk_health.h).
  *  (2) That rank is above all that it knows, so a returning node does not displace the primary.
  *  (3) It drops the rank when it is not ready, loses the majority or has stalled, and then has to catch up again.
  *  (4) A report ends with its link, so clients leave a crashed node before the peer timeout. It counts again while

@@ -2,18 +2,15 @@
 #include "node/replication/lock_role.h"
 
 #include "node/context.h"
+#include "node/disk_health.h"
 #include "node/peers/peer_wait.h"
 #include "node/replication/early_release.h"
 
-struct disk_wait {
-    uint64_t done, since_ms; /* the last append seen done, and since when a later one waits; 0: none does */
-};
-
 struct lock_role {
     struct lock_condition now;
-    struct disk_wait write, sync;
     uint64_t stepped_ms;
     uint64_t paused_ms;    /* when the pause began */
+    uint64_t unpaused_ms;  /* when the latest pause ended */
     uint64_t owed_turn;    /* the first turn after the latest pause */
     uint64_t withdrawn_ms; /* when the time of rule (2) began to run; 0: no client has waited */
     uint64_t competed_ms;  /* the last step in which it could, or no client had waited */
@@ -29,26 +26,23 @@ static void observe_pause(struct node *n, const struct region_lock *lock)
     const bool had_begun = r->now.pause == PAUSE_BEGUN;
     r->now.pause = atomic_load(&node_journal_pause(n)->stage);
     if (!had_begun) r->paused_ms = n->now_ms;
-    if (had_begun || r->now.pause == PAUSE_BEGUN) r->write.since_ms = r->sync.since_ms = 0;
+    if (had_begun) r->unpaused_ms = n->now_ms;
     if (r->now.pause == PAUSE_BEGUN) r->owed_turn = atomic_load(&lock->turns.begun) + 1;
 }
 
-static uint64_t waited_ms(const struct node *n, struct disk_wait *w, uint64_t done)
+static bool is_disk_stuck(const struct node *n)
 {
-    if (w->since_ms == 0 || w->done != done) w->since_ms = done < n->commits.appended ? n->now_ms : 0;
-    w->done = done;
-    return w->since_ms > 0 ? n->now_ms - w->since_ms : 0;
+    const struct lock_role *r = n->lock_role;
+    if (r->now.pause == PAUSE_BEGUN) return n->now_ms - r->paused_ms >= timeout_ms(n, TIMEOUT_CATCH_UP);
+    return disk_health_holds_up_lock(n, r->unpaused_ms);
 }
 
-/* A slow sync delays only this node's replies, unless its grants wait for it. */
-static bool is_disk_stuck(struct node *n)
+/* Rule (4). */
+static void report_disk_wait(struct node *n, bool is_waiting)
 {
-    struct lock_role *r = n->lock_role;
-    const uint64_t write_ms = waited_ms(n, &r->write, n->commits.written);
-    const uint64_t sync_ms = waited_ms(n, &r->sync, n->commits.synced);
-    if (r->now.pause == PAUSE_BEGUN) return n->now_ms - r->paused_ms >= timeout_ms(n, TIMEOUT_CATCH_UP);
-    const uint64_t awaited_ms = early_release_is_possible(n) ? write_ms : sync_ms;
-    return awaited_ms >= timeout_ms(n, TIMEOUT_LOCK_DISK) || sync_ms >= timeout_ms(n, TIMEOUT_CATCH_UP);
+    atomic_uint_fast64_t *until_ms = &catch_up_status(n)->stall.disk_until_ms;
+    if (is_waiting != (atomic_load(until_ms) == UINT64_MAX))
+        atomic_store(until_ms, is_waiting ? UINT64_MAX : n->now_ms);
 }
 
 /* Rule (1). */
@@ -94,6 +88,7 @@ struct lock_condition lock_role_step(struct node *n, const struct region_lock *l
     struct lock_condition *c = &r->now;
     observe_pause(n, lock);
     c->is_disk_stuck = is_disk_stuck(n);
+    report_disk_wait(n, c->is_disk_stuck);
     const enum role role = find_role(n, has_clients);
     if (role == ROLE_COMPETES || r->withdrawn_ms == 0) r->competed_ms = n->now_ms;
     c->role = gives_up(n, lock, role) ? ROLE_BYPASSES : role;

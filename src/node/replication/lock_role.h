@@ -2,13 +2,15 @@
 /* lock_role: whether this node competes for the region lock (lock.h), given the state of its data and its disk. A node
  * that does not compete grants every request. Private to src/node.
  *
- *  (1) It does not compete while it catches up, or while its disk is stuck. A sync that the lock does not wait for
- *      (early_release.h) may take TIMEOUT_CATCH_UP before the disk counts as stuck, and so may a pause.
+ *  (1) It does not compete while it catches up, or while its disk would hold up the lock (node/disk_health.h). A pause
+ *      may last for TIMEOUT_CATCH_UP before it counts as such a disk.
  *  (2) If clients have waited for that long, or the disk is full, they run without the lock. But a node that is
  *      behind is not partitioned: its clients wait on for as long as it hears a peer.
  *  (3) It does not compete while its journal wants or has a pause (journal_pause.h). It allows the pause once the
  *      writes that were made under the lock are in the journal. Running commands, and clients that have waited through
- *      one pause, come before the next. The peers' timeouts stand still meanwhile. */
+ *      one pause, come before the next. The peers' timeouts stand still meanwhile.
+ *  (4) The workers learn when clients wait for the disk, so that they drop the writes of those that have given up
+ *      (node/stall.h). */
 #ifndef QUIPU_NODE_REPLICATION_LOCK_ROLE_H
 #define QUIPU_NODE_REPLICATION_LOCK_ROLE_H
 

@@ -5,6 +5,7 @@
 #include "keyspace/section.h"
 #include "node/commit.h"
 #include "node/context.h"
+#include "node/disk_health.h"
 #include "node/forward_gate.h"
 #include "node/strict/electorate.h"
 #include "node/strict/proposer.h"
@@ -18,7 +19,6 @@ struct runner {
     void *context;
     uint64_t serves_until_ms; /* rule (1) */
     uint64_t offer_until_ms, offer_again_ms;
-    bool writes_slowly;
     bool wants_offer, has_queue; /* the latter may stay true for a step after the last queue has emptied */
 };
 
@@ -202,12 +202,7 @@ void runner_note_own_step(struct node *n)
     struct runner *r = n->runner;
     if (!r->run) return;
     r->serves_until_ms = n->now_ms + timeout_ms(n, TIMEOUT_RUNNER_IDLE);
-    r->wants_offer = n->now_ms >= r->offer_again_ms && !r->writes_slowly;
-}
-
-void runner_note_write_time(struct node *n, uint64_t ms)
-{
-    n->runner->writes_slowly = ms > 1 + n->config.barrier_period_ms / 10;
+    r->wants_offer = n->now_ms >= r->offer_again_ms && !disk_health_holds_up_steps(n);
 }
 
 static void offer(struct node *n)

@@ -3,7 +3,7 @@
  * src/node.
  *
  *  (1) The node offers that while it is healthy and runs steps of its own clients, and returns all steps at other
- *      times. It makes no offer while its journal is slow to write, which each turn waits for.
+ *      times. It makes no offer while its disk would slow the steps down (node/disk_health.h).
  *  (2) A step runs only in the first turn after the proposal in its latest permit, and once the node holds the origin's
  * earlier writes. It runs before the commands of the node's own clients, which may have arrived after the permit ended.
  *  (3) The results are sent once the turn is chosen and published. If it fails, their outcome is unknown.
@@ -17,8 +17,6 @@
 bool runner_receive(struct node *n, struct peer_link *l, struct reader *r);
 /* Rule (1). A step of the node's own clients has run. */
 void runner_note_own_step(struct node *n);
-/* How long the latest turn took to write its commit. */
-void runner_note_write_time(struct node *n, uint64_t ms);
 /* False: runner_step has nothing to do. */
 bool runner_is_active(const struct node *n);
 void runner_step(struct node *n, bool is_healthy);

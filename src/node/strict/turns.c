@@ -474,7 +474,6 @@ void turns_conclude(struct node *n)
     if (t->stage == TURN_PUBLISHING && n->commits.proposed == 0) {
         publish_soon(n);
         if (replicas_version(n->replicas, n->own)->known < n->own_seq) return;
-        runner_note_write_time(n, n->now_ms - n->commits.began_ms);
         report_outcome(n, true);
         (void)leave_lock(n);
     } else if (t->stage == TURN_ABANDONING && commits_finished(&n->commits) == n->commits.appended) {

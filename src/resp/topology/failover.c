@@ -57,6 +57,7 @@ void failover_observe(struct failover *f, const struct view *view, uint64_t now_
 {
     const struct view_member *primary = routing_confirmed_primary(view);
     atomic_store(&f->is_undecided, !primary && !routing_is_isolated(view));
+    atomic_store(&f->is_disk_stuck, view->self->status.disk.is_stuck);
     if (!view->primary) return;
     const bool keeps_clients = failover_keeps_clients(view);
     const uint32_t members_down = count_down(view);

@@ -16,10 +16,11 @@
 struct failover_watch;
 
 struct failover {
-    const char *name;         /* --sentinel; NULL: not given. Constant while there are sessions */
-    atomic_uint demotions;    /* rises when this node is replaced or isolated, and FAILOVER_REPEAT_MS later */
-    atomic_bool is_undecided; /* no primary is confirmed, but one may be soon */
-    struct spinlock lock;     /* for the rest */
+    const char *name;          /* --sentinel; NULL: not given. Constant while there are sessions */
+    atomic_uint demotions;     /* rises when this node is replaced or isolated, and FAILOVER_REPEAT_MS later */
+    atomic_bool is_undecided;  /* no primary is confirmed, but one may be soon */
+    atomic_bool is_disk_stuck; /* this node has stepped aside */
+    struct spinlock lock;      /* for the rest */
     bool was_primary;
     uint64_t repeat_at_ms; /* 0: not pending */
     char primary[ADDRESS_BYTES_MAX];

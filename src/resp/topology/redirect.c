@@ -72,6 +72,13 @@ bool redirect_is_cluster(const struct service *service)
     return service->resp->is_cluster_mode || service->shard_table;
 }
 
+bool resp_session_must_move(const struct resp_session *s)
+{
+    const struct resp_shared *shared = s->service->resp;
+    const bool finds_other_nodes = shared->failover.name || redirect_is_cluster(s->service);
+    return finds_other_nodes && s->redirect.client == REDIRECT_ALL && atomic_load(&shared->failover.is_disk_stuck);
+}
+
 /* Between shards */
 
 enum route_verdict redirect_verdict(const struct resp_session *s, const struct request *q, const struct command *c,

@@ -323,6 +323,12 @@ static bool is_revoked(const struct connection *c)
                                         : http_session_is_revoked(c->session.http);
 }
 
+/* A redirect would queue behind the reply that waits for the disk. */
+static bool must_move(const struct connection *c)
+{
+    return c->is_waiting && c->protocol == PROTOCOL_RESP && resp_session_must_move(c->session.resp);
+}
+
 /* Pools open connections long before they use them. That is allowed if no login or handshake is pending;
  * make_room still closes these first when descriptors run short. */
 static bool may_stay_silent(const struct connection *c)
@@ -337,6 +343,7 @@ static const char *timeout_reason(struct connection *c, uint64_t now_ms)
     if (is_revoked(c)) return "logged in while its user was being removed or changed";
     if (is_stalled(c, now_ms)) return "did not read its replies";
     if (is_late_to_log_in(c, now_ms)) return "did not log in";
+    if (must_move(c)) return "waited for this node's disk, which is stuck";
     if (is_gone(c, now_ms)) return "disconnected while waiting for a reply";
     if (c->phase != PHASE_OPEN || c->is_paused) return NULL;
     if (c->protocol == PROTOCOL_UNKNOWN && may_stay_silent(c)) c->since_ms = now_ms;

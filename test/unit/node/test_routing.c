@@ -194,19 +194,24 @@ static void test_status_may_grow_but_not_shrink(void **state)
 {
     (void)state;
     struct member_status read,
-        sent = { true, true, 7, { "1.2.3", 1, 300, UINT64_MAX, { 1, 2 }, 1 }, 99, true, CONSISTENCY_EXACT, "eu" };
+        sent = { true, true,       7, { "1.2.3", 1, 300, UINT64_MAX, { 1, 2 }, 1 }, 99, true, CONSISTENCY_EXACT,
+                 "eu", { 4, true } };
     struct buffer body = { 0 };
     struct bytes replacements;
     member_status_write(&body, &sent, bytes_of_text("list"));
-    for (size_t len = 0; len < body.len; len++) {
+    const size_t len_of_0_8 = body.len - 1;
+    for (size_t len = 0; len < len_of_0_8; len++) {
         const enum err err = member_status_read(bytes_of(body.ptr, len), &read, &replacements);
         assert_int_equal(err, ERR_CORRUPT);
     }
+    assert_ok(member_status_read(bytes_of(body.ptr, len_of_0_8), &read, &replacements));
+    assert_int_equal(read.disk.delay_s, 0);
     buffer_u8(&body, 9);
     assert_ok(member_status_read(buffer_view(&body), &read, &replacements));
     assert_true(read.is_ready && read.is_outranked && read.primary == 99);
     assert_true(read.has_consistency && read.consistency == CONSISTENCY_EXACT);
     assert_string_equal(read.region, "eu");
+    assert_true(read.disk.delay_s == 4 && read.disk.is_stuck);
     assert_true(bytes_equal(replacements, bytes_of_text("list")));
     assert_memory_equal(&read.usage, &sent.usage, sizeof sent.usage);
     buffer_release(&body);
