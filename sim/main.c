@@ -9,6 +9,7 @@
 #include "sim/application/crash_loop.h"
 #include "sim/application/listings.h"
 #include "sim/application/stalled_disk.h"
+#include "sim/application/stuck_disks.h"
 #include "sim/application/transfers.h"
 #include "sim/budgets/forwarding.h"
 #include "sim/budgets/long_outage.h"
@@ -117,6 +118,7 @@ static uint64_t run_once(const struct sim_arguments *a, uint64_t seed, const str
     if (resends_have_seed(seed)) scenario_resends_in_one_region(seed, tally);
     if (resends_have_seed(seed)) scenario_resends_in_two_regions(seed, tally);
     if (transfers_has_seed(seed)) scenario_transfers(seed, tally);
+    if (stuck_disks_have_seed(seed)) scenario_stuck_disks(seed, tally);
     if (boards_has_seed(seed)) scenario_boards(seed, tally);
     if (limits_have_seed(seed)) scenario_limits(seed, tally);
     return tally->trace;

@@ -63,6 +63,9 @@
     X(LIMIT_BOUNDED, "... and which has a TTL and few fields")                                                         \
     X(LIMIT_SEVERAL, "a call with several limits reports the tightest")                                                \
     X(LIMIT_UNSYNCED, "replies that skip the sync stop when the disk is a second behind")                              \
+    X(STEPS_ASIDE, "clients leave a node whose disk hangs, and the others serve them")                                 \
+    X(STAYS_READY, "... but not a node whose disk is as good as its peers'")                                           \
+    X(RETURNS, "... and the node returns when its disk works")                                                         \
     X(TRUE_TIME, "budgets and rate limits go by true time on a node whose clock is wrong")                             \
     X(ROLLOUT, "... and hold through a restart with another name, region, directory or --peers")                       \
     X(CAUGHT_UP, "after a stall or restart, a read sees what the peers had acknowledged")                              \

@@ -13,6 +13,7 @@ sim_sources += files(
   'memory.c',
   'sequential.c',
   'stalled_disk.c',
+  'stuck_disks.c',
   'timeouts.c',
   'transfers.c',
   'typed.c',

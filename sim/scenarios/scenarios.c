@@ -6,6 +6,7 @@
 #include "sim/application/crash_loop.h"
 #include "sim/application/listings.h"
 #include "sim/application/stalled_disk.h"
+#include "sim/application/stuck_disks.h"
 #include "sim/application/transfers.h"
 #include "sim/budgets/forwarding.h"
 #include "sim/budgets/leaks.h"
@@ -251,6 +252,7 @@ static const struct scenario scenarios[] = {
     { "SIM-51c", "... and applications read what they expect", scenario_applications_with_a_stalled_disk },
     { "SIM-51d", "a backlog of ids is journaled in slices", scenario_backlog_of_ids },
     { "SIM-51e", "the only node that takes writes is not mistaken for a stalled one", scenario_only_writer },
+    { "SIM-51f", "clients leave a node whose disk hangs, unless all disks are slow", scenario_stuck_disks },
     { "SIM-52", "a new member does not get a TTL whose removal is not yet on disk",
       scenario_first_contact_during_a_collection },
     { "SIM-60", "corruption destroys a collected DEL while the only healthy member is away",
