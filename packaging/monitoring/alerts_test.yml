@@ -40,6 +40,17 @@ tests:
               summary: The node refuses writes, usually because its disk is full. The log gives the cause.
   - interval: 1m
     input_series:
+      - { series: 'quipu_disk_stuck{instance="bad"}', values: '1x60' }
+      - { series: 'quipu_disk_stuck{instance="good"}', values: '0x59 1' }
+    alert_rule_test:
+      - alertname: QuipuDiskStuck
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: critical }
+            exp_annotations:
+              summary: The node's disk is stuck, so the other members serve its clients. Check the disk, or replace the node.
+  - interval: 1m
+    input_series:
       - { series: 'quipu_clock_off{instance="bad"}', values: '1x60' }
       - { series: 'quipu_clock_off{instance="good"}', values: '0x59 1' }
     alert_rule_test:

@@ -20,6 +20,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The node refuses writes, usually because its disk is full. The log gives the cause.
+      - alert: QuipuDiskStuck
+        expr: quipu_disk_stuck == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The node's disk is stuck, so the other members serve its clients. Check the disk, or replace the node.
       - alert: QuipuStrictNoMajority
         # The last two conditions leave out a node that is only catching up, or whose disk is full.
         expr: >-
