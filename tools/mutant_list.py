@@ -694,6 +694,20 @@ MUTANTS = (
         "return m->checked && m->confirmed >= mark.seq;\n",
         scenario="SIM-7e"),
     Mutant(
+        "former_name_confirms",
+        "confirmations add up only if their senders ran at the same time",
+        "src/node/replication/acks.c",
+        "peers += was_running_at(l, newest_ms) && has_confirmed",
+        "peers += has_confirmed",
+        scenario="SIM-7f"),
+    Mutant(
+        "wait_awaits_regular_heartbeat",
+        "a new link does not delay a waiting client until the next regular heartbeat",
+        "src/node/replication/acks.c",
+        "if (kept > 0) ask_who_is_running(n);",
+        "if (kept > 0 && n->failed) ask_who_is_running(n);",
+        scenario="SIM-7f"),
+    Mutant(
         "leave_before_it_is_safe",
         "a node leaves when peers have its entries on disk, not when they have heard of them",
         "src/node/peers/admin_requests.c",

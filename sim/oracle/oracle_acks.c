@@ -47,9 +47,7 @@ void oracle_acked(struct sim *s, uint32_t node, uint64_t commit, const struct ac
     const uint64_t seq = l->own_to[commit];
     const uint64_t before = commit > 1 ? l->own_to[commit - 1] : seq;
     uint32_t have = 0;
-    for (uint32_t i = 0; i < s->options.nodes; i++) { /* a renamed peer may have confirmed under both names */
-        if (i != node && has_entries(s, i, l->own, before, seq)) have += sim_machine(s, i)->port_max > 1 ? 2 : 1;
-    }
+    for (uint32_t i = 0; i < s->options.nodes; i++) have += i != node && has_entries(s, i, l->own, before, seq);
     s->tally->checks[CHECK_ACKED]++;
     if (acked->peers > have || (acked->local && commit > m->synced))
         oracle_fail(s, node, "ACKED", "commit %llu (seq %llu) is reported on %u other disks; it is on %u",

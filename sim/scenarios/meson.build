@@ -3,6 +3,7 @@ sim_sources += files(
   'retry_faults.c',
   'scenario_time.c',
   'scenarios.c',
+  'scenario_acks.c',
   'scenario_application.c',
   'scenario_barrier.c',
   'scenario_cluster.c',

@@ -39,6 +39,9 @@ void scenario_finalized_copies_meet(uint64_t seed, struct tally *tally);
 void scenario_finalized_copies_meet_indirectly(uint64_t seed, struct tally *tally);
 void scenario_own_history_lost(uint64_t seed, struct tally *tally);
 
+/* scenario_acks.c */
+void scenario_wait_for_a_renamed_peer(uint64_t seed, struct tally *tally);
+
 /* scenario_application.c */
 void scenario_sliding_ttls(uint64_t seed, struct tally *tally);
 void scenario_fixed_windows(uint64_t seed, struct tally *tally);
@@ -160,7 +163,6 @@ void scenario_resync_with_a_newcomer(uint64_t seed, struct tally *tally);
 
 /* scenario_cluster.c: members, links, time */
 void scenario_idle_constant(uint64_t seed, struct tally *tally);
-void scenario_forgotten_stays(uint64_t seed, struct tally *tally);
 void scenario_dead_returns(uint64_t seed, struct tally *tally);
 void scenario_bulk_and_heartbeats(uint64_t seed, struct tally *tally);
 void scenario_restarts_on_a_slow_link(uint64_t seed, struct tally *tally);

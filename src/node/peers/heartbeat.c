@@ -45,6 +45,7 @@ void heartbeat_pong(struct node *n, struct peer_link *l, struct bytes body)
     }
     l->rtt_us = beat_age_us(&beat, n->now_us);
     l->answered_us = n->now_us - l->rtt_us;
+    n->wake.acks = true;
     region_note_round_trip(n, l);
     if (has_report) timekeeper_receive(n, l, &report, l->rtt_us / 1000);
 }

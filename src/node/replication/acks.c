@@ -2,7 +2,11 @@
 /* acks: a commit maps to a seq of this node's replica, and a peer's digests report how much of that is on its disk. So
  * waiting needs only a heartbeat after the entries, which makes the peer confirm promptly (send_scheduler.c).
  *
- * Only connected peers with a matching history count, since an unreachable peer's disk may be gone. */
+ * Only connected peers with a matching history count, since an unreachable peer's disk may be gone.
+ *
+ * Each disk counts once. A peer that loses power leaves its link open, and may return under another name and replica
+ * ID, so neither identifies a disk. But only one process at a time can use a data directory. So confirmations add up
+ * only if their senders ran at the same time: each has answered a heartbeat since the newest of them connected. */
 #include "node/replication/acks.h"
 
 #include "keyspace/receipts/receipts.h"
@@ -31,6 +35,7 @@ struct acks {
     uint32_t count, cap;
     uint64_t wake_ms;                 /* the earliest timeout */
     uint64_t poll_at_ms;              /* when peers may next be asked about the originals of replays */
+    uint64_t heartbeats_ms;           /* when ask_who_is_running last sent heartbeats */
     uint64_t wanted_to;               /* the highest own seq that a client waits for; 0: none */
     struct ack_mark marks[ACK_MARKS]; /* by the number of a commit on disk */
     struct ack_mark former;           /* where this node's former replica id ended, ... */
@@ -181,14 +186,43 @@ static void poll_for_originals(struct node *n)
     if (n->acks->poll_at_ms < n->acks->wake_ms) n->acks->wake_ms = n->acks->poll_at_ms;
 }
 
+static bool has_confirmed(const struct node *n, const struct peer_link *l, const struct ack_marks *marks)
+{
+    if (l->cursor == UINT64_MAX || !has_originals(n, l, marks->originals)) return false;
+    return has_on_disk(n, l, marks->last) && has_on_disk(n, l, marks->first) && has_on_disk(n, l, marks->shown);
+}
+
+/* A peer's digests answer the options that this node sends when the link is established. */
+static bool was_running_at(const struct peer_link *l, uint64_t time_ms)
+{
+    return l->established_ms == time_ms || l->answered_us / 1000 > time_ms;
+}
+
 static uint32_t peers_with(const struct node *n, const struct ack_marks *marks)
 {
-    uint32_t peers = 0;
+    uint64_t newest_ms = 0;
     FOR_EACH_PEER (n, l) {
-        if (l->cursor == UINT64_MAX || !has_originals(n, l, marks->originals)) continue;
-        peers += has_on_disk(n, l, marks->last) && has_on_disk(n, l, marks->first) && has_on_disk(n, l, marks->shown);
+        if (l->established_ms > newest_ms && has_confirmed(n, l, marks)) newest_ms = l->established_ms;
     }
+    uint32_t peers = 0;
+    FOR_EACH_PEER (n, l) peers += was_running_at(l, newest_ms) && has_confirmed(n, l, marks);
     return peers;
+}
+
+/* After a new link has come up, waiting clients need not wait for the other links' regular heartbeats. */
+static void ask_who_is_running(struct node *n)
+{
+    uint64_t newest_ms = 0;
+    FOR_EACH_PEER (n, l) newest_ms = greater(newest_ms, l->established_ms);
+    if (n->acks->heartbeats_ms > newest_ms) return;
+    if (n->now_ms == newest_ms) {
+        n->acks->wake_ms = lesser(n->acks->wake_ms, newest_ms + 1);
+        return;
+    }
+    n->acks->heartbeats_ms = n->now_ms;
+    FOR_EACH_PEER (n, l) {
+        if (!was_running_at(l, newest_ms)) heartbeat_send(n, l);
+    }
 }
 
 static void answer(struct node *n, uint64_t ticket, const struct acked *acked)
@@ -295,6 +329,7 @@ void acks_step(struct node *n)
         acks->items[kept++] = w;
     }
     acks->count = kept;
+    if (kept > 0) ask_who_is_running(n);
     n->wake.acks = false;
 }
 
