@@ -11,6 +11,7 @@
 #include "sim/world/world.h"
 
 #define FINAL_MS 5000u
+#define REMOVAL_RETENTION_MS 90000u /* longer than any outage */
 
 enum traffic { TRAFFIC_WRITES, TRAFFIC_READS, TRAFFIC_NONE };
 
@@ -142,6 +143,16 @@ static void finish(struct application *a)
     cluster_expect_memory_freed(s);
 }
 
+/* In some runs, --forget-after-ms removes the node that is away. That must change nothing for the clients. */
+static void draw_removal(struct sim_options *options)
+{
+    struct random random;
+    random_init(&random, options->seed * 32452843 + 11);
+    if (options->grace_ms == 0 || random_below(&random, 3) > 0) return;
+    options->forget_after_ms = 1 + (uint32_t)random_below(&random, 5000);
+    options->retention_ms = REMOVAL_RETENTION_MS;
+}
+
 void application_run(uint64_t seed, workload_set kinds, struct tally *tally)
 {
     struct application a = { .run = { .options = { .seed = seed, .tally = tally }, .faults_stopped = true } };
@@ -149,6 +160,7 @@ void application_run(uint64_t seed, workload_set kinds, struct tally *tally)
     cluster_draw(&a.run, draw(&a, 2) == 0 ? 3 : 2 + draw(&a, CLIENT_NODES_MAX - 1), &a.client);
     cluster_draw_faults(&a.run, fault_keeps_writes);
     struct sim *s = a.run.sim;
+    draw_removal(&s->options);
     if (kinds & WORKLOADS_STALLED_DISKS) s->options.segment_bytes = STALLED_DISK_SEGMENT_BYTES;
     a.workloads = workloads_new(&a.client, kinds, random_u64(&a.run.random));
     sim_plan(s, planned, &a);

@@ -2,6 +2,7 @@
 #include "sim/application/client.h"
 
 #include "node/barrier_rounds.h"
+#include "node/context.h"
 #include "node/counters.h"
 #include "sim/application/encodings.h"
 #include "sim/world/world.h"
@@ -26,6 +27,15 @@ static bool is_ready(struct sim *s, uint32_t node)
     return ready;
 }
 
+/* A read barrier asks only members, so it proves nothing about a node that has been forgotten. */
+static bool has_forgotten_a_node(const struct client *c, uint32_t node)
+{
+    FOR_EACH_MEMBER (sim_node(c->sim, node), m) {
+        if (!member_is_active(m) && c->sim->options.forget_after_ms > 0) return true;
+    }
+    return false;
+}
+
 static void poll_barrier(struct client *c, uint32_t node)
 {
     struct client_node *n = &c->nodes[node];
@@ -33,13 +43,15 @@ static void poll_barrier(struct client *c, uint32_t node)
     if (n->incarnation != incarnation) *n = (struct client_node){ .incarnation = incarnation };
     if (!client_can_reach(c, node)) return;
     const struct barrier_rounds *rounds = node_barrier_rounds(sim_node(c->sim, node));
+    n->is_round_partial |= has_forgotten_a_node(c, node);
     if (n->round > 0 && barrier_has_ended(rounds, n->round)) {
-        if (barrier_is_complete(rounds, n->round)) n->synced_ms = n->requested_ms;
+        if (barrier_is_complete(rounds, n->round) && !n->is_round_partial) n->synced_ms = n->requested_ms;
         n->round = 0;
     }
     if (n->round > 0 || c->now_ms < n->requested_ms + BARRIER_EVERY_MS) return;
     if (c->follows_readiness && !is_ready(c->sim, node)) return;
     n->requested_ms = c->now_ms;
+    n->is_round_partial = has_forgotten_a_node(c, node);
     n->round = oracle_barrier_request(c->sim, node);
 }
 
@@ -51,6 +63,7 @@ void client_poll(struct client *c)
     for (uint32_t node = 0; node < c->nodes_count; node++) {
         poll_barrier(c, node);
         excusals += sim_notices(c->sim, node, NOTICE_EXCUSED);
+        if (c->sim->options.forget_after_ms > 0) excusals += sim_notices(c->sim, node, NOTICE_PEER_LEFT);
         have_all_synced &= c->nodes[node].synced_ms > c->excused_ms;
     }
     if (have_all_synced) c->excused_ms = 0;

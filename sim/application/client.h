@@ -15,6 +15,7 @@ struct client_node {
     uint32_t incarnation;
     uint64_t round, requested_ms; /* of the latest read barrier; round 0: it has ended */
     uint64_t synced_ms;           /* when this incarnation's latest complete barrier was requested */
+    bool is_round_partial;        /* the round has left out a forgotten node */
 };
 
 struct client {

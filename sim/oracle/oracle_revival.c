@@ -139,7 +139,7 @@ static void observe(struct stripe *s, uint32_t number, bool is_done)
     if (is_done) check_counting(&subject, key);
 }
 
-/* GC keeps nothing for a removed member, an old or cloned disk, or a corrupt one (compound-faults.md). */
+/* GC keeps nothing lasting for a removed member, and nothing for an old, cloned or corrupt disk. */
 void oracle_revival_begin(struct sim *s, uint32_t node)
 {
     if (s->has_removed_member || s->disks_old > 0 || s->disks_copied > 0 || s->corruptions > 0) return;

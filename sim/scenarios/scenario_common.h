@@ -124,6 +124,10 @@ void scenario_catching_up_in_several_runs(uint64_t seed, struct tally *tally);
 void scenario_clients_on_probation(uint64_t seed, struct tally *tally);
 void scenario_applications_in_a_crash_loop(uint64_t seed, struct tally *tally);
 
+/* scenario_forgotten.c */
+void scenario_forgotten_member_returns(uint64_t seed, struct tally *tally);
+void scenario_memory_for_forgotten_members(uint64_t seed, struct tally *tally);
+
 /* scenario_hash.c */
 void scenario_hash_extended_by_an_excused_member(uint64_t seed, struct tally *tally);
 void scenario_scoped_names(uint64_t seed, struct tally *tally);
@@ -163,6 +167,7 @@ void scenario_resync_with_a_newcomer(uint64_t seed, struct tally *tally);
 
 /* scenario_cluster.c: members, links, time */
 void scenario_idle_constant(uint64_t seed, struct tally *tally);
+void scenario_forgotten_stays(uint64_t seed, struct tally *tally);
 void scenario_dead_returns(uint64_t seed, struct tally *tally);
 void scenario_bulk_and_heartbeats(uint64_t seed, struct tally *tally);
 void scenario_restarts_on_a_slow_link(uint64_t seed, struct tally *tally);

@@ -13,6 +13,7 @@ enum absence_state {
     ABSENCE_IN_GRACE, /* the member has no link that gets entries */
     ABSENCE_OVERDUE,  /* and its grace period has passed */
     ABSENCE_EXCUSED,  /* and all connected peers report that too */
+    ABSENCE_REMOVED,  /* (8): it is no longer a member, but may return */
 };
 
 struct absence {
@@ -27,6 +28,7 @@ struct absence {
     link_id probation_link;        /* (5); 0: none */
     uint32_t reports;              /* (1): connected peers that report it */
     bool is_verified;              /* (4) */
+    bool is_reported_shut_down;    /* (8): a peer has had its goodbye */
     bool is_shown;                 /* the view shows it as excused, also while a new peer's report is awaited */
 };
 

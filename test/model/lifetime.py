@@ -12,10 +12,10 @@ from generations import migration, promises, scripts, state
 Check = Callable[[Random], None]
 CHECKS: tuple[Check, ...] = (
     scripts.scripted, scripts.many_windows, promises.as_redis, promises.sliding, promises.fixed, promises.mixed,
-    promises.outage, promises.drains, promises.duplicates, promises.diverges, promises.corrected_clock,
-    promises.wrong_clock, migration.quiescent, migration.mid_replication, migration.unheard_ttl,
-    migration.released_hash, migration.mixed_period, migration.after_upgrade, migration.outliving_field,
-    migration.superseded_ttl, migration.late_member)
+    promises.outage, promises.forgotten, promises.drains, promises.duplicates, promises.diverges,
+    promises.corrected_clock, promises.wrong_clock, migration.quiescent, migration.mid_replication,
+    migration.unheard_ttl, migration.released_hash, migration.mixed_period, migration.after_upgrade,
+    migration.outliving_field, migration.superseded_ttl, migration.late_member)
 
 # For each rule, a check and a seed that fail without it.
 MUTATIONS: dict[str, tuple[Check, int]] = {
@@ -57,6 +57,9 @@ MUTATIONS: dict[str, tuple[Check, int]] = {
     "excuse": (promises.outage, 0),
     "confirm": (promises.wrong_clock, 0),
     "contact": (promises.outage, 1),
+    "forgotten": (promises.forgotten, 2),
+    "kept-from": (promises.forgotten, 0),
+    "contact-error": (promises.forgotten, 2),
     "none": (scripts.scripted, 0),
     "discard": (promises.sliding, 0),
     "record-contact": (promises.outage, 18),

@@ -34,7 +34,7 @@ static bool is_live(const struct gc_subject *g, struct counter_view view)
     return survey_has_live(&e.survey);
 }
 
-/* Whether only another replica's reset keeps a part of the entry from counting. */
+/* Whether only another replica's reset keeps a part of the entry from counting, now or after an extension. */
 static bool depends_on_reset(const struct gc_subject *g, uint32_t which)
 {
     if (g->role != GC_HOLDS_DATA) return false;
@@ -42,7 +42,11 @@ static bool depends_on_reset(const struct gc_subject *g, uint32_t which)
     for (struct holding h; contents_next(&contents, &h);) {
         if (h.entry_index == which) return false; /* it has expired */
     }
-    return is_live(g, (struct counter_view){ &g->view.entries[which], 1 });
+    contents = contents_of(g->replicas, (struct counter_view){ &g->view.entries[which], 1 });
+    for (struct holding h; contents_next(&contents, &h);) {
+        if (!gc_is_final(g, h.generation)) return true;
+    }
+    return false;
 }
 
 /* Rule (3). A drain leaves no timestamp, and neither does a DEL that an older release has partly collected. An
@@ -81,7 +85,7 @@ enum retirement_verdict retirement_evaluate(const struct gc_subject *g, uint32_t
     if (!has_ownerless || !is_finished(g)) return RETIREMENT_WAITS;
     for (uint32_t i = 0; i < g->view.count; i++) {
         if (retirement_covers(rules, &g->view.entries[i])) {
-            waits |= is_retained(g, i, rules);
+            waits |= is_retained(g, i, rules) || gc_keeps_for_absent_member(g, &g->view.entries[i].entry);
         } else if (!is_empty_alone(g, i)) {
             if (g->view.entries[i].replica == own) return RETIREMENT_NEEDS_OWN_REWRITE;
             waits = true; /* for its owner's rewrite */

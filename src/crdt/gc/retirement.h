@@ -5,7 +5,8 @@
  *  (1) The counter does not exist, every member holds all its entries, and no extension of its TTL can still arrive.
  *  (2) Each entry with an owner is empty by itself, so it needs no baseline, assignment or TTL of the removed ones.
  *  (3) An owner may return with a newer version of its entry. If only another node's DEL cleared the entry, that
- *      version restores the deleted amount, so the entry is kept for the retention time. */
+ *      version restores the deleted amount, so the entry is kept for the retention time.
+ *  (4) A reset or TTL that GC keeps for a removed member stays, whichever replica holds it. */
 #ifndef QUIPU_CRDT_GC_RETIREMENT_H
 #define QUIPU_CRDT_GC_RETIREMENT_H
 

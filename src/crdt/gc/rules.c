@@ -16,13 +16,19 @@ static bool predates_outage(const struct watermarks *marks, uint64_t time)
     return time / 1000 < marks->contact_ms;
 }
 
+/* Such a member may have added to a generation that ended at this time, or extended it. */
+static bool spans_outage(const struct watermarks *marks, generation_id generation, uint64_t end_ms)
+{
+    return predates_outage(marks, generation_born(generation)) && end_ms >= marks->kept_from_ms;
+}
+
 /* Rule (1): ended generations */
 
 bool gc_is_final(const struct gc_subject *g, generation_id generation)
 {
     const uint64_t end_ms = lifetime_end_ms(g->lifetime, generation);
     return end_ms <= g->lifetime->now_ms && end_ms <= g->marks->delivered_ms &&
-           !predates_outage(g->marks, generation_born(generation));
+           !spans_outage(g->marks, generation, end_ms);
 }
 
 enum age { AGE_LIVE = 1, AGE_ENDED = 2, AGE_FINAL = 4, AGE_NOT_FINAL = AGE_LIVE | AGE_ENDED };
@@ -123,6 +129,7 @@ static bool keeps_reset(const struct gc_subject *g, const struct extras *x)
 {
     const struct watermarks *marks = g->marks;
     const uint64_t time = x->assigned.timestamp.time;
+    if (time / 1000 < marks->kept_from_ms) return false;
     const bool predates_excusal =
         marks->contact_ms > 0 && time > 0 && time / 1000 < marks->contact_ms + marks->grace_ms;
     return g->is_pinned || (predates_excusal && (is_none(&x->assigned) || x->baselines.count > 0));
@@ -138,13 +145,25 @@ static bool is_spare_none(const struct gc_subject *g, const struct census *c, co
     return r->are_stable && !r->have_hidden_value;
 }
 
+/* A PERSIST never ends, so one removal after another would keep it for good. Without it, increments that were
+ * concurrent with the PERSIST keep their TTL. */
+static bool ttl_spans_outage(const struct watermarks *marks, const struct ttl *ttl)
+{
+    if (ttl->at_ms == EXPIRY_NEVER && marks->kept_from_ms > 0) return false;
+    return ttl->timestamp > 0 && spans_outage(marks, ttl->since, ttl->at_ms);
+}
+
 /* An excused member may have added to a generation that they cover. */
 static bool ttls_predate_outage(const struct watermarks *marks, const struct extras *x)
 {
-    const struct ttl_record *t = &x->ttls;
-    return (x->legacy.set.time > 0 && predates_outage(marks, 0)) ||
-           (t->current.timestamp > 0 && predates_outage(marks, generation_born(t->current.since))) ||
-           (t->ended.timestamp > 0 && predates_outage(marks, generation_born(t->ended.since)));
+    const struct ttl legacy = { GENERATION_LEGACY_FIRST, x->legacy.set.time, x->legacy.at_ms };
+    return ttl_spans_outage(marks, &legacy) || ttl_spans_outage(marks, &x->ttls.current) ||
+           ttl_spans_outage(marks, &x->ttls.ended);
+}
+
+bool gc_keeps_for_absent_member(const struct gc_subject *g, const struct entry *entry)
+{
+    return entry->extras && (keeps_reset(g, entry->extras) || ttls_predate_outage(g->marks, entry->extras));
 }
 
 /* Planning. These two add to p->removals, and return whether the entry has more that GC will remove later. */
@@ -214,6 +233,8 @@ struct gc_plan gc_plan(const struct gc_subject *g, uint32_t which)
         check_reset_plan(&p, &c, &r);
         awaits_member = !c.exists && c.until_ms == 0 && r.are_stable &&
                         (predates_outage(g->marks, x->assigned.timestamp.time) || keeps_reset(g, x));
+    } else {
+        awaits_member = !c.exists && c.until_ms == 0; /* nothing else keeps its ended part from being final */
     }
     if (waits) p.verdict = awaits_member ? GC_AWAITS_MEMBER : GC_WAITS;
     if (p.removals || c.parts & AGE_FINAL || is_outdated(g->view, writer, is_empty) ||

@@ -22,10 +22,17 @@ struct watermarks {
     uint64_t stable;            /* every write that is concurrent with an own entry up to this seq has arrived */
     const uint64_t *horizons;   /* by replica: entries up to this seq may have been collected; NULL: none was */
     uint64_t delivered_ms;      /* every write that a member made before this time on its clock has arrived */
-    uint64_t contact_ms;        /* excused members have seen no later timestamp; 0: none is excused */
+    uint64_t contact_ms;        /* excused and removed members have seen no later timestamp; 0: there are none */
+    uint64_t kept_from_ms;      /* what ended earlier is not kept for them; 0 unless all of them are removed */
     uint32_t grace_ms;          /* they were excused this long after that */
     bool is_alone;              /* the node has never had a peer, so only copies of its disk can have its entries */
 };
+
+/* Changes whenever something that is kept for those members may no longer be needed; 0 if there are none. */
+static inline uint64_t watermarks_outage_id(const struct watermarks *marks)
+{
+    return marks->contact_ms + marks->kept_from_ms;
+}
 
 enum gc_role {
     GC_HOLDS_DATA,      /* a counter, or a member of a collection */
@@ -47,6 +54,8 @@ struct gc_subject {
 bool gc_is_replicated(const struct watermarks *marks, const struct replica_entry *writer);
 /* Rule (1). */
 bool gc_is_final(const struct gc_subject *g, generation_id generation);
+/* Whether the entry has a reset or a TTL record that the writes of an excused or removed member may need. */
+bool gc_keeps_for_absent_member(const struct gc_subject *g, const struct entry *entry);
 
 enum gc_verdict {
     GC_DONE,          /* nothing can be removed until the counter changes */

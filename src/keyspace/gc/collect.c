@@ -194,7 +194,8 @@ static enum err collect_stripe(struct keyspace *k, struct stripe *s, struct gc_p
                                void **ret_retired)
 {
     struct gc_queue *queue = stripe_gc_queue(k, s);
-    pass->more = queue->parked_ms > 0 && (queue->parked_ms != pass->marks.contact_ms || queue->unparked > 0);
+    pass->more =
+        queue->parked_ms > 0 && (queue->parked_ms != watermarks_outage_id(&pass->marks) || queue->unparked > 0);
     if (pass->more) {
         pass->cells_max--; /* a slice takes about as long as one counter */
         unpark_slice(s, queue);
@@ -216,7 +217,7 @@ static enum err collect_stripe(struct keyspace *k, struct stripe *s, struct gc_p
         if (outcome == OUTCOME_WAITS) gc_queue_push(s, &queue->waiting, number);
         if (outcome == OUTCOME_WAITS) stripe_serialize(s, number);
         REQUIRE(outcome != OUTCOME_PARKED || pass->marks.contact_ms > 0); /* or nothing would unpark it */
-        if (outcome == OUTCOME_PARKED) queue->parked_ms = pass->marks.contact_ms;
+        if (outcome == OUTCOME_PARKED) queue->parked_ms = watermarks_outage_id(&pass->marks);
         if (outcome == OUTCOME_DONE || outcome == OUTCOME_PARKED) gc_queue_dismiss(s, number);
         if (outcome != OUTCOME_AGAIN) continue;
         gc_queue_push(s, &queue->now, number);

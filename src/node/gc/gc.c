@@ -29,7 +29,7 @@ static uint64_t next_round(struct node *n, const struct gc_pass *pass)
 {
     const struct watermarks *marks = &pass->marks;
     const uint64_t awaited_ms = watermarks_awaited_ms(n);
-    const uint64_t scalars[] = { marks->stable, marks->contact_ms, pass->may_drop, history_version(n),
+    const uint64_t scalars[] = { marks->stable, watermarks_outage_id(marks), pass->may_drop, history_version(n),
                                  lesser(marks->delivered_ms, awaited_ms) };
     struct buffer inputs = { 0 };
     buffer_bytes(&inputs, bytes_of(scalars, sizeof scalars));

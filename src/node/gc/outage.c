@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "base/little_endian.h"
+#include "crdt/gc/rules.h"
 #include "node/context.h"
 #include "node/gc/horizon.h"
 #include "node/peers/heartbeat.h"
@@ -15,6 +16,9 @@
 #define CRASH_LOOP_RUN_MS_MAX 300000u /* a member that stays up longer is not in a crash loop */
 #define MARKER_TAG "absence"
 #define MARKER_TAG_BYTES (sizeof MARKER_TAG - 1)
+
+/* Why a member is in a report. Releases up to 0.8.0 send only the first, and ignore the byte. */
+enum report_reason { REASON_OVERDUE = 3, REASON_SHUT_DOWN, REASON_REMOVED };
 
 struct outage {
     uint64_t version; /* of this node's report */
@@ -74,13 +78,29 @@ static void end_absence(struct node *n, struct absence *a)
     }
     n->outage->version += a->state >= ABSENCE_OVERDUE;
     a->state = ABSENCE_NONE;
-    a->is_verified = false;
+    a->is_verified = a->is_reported_shut_down = false;
 }
 
-/* Should the member join again, it has a whole grace period. */
-static void end_membership(struct node *n, struct absence *a)
+/* A node that has joined or restarted since the member's goodbye learns of it from the reports. */
+static bool has_shut_down(const struct member *m)
 {
-    end_absence(n, a);
+    return m->has_shut_down || m->absence.is_reported_shut_down;
+}
+
+/* Rule (8). Should the member join again, it has a whole grace period. */
+static void track_removed(struct node *n, struct member *m)
+{
+    struct absence *a = &m->absence;
+    const bool may_return = n->members.forget_after_ms > 0 && a->state != ABSENCE_NONE && !has_shut_down(m) &&
+                            n->clock_ms < a->contact_ms + n->config.retention_ms;
+    if (!may_return) {
+        end_absence(n, a);
+    } else if (a->state != ABSENCE_REMOVED) {
+        a->state = ABSENCE_REMOVED;
+        a->is_verified = false;
+        n->outage->version++;
+        staging_request(n, RECORD_MEMBERS);
+    }
     a->overdue_at_ms = a->probation_ms = a->backlog = a->backlog_min = 0;
 }
 
@@ -108,6 +128,7 @@ static uint64_t remaining_grace_ms(const struct node *n, const struct absence *a
 static void track(struct node *n, struct member *m, uint64_t clock_ms)
 {
     struct absence *a = &m->absence;
+    if (a->state == ABSENCE_REMOVED) end_absence(n, a); /* it has rejoined at a peer */
     if (a->state == ABSENCE_NONE) note_contact(a, clock_ms);
     REQUIRE(a->state != ABSENCE_NONE || a->contact_ms >= clock_ms); /* rule (2) */
     if (m->link != 0 && m->link != a->probation_link) return;
@@ -147,7 +168,8 @@ static void excuse_overdue(struct node *n)
     }
     FOR_EACH_MEMBER (n, m) {
         struct absence *a = &m->absence;
-        if (a->state >= ABSENCE_OVERDUE) a->state = a->reports >= peers ? ABSENCE_EXCUSED : ABSENCE_OVERDUE;
+        if (a->state == ABSENCE_OVERDUE || a->state == ABSENCE_EXCUSED)
+            a->state = a->reports >= peers ? ABSENCE_EXCUSED : ABSENCE_OVERDUE;
         a->reports = 0;
         if (a->state != ABSENCE_OVERDUE || !has_new_peer) show(n, m);
     }
@@ -315,7 +337,7 @@ void outage_step(struct node *n)
         if (member_is_active(m))
             track(n, m, clock_ms);
         else
-            end_membership(n, &m->absence);
+            track_removed(n, m);
     }
     n->outage->is_hurried = false;
     FOR_EACH_PEER (n, l) step_link(n, l);
@@ -327,16 +349,40 @@ bool outage_is_hurried(const struct node *n)
     return n->outage->is_hurried;
 }
 
-uint64_t outage_contact_ms(const struct node *n)
+/* 0 if no member is in that state. */
+static uint64_t latest_contact_ms(const struct node *n, enum absence_state state)
 {
     uint64_t latest_ms = 0;
     FOR_EACH_MEMBER (n, m) {
-        if (m->absence.state == ABSENCE_EXCUSED && m->absence.contact_ms > latest_ms) latest_ms = m->absence.contact_ms;
+        if (m->absence.state == state) latest_ms = greater(latest_ms, m->absence.contact_ms);
     }
     return latest_ms;
 }
 
+/* How much earlier than its contact time a removed member's absence may have begun. A node that joins or starts before
+ * the removal counts the member as just contacted, and a start also restarts that node's timer. */
+static uint64_t contact_error_ms(const struct node *n)
+{
+    return 2 * n->members.forget_after_ms + SKEW_MS_MAX;
+}
+
+struct watermarks outage_watermarks(const struct node *n)
+{
+    const uint64_t excused_ms = latest_contact_ms(n, ABSENCE_EXCUSED);
+    const uint64_t removed_ms = latest_contact_ms(n, ABSENCE_REMOVED);
+    struct watermarks marks = { .contact_ms = greater(excused_ms, removed_ms), .grace_ms = n->config.grace_ms };
+    if (excused_ms == 0 && removed_ms > 0)
+        marks.kept_from_ms = removed_ms - lesser(contact_error_ms(n), removed_ms - 1);
+    return marks;
+}
+
 /* --- Reports --- */
+
+static enum report_reason reason_of(const struct member *m)
+{
+    if (m->absence.state == ABSENCE_REMOVED) return REASON_REMOVED;
+    return has_shut_down(m) ? REASON_SHUT_DOWN : REASON_OVERDUE;
+}
 
 void outage_send(struct node *n, struct peer_link *l)
 {
@@ -347,7 +393,7 @@ void outage_send(struct node *n, struct peer_link *l)
         if (m->absence.state < ABSENCE_OVERDUE) continue;
         buffer_string(&body, bytes_of_text(m->name));
         buffer_u64(&body, m->absence.contact_ms);
-        buffer_u8(&body, 3); /* unused */
+        buffer_u8(&body, (uint8_t)reason_of(m));
     }
     node_send_body(n, l, FRAME_OVERDUE, &body);
     l->outage.version_sent = n->outage->version;
@@ -360,6 +406,15 @@ static void merge_report(struct node *n, struct member *m, uint64_t contact_ms)
     a->contact_ms = contact_ms;
     if (a->state != ABSENCE_NONE) staging_request(n, RECORD_MEMBERS);
     n->outage->version += a->state >= ABSENCE_OVERDUE;
+}
+
+/* Rule (8). If the member was removed before this node joined, the next step decides whether to keep the absence. */
+static void merge_reason(const struct node *n, struct member *m, uint8_t reason)
+{
+    struct absence *a = &m->absence;
+    if (reason == REASON_SHUT_DOWN && a->state != ABSENCE_NONE) a->is_reported_shut_down = true;
+    if (reason == REASON_REMOVED && a->state == ABSENCE_NONE && !member_is_active(m) && n->config.grace_ms > 0)
+        a->state = ABSENCE_IN_GRACE;
 }
 
 void outage_receive(struct node *n, struct peer_link *l, struct bytes body)
@@ -376,7 +431,7 @@ void outage_receive(struct node *n, struct peer_link *l, struct bytes body)
     for (uint32_t items = 1; reader_left(&r) > 0; items++) {
         const uint32_t member = membership_find(&n->members, reader_string(&r, ADDRESS_BYTES_MAX));
         const uint64_t contact_ms = reader_u64(&r);
-        (void)reader_u8(&r); /* see outage_send */
+        const uint8_t reason = reader_u8(&r);
         if (r.failed || items > MEMBERS_MAX || report->overdue_count == n->members.members_count) {
             link_broken(n, l, "malformed list of overdue members");
             return;
@@ -384,6 +439,7 @@ void outage_receive(struct node *n, struct peer_link *l, struct bytes body)
         if (member == MEMBER_NONE) continue;
         overdue[report->overdue_count++] = member;
         merge_report(n, &n->members.members[member], contact_ms);
+        merge_reason(n, &n->members.members[member], reason);
     }
 }
 

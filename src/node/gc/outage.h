@@ -19,11 +19,17 @@
  *      entries are accepted. A read barrier ends the probation, as does a peer that awaits the member.
  *  (6) A member that reports ready has only the shortest probation, during which its clients wait (catch_up.h). It is
  *      told of a probation (OPTION_PROBATION), and does not become ready by timeout meanwhile.
- *  (7) The link of a stalled member is on probation too, until the member shows progress. */
+ *  (7) The link of a stalled member is on probation too, until the member shows progress.
+ *  (8) --forget-after-ms cannot tell a lost machine from a partitioned one that still has clients. So a member that is
+ *      removed during its absence, and has not shut down, keeps its contact time for the retention time, and stays in
+ *      the reports. GC waits for it in no way, but keeps what it would for an excused member. Machines can be lost
+ *      more often than that time passes, so this covers only what was still in use at the latest such absence. */
 #ifndef QUIPU_NODE_GC_OUTAGE_H
 #define QUIPU_NODE_GC_OUTAGE_H
 
 #include "node/part.h"
+
+struct watermarks;
 
 struct outage_link {
     uint32_t *overdue; /* the peer's report, as member indexes */
@@ -37,8 +43,8 @@ struct outage_link {
 void outage_step(struct node *n);
 /* Rule (5): a link is new, so GC runs more often, to fit a few rounds into a brief one. */
 bool outage_is_hurried(const struct node *n);
-/* The latest contact time of an excused member; 0 if none is excused. */
-uint64_t outage_contact_ms(const struct node *n);
+/* What GC has to keep for excused and removed members. All other watermarks are 0. */
+struct watermarks outage_watermarks(const struct node *n);
 
 void outage_link_up(struct node *n, struct peer_link *l);
 /* Rule (6): whether a peer has put this node on probation. */

@@ -54,14 +54,17 @@ static bool scan_begin(struct node *n)
     if (!update_owners(n)) return false;
     watermarks_await(n, wall_ms); /* the members' answers serve the next scan */
     if (!watermarks_find(n, &marks)) return false;
-    REQUIRE(marks.contact_ms == 0); /* they would leave out an excused member, which may have extended a TTL */
+    REQUIRE(marks.contact_ms == 0 || marks.kept_from_ms > 0); /* no member is excused, or it would own entries */
     r->replicated.len = 0;
     buffer_bytes(&r->replicated, bytes_of(marks.replicated, marks.count * sizeof *marks.replicated));
     node_fail(n, buffer_end(&r->replicated));
     r->scan = (struct retirement_scan){
         .rules = { .marks = { .replicated = (uint64_t *)r->replicated.ptr,
                               .count = marks.count,
-                              .delivered_ms = marks.delivered_ms },
+                              .delivered_ms = marks.delivered_ms,
+                              .contact_ms = marks.contact_ms,
+                              .kept_from_ms = marks.kept_from_ms,
+                              .grace_ms = marks.grace_ms },
                    .ownerless_since_ms = (uint64_t *)r->ownerless_since_ms.ptr,
                    .deleted_before_ms = wall_ms > n->config.retention_ms ? wall_ms - n->config.retention_ms : 0 },
     };

@@ -255,7 +255,7 @@ uint64_t watermarks_awaited_ms(const struct node *n)
 bool watermarks_find(struct node *n, struct watermarks *marks)
 {
     struct stability *s = n->stability;
-    *marks = (struct watermarks){ .contact_ms = outage_contact_ms(n), .grace_ms = n->config.grace_ms };
+    *marks = outage_watermarks(n);
     if (!reserve(n) || !all_members_take_part(n) || resync_is_pending(n) || resync_awaits_peer(n)) return false;
     const uint32_t count = replicas_count(n->replicas);
     const uint64_t durable = replicas_version(n->replicas, n->own)->durable;

@@ -11,6 +11,7 @@ from .state import (CANCELLED, DISCARDED, FIRST, LEGACY_PERSISTENT, NEVER, TICKS
                     Record, Ttl, born, generation, rule)
 
 FIELDS, TTL, CLOSED_PARTS_GOAL = "xyz", 12, 8
+CONTACT_ERROR = 2 * TTL  # a removed member's absence may have begun this long before its contact time
 
 
 @dataclass
@@ -29,6 +30,7 @@ class Node:
         self.heard = {p: 0 for p in range(3) if p != index}  # it has the peer's writes up to this time
         self.seen = dict(self.heard)  # the peer had then seen no timestamp after this time
         self.excused: set[int] = set()
+        self.forgotten: set[int] = set()  # those of the excused members that a timer has removed
         self.behind: set[int] = set()  # peers whose transfer is unfinished
         self.cached: tuple[int, Reader] | None = None
 
@@ -212,13 +214,21 @@ class Node:
 
     # Garbage collection
     def contact(self) -> int:
-        return max((self.seen[p] + 1 for p in self.excused), default=0)
+        return max((self.seen[p] + 1 for p in self.excused if p not in self.forgotten or rule("forgotten")), default=0)
+
+    def kept_from(self) -> int:
+        """What ended earlier is not kept for forgotten members, or each lost machine would add to it."""
+        is_bounded = self.excused and self.excused <= self.forgotten and rule("kept-from")
+        return self.contact() - (CONTACT_ERROR if rule("contact-error") else 0) if is_bounded else 0
+
+    def spans_outage(self, g: int, end: int) -> bool:
+        return born(g) // TICKS < self.contact() and end >= self.kept_from()
 
     def is_final(self, g: int) -> bool:
         """It has ended, and no member can still report that it extended the TTL in time."""
         past = min((t for p, t in self.heard.items() if p not in self.excused or not rule("excuse")), default=NEVER)
         return not self.read.lives(g) and (not rule("confirm") or self.read.end(g) <= past and (
-            born(g) // TICKS >= self.contact() or not rule("contact")))
+            not self.spans_outage(g, self.read.end(g)) or not rule("contact")))
 
     def collect(self) -> None:
         final = {h.generation for h in self.read.held if self.is_final(h.generation)}
@@ -244,7 +254,7 @@ class Node:
         if self.read.held if rule("record-last") else self.read.live:
             return
         _, *ttls = self.records.get(self.me, Record())
-        if any(ttls) and all(born(t.since) // TICKS >= contact for t in ttls if t):
+        if any(ttls) and not any(contact and self.spans_outage(t.since, t.at) for t in ttls if t):
             last, left = ttls[0], None
             if last and last.at > self.read.now and rule("cancel"):
                 left = Ttl(last.stamp, CANCELLED, generation(last.stamp, True))

@@ -136,6 +136,36 @@ def outage(rng: Random) -> None:
     c.finish()
 
 
+def forgotten(rng: Random) -> None:
+    """Node 2 is cut off, keeps writing, and is forgotten. It returns, or a later loss takes its place."""
+    c, mode = Cluster(rng), rng.choice(("misses the TTL", "adds", "extends", "is lost"))
+    a, b, away = c.nodes
+    written = {a.add(), b.add("y")}
+    if mode != "misses the TTL":
+        a.expire()
+    c.settle()
+    a.expire()
+    written.add(away.add())
+    if mode == "extends":
+        away.expire(40 * TTL)
+    joined_after = rng.randrange(2 * TTL - 2 * c.skew)  # a node that joins meanwhile reports a later contact time
+    for node in (a, b):
+        node.seen[2] += joined_after
+    for i in range(20):
+        c.wait(5)
+        a.forgotten = b.forgotten = {2} if i > 5 else set()
+        c.settle(a, b)
+    if mode == "is lost":
+        a.seen[2] = b.seen[2] = c.time
+        c.settle(a, b)
+        c.settle(a, b)
+        assert not a.size(), "a key stays in memory for an earlier loss"
+        return
+    c.sync()
+    assert a.read.value == (written if mode == "extends" else set()), "wrong after the forgotten member returns"
+    c.finish(40 * TTL)
+
+
 def drains(rng: Random) -> None:
     """Node 0 keeps the key alive with a value that no drain takes, while every node adds and drains."""
     c, drained = Cluster(rng), set[int]()

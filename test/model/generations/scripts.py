@@ -45,6 +45,8 @@ SCRIPTS = {
     "anomaly: a missed TTL": "a add; sync; a expire 9; wait 20; b add",
     "anomaly: a missed TTL is extended": "a add +; a expire 9; wait 20; b entries a; b add +; b expire 9",
     "anomaly: a late TTL ends a persistent key": "b add; a add; a expire 9; wait 20; b add",
+    "anomaly: a DEL clears what only seems to have ended":
+        "a add; a expire 9; sync; wait 8; a expire 9; wait 2; c add; c del",
     "anomaly: two generations end apart": "a add; a expire 9; wait 3; b add +; b expire 9; sync; wait 7",
 }
 
