@@ -95,6 +95,7 @@ void scenario_persist_during_an_outage(uint64_t seed, struct tally *tally);
 void scenario_restarts_during_an_outage(uint64_t seed, struct tally *tally);
 void scenario_start_into_an_outage(uint64_t seed, struct tally *tally);
 void scenario_commands_during_an_outage(uint64_t seed, struct tally *tally);
+void scenario_conflicts_in_a_partition(uint64_t seed, struct tally *tally);
 void scenario_delays_during_an_outage(uint64_t seed, struct tally *tally);
 void scenario_first_contact_during_a_collection(uint64_t seed, struct tally *tally);
 void scenario_clock_jump_before_an_outage(uint64_t seed, struct tally *tally);

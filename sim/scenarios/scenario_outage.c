@@ -274,6 +274,40 @@ void scenario_commands_during_an_outage(uint64_t seed, struct tally *tally)
     slide_ttl(seed, tally);
 }
 
+static void miss_ttl(bool expires_too, uint64_t seed, struct tally *tally)
+{
+    struct sim *s = outage_scenario_begin(3, seed, tally);
+    scenario_add(s, 0, "k", 5);
+    sim_run_ms(s, 1000);
+    sim_isolate(s, 2);
+    expire(s, 0, "k", 2000);
+    sim_run_ms(s, PHASE_MS);
+    scenario_add(s, 2, "k", 2);
+    if (expires_too) expire(s, 2, "k", HOUR_MS);
+    expect_after_healing(s, expires_too ? 7 : 0, "the later TTL applies to all increments");
+}
+
+static void set_long_before_delete(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = outage_scenario_begin(3, seed, tally);
+    scenario_add(s, 0, "k", 5);
+    sim_run_ms(s, 1000);
+    sim_isolate(s, 2);
+    apply(s, 2, "k", (struct change){ .kind = CHANGE_SET, .amount = 9, .ttl = TTL_CHANGE_PERSIST });
+    sim_run_ms(s, PHASE_MS);
+    scenario_delete(s, 0, "k");
+    sim_run_ms(s, PHASE_MS);
+    expect_after_healing(s, 9, "the SET applies after a DEL that has been collected");
+}
+
+/* The rules in "Conflicts across a partition" of docs/reference/guarantees.md. */
+void scenario_conflicts_in_a_partition(uint64_t seed, struct tally *tally)
+{
+    miss_ttl(false, seed, tally);
+    miss_ttl(true, seed, tally);
+    set_long_before_delete(seed, tally);
+}
+
 /* Node 1 extends a TTL in time, but its disk or its link delays that until the TTL has run out on node 0. */
 static void extend_delayed(bool by_disk, uint64_t seed, struct tally *tally)
 {

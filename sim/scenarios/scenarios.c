@@ -127,6 +127,7 @@ static const struct scenario scenarios[] = {
     { "SIM-28d", "a random run under the full oracle, on fields and in several databases", scenario_scoped_names },
     { "SIM-35", "a counter and a hash expire although a writer learns of their TTL too late", scenario_late_expiry },
     { "SIM-35b", "a concurrently created counter takes the TTL of the other", scenario_concurrent_creation },
+    { "SIM-35c", "conflicting commands in a partition merge as in some order", scenario_conflicts_in_a_partition },
     { "SIM-40", "read barriers make sequential commands exact, and skip a stalled or dead peer",
       scenario_read_barrier },
     { "SIM-40b", "a poll waits for every member, and for uncommitted writes", scenario_poll },
