@@ -3,7 +3,10 @@
 from mutant_list import Mutant
 
 CORRECTOR = "src/node/ids/corrector.c"
+EFFECT = "src/keyspace/receipts/effect.c"
 RECEIPTS = "src/keyspace/receipts/receipts.c"
+REMOVALS = "src/keyspace/receipts/removals.c"
+REMOVAL_SYNC = "src/node/ids/removal_sync.c"
 RETENTION = "src/keyspace/receipts/retention.c"
 UNVERIFIED = "src/keyspace/receipts/unverified.c"
 
@@ -44,4 +47,24 @@ TWO_REGIONS = tuple(Mutant(*fields, scenario="SIM-90s") for fields in (
      " || has_recent_steps(r);", " || (has_recent_steps(r) && false);"),
 ))
 
-RESEND_MUTANTS = ONE_REGION + TWO_REGIONS
+FORGOTTEN_MEMBERS = (
+    Mutant("forget_frees_receipts", "a forgotten member holds the horizon back", REMOVAL_SYNC,
+           "receipts_raise_horizon(r, removals_limit_horizon(r, horizon_ms));",
+           "receipts_raise_horizon(r, horizon_ms);", scenario="SIM-25l"),
+    Mutant("removal_is_not_stored", "... also after restarts", REMOVAL_SYNC,
+           "    (void)list_merge(&list, n->receipts);\n", "    (void)n;\n", scenario="SIM-25l"),
+    Mutant("dormant_receipt_replays", "an id can be used again while its receipt is dormant", EFFECT,
+           "        if (receipt_has_lapsed(r, ref, keyspace_clock_ms(k))) continue;\n", "", scenario="SIM-25l"),
+    Mutant("late_copy_is_reuse", "... but not by the member that has missed it", REMOVALS,
+           "== removal_writer(writer)) return true;", "== removal_writer(writer)) return false;", scenario="SIM-25m"),
+    Mutant("dormant_receipts_stay", "dormant receipts are dropped at the limit", RETENTION,
+           "receipts_expire(r, now_ms) || receipts_drop_spare(r);", "receipts_expire(r, now_ms);", scenario="SIM-25m"),
+    Mutant("missed_step_is_obsolete", "the receipts of steps wait for a forgotten member", RETENTION,
+           "        if (removals_cover(&r->removals, chunk->newest_ms)) break;\n", "", scenario="SIM-90z"),
+    Mutant("return_needs_no_audit", "an audit follows its return", "src/node/ids/step_round.c",
+           "set_return_audit(n, RETURN_AUDIT_DUE);", "set_return_audit(n, RETURN_AUDIT_DONE);", scenario="SIM-90z"),
+    Mutant("suspect_ignores_missing_copy", "a suspect stays while a copy has only its receipt",
+           "src/keyspace/receipts/duplicates.c", " && !e->lacks_copy", "", scenario="SIM-90z"),
+)
+
+RESEND_MUTANTS = ONE_REGION + TWO_REGIONS + FORGOTTEN_MEMBERS

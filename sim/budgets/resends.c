@@ -5,7 +5,7 @@
 #include "keyspace/receipts/receipts.h"
 #include "sim/application/cluster.h"
 #include "sim/budgets/resend_client.h"
-#include "sim/scenarios/scenario_common.h"
+#include "sim/scenarios/scenario_ids.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 
@@ -36,6 +36,7 @@ struct outage_plan {
     unsigned resends;
     enum ending ending;
     bool has_no_id_memory;
+    bool forgets_early; /* the absent member is forgotten at the start of the outage */
     bool is_unverified; /* the expected result */
 };
 
@@ -78,6 +79,7 @@ static void start_node(const struct outage *o, uint32_t node)
 {
     const struct member_usage usage = { .settings[SHARED_BUDGET_IDS] = RESEND_RETENTION_MS };
     sim_start(o->sim, node);
+    ids_keep_for_removed(o->sim, node, 3 * RESEND_RETENTION_MS);
     node_report_usage(sim_node(o->sim, node), &usage);
 }
 
@@ -203,8 +205,13 @@ static void run_outage(struct outage *o)
     if (resends & AT_FAILOVER) fail_over(o);
     sim_isolate(o->sim, o->absent);
     if (resends <= AT_FAILOVER && one_in(o, 2)) crash(o, o->absent);
+    if (o->plan.forgets_early) {
+        sim_run_ms(o->sim, RECONNECT_MS + sim_random(o->sim, WINDOW_MS));
+        sim_forget(o->sim, draw_home_survivor(o), sim_machine(o->sim, o->absent)->name);
+        sim_run_ms(o->sim, RECONNECT_MS);
+    }
     run_load(o, o->plan.has_no_id_memory ? 8 : FILLING_STEPS);
-    scenario_expect(o->sim, has_abandoned_steps(o), "the outage outlasts the receipts");
+    scenario_expect(o->sim, o->plan.forgets_early || has_abandoned_steps(o), "the outage outlasts the receipts");
     if (resends & AFTER_ABANDONMENT) resend_across(o, AFTER_ABANDONMENT);
     delete_and_resend(o);
     run_load(o, 6);
@@ -215,6 +222,17 @@ static void run_outage(struct outage *o)
     settle_on_survivor(o, request);
     sim_run_ms(o->sim, ABANDONED_MS);
     settle_on_absent(o, request);
+}
+
+static bool has_all_members(struct sim *s)
+{
+    bool has_all = true;
+    for (uint32_t node = 0; node < s->options.nodes && has_all; node++) {
+        const struct view *view = sim_view(s, node);
+        has_all = view->ring_count == s->options.nodes;
+        view_drop(view);
+    }
+    return has_all;
 }
 
 static void end_outage(struct outage *o)
@@ -231,6 +249,7 @@ static void end_outage(struct outage *o)
     if (o->plan.ending == RETURNS_TOO_FEW) crash(o, survivor);
     sim_heal_all(s);
     if (!sim_is_up(s, o->absent)) start_node(o, o->absent);
+    if (o->plan.forgets_early) scenario_expect(s, sim_run_until(s, has_all_members, 30000), "the member rejoins");
     if (o->plan.ending == RETURNS_TOO_FEW) {
         sim_run_ms(s, RESEND_RETENTION_MS * 4 / 3);
         start_node(o, survivor);
@@ -305,6 +324,7 @@ static void run_plans(const struct outage_plan *plans, uint32_t count, uint64_t 
         run_outage(&o);
         end_outage(&o);
         check_sums(&o);
+        FOR_EACH_RUNNING(&o, node) ids_keep_for_removed(o.sim, node, 0);
         sim_run_ms(o.sim, 2 * (uint64_t)WINDOW_MS);
         FOR_EACH_RUNNING(&o, node)
         scenario_expect(o.sim, keyspace_id_stats(keyspace_of(&o, node)).count == 0, "all receipts are dropped");
@@ -337,6 +357,16 @@ void scenario_resends_in_two_regions(uint64_t seed, struct tally *tally)
         { ABSENT_BESIDE_REGION, 0, RETURNS, .has_no_id_memory = true },
         { ABSENT_REGION, AT_FAILOVER, RETURNS, .has_no_id_memory = true, .is_unverified = true },
         { ABSENT_REGION, JUST_BEFORE_RETURN, RETURNS, .has_no_id_memory = true, .is_unverified = true },
+    };
+    run_plans(plans, sizeof plans / sizeof *plans, seed, tally);
+}
+
+void scenario_resends_of_forgotten_members(uint64_t seed, struct tally *tally)
+{
+    static const struct outage_plan plans[] = {
+        { ONE_REGION, AT_FAILOVER | AFTER_ABANDONMENT | JUST_BEFORE_RETURN, RETURNS, .forgets_early = true },
+        { ONE_REGION, AT_FAILOVER, RETURNS_LATE, .forgets_early = true },
+        { ABSENT_REGION, AT_FAILOVER, RETURNS_LATE, .forgets_early = true },
     };
     run_plans(plans, sizeof plans / sizeof *plans, seed, tally);
 }

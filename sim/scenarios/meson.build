@@ -12,6 +12,7 @@ sim_sources += files(
   'scenario_forgotten.c',
   'scenario_hash.c',
   'scenario_ids.c',
+  'scenario_ids_forgotten.c',
   'scenario_ids_random.c',
   'scenario_partial_transfer.c',
   'scenario_stalled_member.c',

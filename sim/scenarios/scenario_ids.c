@@ -2,6 +2,7 @@
 /* Scripted scenarios on the counter `k`. Node 0 has the lowest name, so it is the corrector. */
 #include "sim/scenarios/scenario_ids.h"
 
+#include "keyspace/receipts/receipts.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 
@@ -11,10 +12,16 @@ struct keyspace *ids_keyspace(struct sim *s, uint32_t node)
     return node_keyspace(sim_node(s, node));
 }
 
+void ids_keep_for_removed(struct sim *s, uint32_t node, uint64_t kept_ms)
+{
+    keyspace_receipts(node_keyspace(sim_node(s, node)))->removals.kept_ms = kept_ms;
+}
+
 void ids_start(struct sim *s, uint32_t node)
 {
     if (!sim_is_up(s, node)) sim_start(s, node);
     keyspace_limit_ids(ids_keyspace(s, node), IDS_WINDOW_MS, ID_MEMORY_DEFAULT);
+    ids_keep_for_removed(s, node, 9 * IDS_WINDOW_MS);
 }
 
 struct sim *ids_begin(struct sim_options options, struct tally *tally)

@@ -3,8 +3,10 @@
  * value shows how often each was counted, and errors cannot cancel out. */
 #include "sim/scenarios/scenario_ids.h"
 
+#include "keyspace/receipts/removals.h"
 #include "sim/scenarios/retry_faults.h"
 #include "sim/world/faults.h"
+#include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 
 #define COUNTERS 12u
@@ -12,6 +14,7 @@
 #define DIGIT_BITS 5u
 #define REQUESTS (COUNTERS * DIGITS)
 #define RETRY_MS (IDS_WINDOW_MS - 1000) /* less the clock skew */
+#define FORGET_STREAM UINT64_C(0x666f72676574)
 
 /* The workload besides increments. The last one breaks the conditions for exactness, but must lose nothing. */
 enum mix { MIX_GROWTH, MIX_TTLS, MIX_DELETES, MIX_DRAINS, MIX_LOW_MEMORY, MIX_COUNT };
@@ -116,6 +119,36 @@ static void inject_fault(struct request_log *h, uint32_t node)
     sim_run_ms(s, 3000); /* until the members know of it, they do not keep receipts for it */
 }
 
+static void keep_for_removed(struct sim *s, uint64_t kept_ms)
+{
+    for (uint32_t node = 0; node < s->options.nodes; node++) ids_keep_for_removed(s, node, kept_ms);
+}
+
+/* Deletions have their own anomalies with a forgotten member. */
+static void forget_a_member(struct request_log *h, uint64_t seed)
+{
+    struct sim *s = h->s;
+    struct random random;
+    random_init(&random, seed ^ FORGET_STREAM);
+    if (h->mix == MIX_DELETES || random_below(&random, 2) == 0) return;
+    const uint32_t absent = (uint32_t)random_below(&random, s->options.nodes), other = (absent + 1) % s->options.nodes;
+    retry_faults_revive(s, &faults);
+    keep_for_removed(s, REMOVAL_KEPT_MS);
+    sim_isolate(s, absent);
+    for (uint32_t number = REQUESTS - 8; number < REQUESTS; number++) {
+        const uint32_t node = number % 2 == 0 ? absent : other;
+        attempt(h, node, number);
+        ids_commit(s, node);
+    }
+    sim_run_ms(s, 2 * SIM_PEER_TIMEOUT_MS);
+    collect_replies(h);
+    sim_forget(s, other, sim_machine(s, absent)->name);
+    sim_run_ms(s, (uint32_t)random_below(&random, 4 * IDS_WINDOW_MS));
+    sim_heal_all(s);
+    sim_run_ms(s, 2 * IDS_WINDOW_MS);
+    keep_for_removed(s, 0);
+}
+
 static void check_counts(struct request_log *h, uint32_t node)
 {
     for (uint32_t i = 0; i < h->count; i++) {
@@ -151,6 +184,7 @@ void scenario_ids_at_random(uint64_t seed, struct tally *tally)
         if (draw(&h, 16) == 0) inject_fault(&h, draw(&h, h.s->options.nodes));
     }
     forces_end();
+    forget_a_member(&h, seed);
     retry_faults_revive(h.s, &faults);
     ids_heal(h.s);
     for (uint32_t node = 0; node < h.s->options.nodes && !h.s->is_unresolvable; node++) check_counts(&h, node);

@@ -6,6 +6,7 @@
 #include "node/commit.h"
 #include "node/context.h"
 #include "node/gc/discards.h"
+#include "node/ids/removal_sync.h"
 #include "node/ids/step_sync.h"
 #include "node/journal.h"
 #include "node/peers/bootstrap.h"
@@ -71,11 +72,13 @@ static enum err recover_members(struct node *n, struct bytes record)
     region_discard(n);
     boot_marker_discard(n);
     bootstrap_discard(n);
+    removal_sync_recover_items(n, record);
     while ((err = member_next(&items, &item)) == ERR_OK) {
         uint32_t member;
         enum membership_change change;
         struct membership_status status = { item.epoch, item.left };
         if (voters_record_is_item(&item) || boot_marker_recover(n, &item) || bootstrap_recover(n, &item)) continue;
+        if (removal_sync_is_item(&item)) continue;
         if (bytes_equal(item.node, bytes_of_text(n->name))) { /* may be a peer's item, if this node was renamed */
             if (item.epoch > n->epoch) n->epoch = item.epoch;
             continue;

@@ -3,6 +3,7 @@
 
 #include "node/boot_marker.h"
 #include "node/context.h"
+#include "node/ids/removal_sync.h"
 #include "node/ids/step_sync.h"
 #include "node/peers/bootstrap.h"
 #include "node/peers/format.h"
@@ -93,6 +94,7 @@ static void write_members(const struct node *n, struct buffer *out)
     voters_record_put_items(n, out);
     boot_marker_write(n, out);
     bootstrap_write(n, out);
+    removal_sync_put_items(n, out);
 }
 
 static void write_vector(const struct node *n, struct buffer *out)

@@ -16,6 +16,11 @@ bool void_scan_is_needed(const struct keyspace *k)
     return limit > 0 && keyspace_bytes_cached(k) > limit - limit / 8;
 }
 
+bool void_buckets_use_reserve(const struct keyspace *k)
+{
+    return atomic_load(&k->usage->exempt_bytes) > 0 && meter_reserve_state(k, 0) != RESERVE_UNUSED;
+}
+
 /* False if the meter has more buckets. */
 static bool scan_collection(struct keyspace *k, struct stripe *s, struct void_scan *scan, int64_t *work)
 {

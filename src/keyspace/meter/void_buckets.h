@@ -19,6 +19,8 @@ struct void_scan {
 
 /* False if a pass could not affect which writes are admitted. */
 bool void_scan_is_needed(const struct keyspace *k);
+/* Whether the latest pass has found some, and the keys exceed the memory limit with them. */
+bool void_buckets_use_reserve(const struct keyspace *k);
 /* About a millisecond of work. True once the pass has ended, and has set the exemption. */
 bool void_scan_step(struct keyspace *k, struct void_scan *scan);
 

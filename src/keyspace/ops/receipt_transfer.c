@@ -24,7 +24,7 @@ static uint64_t copy_page(const struct receipts *r, uint32_t db, uint64_t cursor
         log += ref == 0;
         struct witness witness;
         if (ref == 0 || receipt_at(r, ref)->is_correction || witness_read(r, ref, &witness) ||
-            name_decode(receipt_name(r, ref)).db != db)
+            name_decode(receipt_name(r, ref)).db != db || receipt_read(r, ref).time_ms <= r->removals.dormant_ms)
             continue;
         const struct request_id id = receipt_read(r, ref).id;
         buffer_string(page, receipt_name(r, ref));

@@ -10,8 +10,10 @@ enum audit_need { AUDIT_NOT_NEEDED, AUDIT_DUE, AUDIT_AWAITS_MEMBERS };
 
 static enum audit_need find_need(const struct receipts *r, uint64_t *ret_abandoned_total)
 {
-    enum audit_need need = AUDIT_NOT_NEEDED;
+    const enum return_audit after_return = r->removals.count > 0 ? r->steps.return_audit : RETURN_AUDIT_DONE;
+    enum audit_need need = after_return == RETURN_AUDIT_DUE ? AUDIT_DUE : AUDIT_NOT_NEEDED;
     *ret_abandoned_total = 0;
+    if (after_return == RETURN_AUDIT_AWAITS_POLL) return AUDIT_AWAITS_MEMBERS;
     for (uint32_t i = 0; i < r->logs_count; i++) {
         const struct step_log *steps = &r->logs[i]->steps;
         *ret_abandoned_total += steps->abandoned_end;
@@ -94,6 +96,7 @@ enum err step_audit_continue(struct keyspace *k, struct step_audit *audit)
     const bool is_due = find_need(r, &abandoned_total) == AUDIT_DUE;
     if (!is_due || audit->abandoned_total != abandoned_total) *audit = (struct step_audit){ abandoned_total, 0, 0 };
     const bool has_ended = audit->log == r->logs_count;
+    if (is_due && has_ended && r->steps.return_audit == RETURN_AUDIT_DUE) r->steps.return_audit = RETURN_AUDIT_DONE;
     for (uint32_t i = 0; is_due && has_ended && i < r->logs_count; i++)
         r->logs[i]->steps.audited_end = r->logs[i]->steps.abandoned_end;
     for (uint32_t i = 0; is_due && i < SLICE_RECEIPTS && audit->log < r->logs_count && err == ERR_OK; i++)

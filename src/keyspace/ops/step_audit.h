@@ -3,7 +3,8 @@
  * one's record (rule (4) of receipts/step_log.h), and leaves the rest to the corrector. For the node only.
  *
  * An audit starts once the abandoned receipts are obsolete, since the node then has their records and all copies. Each
- * node runs its own, so any of them can give a complete answer or become the corrector. */
+ * node runs its own, so any of them can give a complete answer or become the corrector. It also runs one after a
+ * forgotten member has returned. */
 #ifndef QUIPU_KEYSPACE_OPS_STEP_AUDIT_H
 #define QUIPU_KEYSPACE_OPS_STEP_AUDIT_H
 

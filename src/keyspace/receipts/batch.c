@@ -191,7 +191,7 @@ static enum err merge_receipts(struct keyspace *k, struct reader *in, enum log_k
         if (kind == LOG_STEPS || data.step) step_state_use(&r->steps);
         if (extent->end < extent->log->end || receipts_have_expired(r, data.time_ms, now_ms)) continue;
         extent->log->end = extent->end;
-        if (kind == LOG_STEPS || data.step)
+        if (kind == LOG_STEPS || data.step || (now_ms > 0 && data.time_ms <= r->removals.dormant_ms))
             receipts_note_arrival(r, data.time_ms, now_ms > 0 ? now_ms : r->recovered_ms);
         err = log_append(r, extent->log, name, &data);
     }

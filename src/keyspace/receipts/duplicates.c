@@ -5,8 +5,8 @@
 #include "crdt/reset.h"
 #include "keyspace/keys/open_key.h"
 #include "keyspace/meter/bucket.h"
+#include "keyspace/receipts/dormant.h"
 #include "keyspace/receipts/effect.h"
-#include "keyspace/receipts/retention.h"
 #include "keyspace/receipts/trailers.h"
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/table.h"
@@ -29,6 +29,7 @@ struct examination {
     bool may_correct;    /* the winner is on every member's disk, and no correction is pending */
     bool is_replicating; /* some member lacks a correction */
     bool has_corrections;
+    bool lacks_copy; /* it has a copy's receipt without the increment, which a forgotten member may still bring */
     decimal excess, pending;  /* the latter: the sum of the uncommitted corrections, which the excess leaves out */
     uint32_t cell;            /* that holds the excess, */
     generation_id generation; /* ... and its generation, so that the correction expires with it */
@@ -93,6 +94,8 @@ static bool find_winner(struct examination *e, uint32_t suspect)
     struct copy_walk copies = copy_walk_of(r, suspect);
     for (uint32_t ref; (ref = copy_walk_next(r, &copies)) > 0;) {
         if (!receipt_chunk_of(r, ref)->log) continue;
+        if (receipts_are_separate_uses(r, ref, suspect) && !receipt_has_minute(r, ref, copies.minute)) continue;
+        e->lacks_copy |= !is_in_force(e, ref);
         const uint64_t time_ms = receipt_read(r, ref).time_ms;
         if (time_ms < e->earliest_ms) e->earliest_ms = time_ms;
         if (!receipt_precedes(r, ref, suspect)) continue;
@@ -150,7 +153,7 @@ static bool find_taken_copy(struct examination *e, uint32_t suspect)
     const uint32_t scope = receipt_at(r, suspect)->counter;
     bool has_any = false;
     for (uint32_t ref = receipts_first(r, scope, receipt_read(r, suspect).id); ref > 0; ref = receipts_next(r, ref)) {
-        if (ref == suspect || !was_reset(e, ref)) continue;
+        if (ref == suspect || !was_reset(e, ref) || receipts_are_separate_uses(r, ref, suspect)) continue;
         uint32_t correction = receipts_first(r, scope, correction_id(r, ref));
         while (correction > 0 && !was_reset(e, correction)) correction = receipts_next(r, correction);
         has_any |= correction == 0;
@@ -196,7 +199,9 @@ static void sum_excess(struct examination *e, uint32_t suspect)
 static void examine_witness(struct examination *e, uint32_t ref)
 {
     e->earliest_ms = receipt_read(e->r, ref).time_ms;
-    e->is_closed = e->earliest_ms <= e->r->horizon_ms;
+    const bool is_late =
+        removals_cover_writer(&e->r->removals, &receipt_chunk_of(e->r, ref)->log->writer, e->earliest_ms);
+    e->is_closed = e->earliest_ms <= (is_late ? e->r->horizon_ms : receipts_settled_ms(e->r));
     if (!receipt_counts_in_meter(e->key, ref)) return;
     const struct witness_state state = e->pass->hooks->examine(e->key, &e->witness);
     e->is_missing = state.is_missing;
@@ -294,7 +299,10 @@ static void examine(struct keyspace *k, const struct suspect *suspect, struct ex
     spinlock_take(&e->r->lock);
     const uint32_t ref = suspect_receipt(e->r, suspect);
     if (ref > 0) examine_suspect(e, ref);
-    const bool is_settled = e->is_witness && suspect->clean_polls >= CLEAN_POLLS_MIN;
+    /* The corrector raises dormant_ms past a time only once all suspects from then are settled. */
+    const bool is_dormant =
+        ref > 0 && !is_waiting(e) && !e->lacks_copy && e->r->removals.dormant_ms > suspect->changed_ms;
+    const bool is_settled = is_dormant || (e->is_witness && suspect->clean_polls >= CLEAN_POLLS_MIN);
     /* So that a resent meter does not slow queries. */
     if (e->is_original || is_settled) receipt_at(e->r, ref)->is_suspect = false;
     e->is_closed |= is_settled;
@@ -320,7 +328,9 @@ bool duplicate_pass_step(struct keyspace *k, struct duplicate_pass *pass, uint32
     for (; suspects_max > 0 && pass->next < r->suspects.len / sizeof *suspects; suspects_max--) {
         struct suspect *suspect = &suspects[pass->next];
         struct examination e = { r, pass, .is_closed = true, .earliest_ms = UINT64_MAX };
+        if (suspect->changed_ms == 0) suspect->changed_ms = keyspace_clock_ms(k);
         examine(k, suspect, &e);
+        if (is_waiting(&e)) suspect->changed_ms = keyspace_clock_ms(k);
         if (e.is_closed) {
             r->suspects.len -= sizeof *suspects;
             *suspect = suspects[r->suspects.len / sizeof *suspects];
@@ -340,7 +350,6 @@ bool duplicate_pass_step(struct keyspace *k, struct duplicate_pass *pass, uint32
     if (r->suspects.len == 0) buffer_release(&r->suspects);
     spinlock_take(&r->lock);
     r->stats.waiting = pass->waiting;
-    if (pass->corrects) receipts_raise_horizon(r, pass->horizon_ms);
     spinlock_give(&r->lock);
     return true;
 }

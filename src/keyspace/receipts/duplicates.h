@@ -32,8 +32,8 @@ struct duplicate_pass {
     bool has_witnesses; /* that are not settled yet */
 };
 
-/* Examines at most suspects_max. True once the pass has ended, which updates the statistics and, if the pass corrects,
- * the horizon. */
+/* Examines at most suspects_max. True once the pass has ended, which updates the statistics. If the pass corrects,
+ * the horizon may then rise to its horizon_ms. */
 bool duplicate_pass_step(struct keyspace *k, struct duplicate_pass *pass, uint32_t suspects_max);
 
 /* Whether a duplicate or a witness in one of the meter's buckets in this range awaits correction. Any thread. */

@@ -6,6 +6,7 @@
 
 #include "keyspace/keys/open_key.h"
 #include "keyspace/meter_reserve.h"
+#include "keyspace/receipts/dormant.h"
 #include "keyspace/receipts/retention.h"
 #include "keyspace/receipts/witnesses.h"
 #include "keyspace/store/cell_name.h"
@@ -117,6 +118,7 @@ enum err receipt_look_up(const struct keyspace *k, const struct stripe *s, struc
     enum err err = ERR_OK;
     uint32_t ref = receipts_first(r, receipts_find_scope(r, name), id);
     for (; ref > 0 && err != ERR_EXISTS; ref = receipts_next(r, ref)) {
+        if (receipt_has_lapsed(r, ref, keyspace_clock_ms(k))) continue;
         if (is_relied_on(k, s, ref)) err = receipt_amount(r, ref) == amount ? ERR_EXISTS : ERR_ID_REUSED;
     }
     return err;
@@ -156,12 +158,19 @@ static bool is_stored_at_other_time(const struct open_key *o, uint32_t ref, cons
     return event->blocks_have(o, receipt_at(r, trailer)->id_low, receipt_minute(r, ref));
 }
 
+static bool has_lapsed(const struct open_key *o, uint32_t ref, const struct event_attempt *event)
+{
+    const struct receipts *r = o->k->receipts;
+    return receipt_has_lapsed(r, ref, keyspace_clock_ms(o->k)) && !receipt_has_minute(r, ref, minute_of(event));
+}
+
 struct event_copies event_copies_find(const struct open_key *o, const struct event_attempt *event)
 {
     const struct receipts *r = o->k->receipts;
     struct event_copies copies = { .earliest_ms = UINT64_MAX };
     struct copy_walk walk = copy_walk_of_event(meter_receipt_scope(o), event->id, minute_of(event), event->is_dated);
     for (uint32_t ref; (ref = copy_walk_next(r, &walk)) > 0;) {
+        if (has_lapsed(o, ref, event)) continue;
         const bool is_sealed = receipt_chunk_of(r, ref)->log != NULL;
         const bool counts = receipt_counts_in_meter(o, ref) || is_stored_at_other_time(o, ref, event);
         const uint64_t time_ms = is_sealed ? receipt_read(r, ref).time_ms : UINT64_MAX;
@@ -182,6 +191,7 @@ static enum err look_up_event(const struct open_key *o, struct counter_name name
     struct copy_walk walk =
         copy_walk_of_event(receipts_find_scope(r, name), event->id, minute_of(event), event->is_dated);
     for (uint32_t ref; err != ERR_EXISTS && (ref = copy_walk_next(r, &walk)) > 0;) {
+        if (has_lapsed(o, ref, event)) continue;
         if (event->is_stored && !has_time_of(r, ref, event)) continue;
         if (is_relied_on(o->k, o->s, ref) && receipt_counts_in_meter(o, ref))
             err = receipt_amount(r, ref) == event->amount ? ERR_EXISTS : ERR_ID_REUSED;
@@ -302,7 +312,7 @@ bool meter_has_witnesses(const struct open_key *o)
     struct receipts *r = o->k->receipts;
     spinlock_take(&r->lock);
     const struct meter_receipts *m = meter_receipts_of(r, meter_receipt_scope(o));
-    const bool has_any = m && m->witness_ms > r->horizon_ms;
+    const bool has_any = m && m->witness_ms > receipts_settled_ms(r);
     spinlock_give(&r->lock);
     return has_any;
 }

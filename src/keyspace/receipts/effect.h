@@ -80,7 +80,7 @@ MUST_USE enum err receipt_reserve_event(const struct open_key *o, struct counter
  * attempt is in the same commit. */
 MUST_USE enum err receipt_reserve_witness(const struct open_key *o, struct counter_name name,
                                           const struct event_attempt *event, uint32_t ret_refs[2]);
-/* Whether the meter has a witness above the horizon. */
+/* Whether the meter has a witness above receipts_settled_ms. */
 bool meter_has_witnesses(const struct open_key *o);
 bool counter_has_receipts(const struct keyspace *k, struct counter_name name);
 /* Keeps a new pending receipt if its increment was applied, and cancels it otherwise. */

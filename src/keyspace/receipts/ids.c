@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/receipts/ids.h"
 
+#include "keyspace/receipts/dormant.h"
 #include "keyspace/receipts/effect.h"
+#include "keyspace/receipts/retention.h"
 
 bool keyspace_has_id(struct keyspace *k, uint64_t hash, struct bytes name, struct request_id id)
 {
@@ -19,7 +21,8 @@ bool keyspace_awaits_id(struct keyspace *k, uint64_t hash, struct bytes name, st
     struct receipts *r = k->receipts;
     spinlock_take(&r->lock);
     uint32_t ref = receipts_first(r, receipts_find_counter(r, (struct counter_name){ hash, name }), id);
-    while (ref > 0 && receipt_is_obsolete(r, ref)) ref = receipts_next(r, ref);
+    while (ref > 0 && (receipt_is_obsolete(r, ref) || receipt_has_lapsed(r, ref, keyspace_clock_ms(k))))
+        ref = receipts_next(r, ref);
     spinlock_give(&r->lock);
     return ref > 0 && !keyspace_has_id(k, hash, name, id);
 }
@@ -40,7 +43,7 @@ struct id_stats keyspace_id_stats(const struct keyspace *k)
     spinlock_take(&r->lock);
     struct id_stats stats = r->stats;
     stats.count = r->by_id.count;
-    stats.exempt_bytes = r->kept_bytes + r->steps.bytes;
+    stats.exempt_bytes = r->kept_bytes + r->steps.bytes + receipts_dormant_bytes(r);
     spinlock_give(&r->lock);
     return stats;
 }

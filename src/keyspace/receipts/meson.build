@@ -5,6 +5,7 @@ keyspace_sources += files(
   'effect.c',
   'ids.c',
   'receipts.c',
+  'removals.c',
   'request_id.c',
   'retention.c',
   'step_report.c',

@@ -2,6 +2,7 @@
 #include "keyspace/receipts/receipts.h"
 
 #include "base/alloc.h"
+#include "keyspace/receipts/dormant.h"
 #include "keyspace/receipts/trailers.h"
 #include "keyspace/receipts/witnesses.h"
 
@@ -36,6 +37,7 @@ struct receipts *receipts_new(uint64_t secret)
     r->window_ms = ID_WINDOW_MS_DEFAULT;
     atomic_init(&r->lease_end_ms, UINT64_MAX);
     r->stats.bytes_max = ID_MEMORY_DEFAULT;
+    r->removals.kept_ms = REMOVAL_KEPT_MS;
     r->by_id = (struct chain_table){ .link_of = link_of_receipt, .context = r };
     r->by_name = (struct chain_table){ .link_of = link_of_counter, .context = r };
     return r;
@@ -336,7 +338,8 @@ static void set_contested(struct receipts *r, uint32_t ref)
 bool receipt_is_obsolete(const struct receipts *r, uint32_t ref)
 {
     const struct receipt_log *log = receipt_chunk_of(r, ref)->log;
-    return log && receipt_position(r, ref) < log->steps.obsolete_end && !receipt_is_contested(r, ref);
+    return log && receipt_position(r, ref) < log->steps.obsolete_end && !receipt_is_contested(r, ref) &&
+           !removals_cover(&r->removals, receipt_read(r, ref).time_ms);
 }
 
 struct record_ref *receipt_record(const struct receipts *r, uint32_t ref)
@@ -724,7 +727,7 @@ static void note_suspect(struct receipts *r, uint32_t ref)
 {
     if (receipt_at(r, ref)->is_suspect) return;
     receipt_at(r, ref)->is_suspect = true;
-    const struct suspect suspect = { receipt_chunk_of(r, ref)->log, receipt_position(r, ref), 0, false };
+    const struct suspect suspect = { .log = receipt_chunk_of(r, ref)->log, .position = receipt_position(r, ref) };
     buffer_bytes(&r->suspects, bytes_of(&suspect, sizeof suspect));
     if (add_counter_suspect(r, receipt_at(r, ref)->counter, &suspect) != ERR_OK) r->suspects.failed = true;
 }
@@ -739,11 +742,13 @@ enum err receipt_note_strict_copy(struct receipts *r, uint32_t ref)
     return err == ERR_OK ? buffer_end(&r->suspects) : err;
 }
 
-/* Rules (1) and (6) of step_log.h, for two sealed receipts of one id. */
+/* Rules (1) and (6) of step_log.h and rule (2) of removals.h, for two sealed receipts of one id. */
 static bool may_be_copies(const struct receipts *r, uint32_t ref, uint32_t other)
 {
     const struct receipt_log *a = receipt_chunk_of(r, ref)->log, *b = receipt_chunk_of(r, other)->log;
     if (a->kind == LOG_STEPS && b->kind == LOG_STEPS && a->steps.region == b->steps.region) return false;
+    /* The minute of a new event is not known yet, so the examination decides about those. */
+    if (!receipt_trailer(r, other) && receipts_are_separate_uses(r, ref, other)) return false;
     return !receipt_is_obsolete(r, ref) && !receipt_is_obsolete(r, other);
 }
 
@@ -924,7 +929,7 @@ static enum err seal_trailer(struct receipts *r, uint32_t ref, uint64_t seq, uin
 
 enum err receipts_seal_pending(struct receipts *r, uint32_t ref, uint64_t seq, uint64_t now_ms)
 {
-    uint64_t time_ms = now_ms > r->horizon_ms ? now_ms : r->horizon_ms + 1;
+    uint64_t time_ms = greater(now_ms, receipts_settled_ms(r) + 1);
     const enum log_kind kind = receipt_at(r, ref)->log_kind;
     if (!r->own[kind] && receipts_log(r, &r->own_writer, r->own_incarnation_id, kind, &r->own[kind]) != ERR_OK)
         return ERR_NOMEM;

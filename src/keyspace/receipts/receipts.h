@@ -20,6 +20,7 @@
 #include "base/lock.h"
 #include "crdt/decimal.h"
 #include "keyspace/receipts/ids.h"
+#include "keyspace/receipts/removals.h"
 #include "keyspace/receipts/step_log.h"
 #include "keyspace/receipts/tables.h"
 
@@ -123,6 +124,7 @@ struct suspect {
     uint64_t position;
     uint32_t clean_polls; /* consecutive polls after which it needed no correction */
     bool was_missing;     /* the event of a witness, after the latest poll */
+    uint64_t changed_ms;  /* when it was first examined, or last needed a correction */
 };
 
 struct receipts {
@@ -146,6 +148,7 @@ struct receipts {
     struct receipt_log pending_slots; /* only its list of chunks is used */
     uint32_t first_free_slot;
     struct step_state steps;
+    struct removals removals;
 
     /* Only the node writes this group, so the node reads it without the lock. */
     struct receipt_log **logs;

@@ -6,11 +6,14 @@
 #define STEP_SHARE 4u           /* the earliest steps of an outage keep at least one part in this many of the limit */
 #define BACKLOG_MS 10000u       /* after old receipts have arrived, more may follow */
 #define OUTAGE_MARGIN_MS 10000u /* the oldest step that is not obsolete precedes the outage by a few seconds */
+#define FIRST_WINDOWS 3u        /* after a floor; they cover the start of the absence, when most duplicates arise */
+#define SPARE_CHUNKS_PER_SEARCH 32u
 
 void receipts_raise_horizon(struct receipts *r, uint64_t horizon_ms)
 {
     if (horizon_ms >= RECEIPT_TIME_MAX) horizon_ms = RECEIPT_TIME_MAX - 1; /* new receipts are dated above it */
     if (horizon_ms > r->horizon_ms) r->horizon_ms = horizon_ms;
+    removals_prune(r);
 }
 
 static bool is_past_window(const struct receipts *r, uint64_t time_ms, uint64_t now_ms)
@@ -34,6 +37,7 @@ static uint32_t find_obsolete_chunk(const struct receipts *r, const struct recei
     for (uint32_t i = 0; i < log_chunk_count(log); i++) {
         const struct receipt_chunk *chunk = log_chunk(r, log, i);
         if (chunk->position + chunk->count > log->steps.obsolete_end) break;
+        if (removals_cover(&r->removals, chunk->newest_ms)) break;
         if (!chunk->has_contested) return i;
     }
     return log_chunk_count(log);
@@ -52,6 +56,83 @@ bool receipts_expire(struct receipts *r, uint64_t now_ms)
         return true;
     }
     return false;
+}
+
+/* Whether the chunk would have been dropped if no member had been forgotten. */
+static bool is_spare(const struct receipts *r, const struct receipt_chunk *chunk)
+{
+    const bool is_obsolete = chunk->position + chunk->count <= chunk->log->steps.obsolete_end && !chunk->has_contested;
+    return is_obsolete || chunk->newest_ms <= r->removals.dormant_ms;
+}
+
+/* How far into an absence a spare chunk is; 0 if it cannot be dropped above the horizon. */
+static uint64_t spare_depth_ms(const struct receipts *r, const struct receipt_chunk *chunk)
+{
+    if (!is_spare(r, chunk) || chunk->has_corrections) return 0;
+    if (!removals_cover(&r->removals, chunk->newest_ms)) return UINT64_MAX;
+    return chunk->newest_ms - removals_floor_before(&r->removals, chunk->newest_ms);
+}
+
+/* The number of leading chunks among which some may be spare. */
+static uint32_t count_old_chunks(const struct receipts *r, const struct receipt_log *log)
+{
+    uint32_t count = 0;
+    for (; count < log_chunk_count(log); count++) {
+        const struct receipt_chunk *chunk = log_chunk(r, log, count);
+        if (chunk->position >= log->steps.obsolete_end && chunk->newest_ms > r->removals.dormant_ms) break;
+    }
+    return count;
+}
+
+static void drop_spare_chunks(struct receipts *r, uint64_t depth_ms_min)
+{
+    uint32_t left = SPARE_CHUNKS_PER_SEARCH;
+    for (uint32_t i = 0; i < r->logs_count && left > 0; i++) {
+        struct receipt_log *log = r->logs[i];
+        for (uint32_t at = count_old_chunks(r, log); at-- > 0 && left > 0;) {
+            if (spare_depth_ms(r, log_chunk(r, log, at)) < depth_ms_min) continue;
+            log_drop_chunk(r, log, at);
+            left--;
+        }
+    }
+}
+
+/* The later parts of all absences go first, then the older absences, and last the start of the latest. */
+bool receipts_drop_spare(struct receipts *r)
+{
+    uint64_t deepest_ms = 0, oldest_ms = UINT64_MAX;
+    for (uint32_t i = 0; i < r->logs_count; i++) {
+        for (uint32_t at = count_old_chunks(r, r->logs[i]); at-- > 0;) {
+            const struct receipt_chunk *chunk = log_chunk(r, r->logs[i], at);
+            deepest_ms = greater(deepest_ms, spare_depth_ms(r, chunk));
+            if (chunk->newest_ms > r->horizon_ms) oldest_ms = lesser(oldest_ms, chunk->newest_ms);
+        }
+    }
+    const uint64_t first_ms = FIRST_WINDOWS * (uint64_t)r->window_ms;
+    const uint64_t next_floor_ms = removals_floor_after(&r->removals, r->horizon_ms);
+    const bool has_older_absence = next_floor_ms <= r->removals.dormant_ms;
+    if (deepest_ms > first_ms)
+        drop_spare_chunks(r, greater(deepest_ms - deepest_ms / 16, first_ms));
+    else if (oldest_ms <= r->removals.dormant_ms && (has_older_absence || deepest_ms == 0))
+        receipts_raise_horizon(r, has_older_absence ? next_floor_ms : oldest_ms);
+    else if (deepest_ms > 0)
+        drop_spare_chunks(r, deepest_ms - deepest_ms / 16);
+    else
+        return false;
+    return true;
+}
+
+uint64_t receipts_dormant_bytes(const struct receipts *r)
+{
+    if (r->removals.dormant_ms <= r->horizon_ms) return 0;
+    uint64_t dormant = 0, all = 0;
+    for (uint32_t i = 0; i < r->logs_count; i++) {
+        if (r->logs[i]->kind != LOG_ORDINARY) continue;
+        dormant += count_old_chunks(r, r->logs[i]);
+        all += log_chunk_count(r->logs[i]);
+    }
+    const uint64_t bytes = r->stats.bytes - lesser(r->stats.bytes, r->kept_bytes + r->steps.bytes);
+    return dormant > 0 ? bytes / all * dormant : 0;
 }
 
 /* The number of leading chunks that may be abandoned. Even if dates are out of order, the last of them may be. */
@@ -133,6 +214,9 @@ void receipts_note_arrival(struct receipts *r, uint64_t time_ms, uint64_t now_ms
 bool receipts_make_room(struct receipts *r, uint64_t now_ms)
 {
     const bool has_backlog = now_ms < r->steps.backlog_until_ms && r->steps.backlog_until_ms <= now_ms + BACKLOG_MS;
+    bool has_spare = r->removals.count > 0 || r->removals.dormant_ms > r->horizon_ms;
+    while (has_spare && r->stats.bytes / (has_backlog ? 2 : 1) >= r->stats.bytes_max)
+        has_spare = receipts_expire(r, now_ms) || receipts_drop_spare(r);
     while ((r->stats.bytes - r->kept_bytes) / (has_backlog ? 2 : 1) >= r->stats.bytes_max) {
         if (!receipts_expire(r, now_ms) && !abandon_youngest(r, now_ms))
             return r->stats.bytes - r->kept_bytes - r->steps.bytes < r->stats.bytes_max;

@@ -9,12 +9,16 @@ void receipts_raise_horizon(struct receipts *r, uint64_t horizon_ms);
 bool receipts_have_expired(const struct receipts *r, uint64_t time_ms, uint64_t now_ms);
 /* Drops one chunk of expired or obsolete receipts. False if there is none. */
 bool receipts_expire(struct receipts *r, uint64_t now_ms);
-/* At the memory limit, abandons or keeps the receipts of steps, and others that are older than the window. False if
- * that frees too little. */
+/* Drops some of the receipts that are kept only for forgotten members (removals.h). False if there are none. */
+bool receipts_drop_spare(struct receipts *r);
+/* An estimate of the memory that dormant receipts take, apart from kept ones and those of steps. */
+uint64_t receipts_dormant_bytes(const struct receipts *r);
+/* At the memory limit, drops those that are spare. Then abandons or keeps the receipts of steps, and others that are
+ * older than the window. False if that frees too little. */
 bool receipts_make_room(struct receipts *r, uint64_t now_ms);
 /* Abandons one chunk of steps from after the first window of an outage. False if there is none. */
 bool receipts_abandon_late_steps(struct receipts *r, uint64_t now_ms);
-/* Call when a peer's step receipts of this date have arrived. */
+/* Call when a peer's step receipts or dormant receipts of this date have arrived. */
 void receipts_note_arrival(struct receipts *r, uint64_t time_ms, uint64_t now_ms);
 
 /* Whether a receipt of this date could have a copy that is still to be corrected. */

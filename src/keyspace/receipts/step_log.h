@@ -4,20 +4,23 @@
  * A step's record stops every resend on a node that has it. The receipts only correct a copy that ran without it.
  *
  *  (1) A receipt is obsolete once every member has its step, and has all copies that ran before then. It is then
- *      ignored and dropped. A node tells its peers and its journal about that before it sends any later receipt.
- *  (2) A receipt that has a copy is contested. It becomes neither obsolete nor abandoned, and expires like any other.
- *  (3) Any other may be abandoned within the window, the youngest first. All members learn the range of those.
- *  (4) The receipts of a step below strict are in the ordinary log, and refer to the step's record. They lose to a
- *      strict copy, so the audit (ops/step_audit.h) can find them to be duplicates without that copy's receipts.
- *  (5) A copy that may have escaped both (2) and (4) makes its time unverified (unverified.h).
- *  (6) Two strict steps of one region are never copies. The later one ran because the record was deleted or had
- *      expired, and its node may have abandoned a receipt that a peer or the journal still has. */
+ *      ignored and dropped, unless a forgotten member may have missed it (removals.h). A node tells its peers and its
+ * journal about that before it sends any later receipt. (2) A receipt that has a copy is contested. It becomes neither
+ * obsolete nor abandoned, and expires like any other. (3) Any other may be abandoned within the window, the youngest
+ * first. All members learn the range of those. (4) The receipts of a step below strict are in the ordinary log, and
+ * refer to the step's record. They lose to a strict copy, so the audit (ops/step_audit.h) can find them to be
+ * duplicates without that copy's receipts. (5) A copy that may have escaped both (2) and (4) makes its time unverified
+ * (unverified.h). (6) Two strict steps of one region are never copies. The later one ran because the record was deleted
+ * or had expired, and its node may have abandoned a receipt that a peer or the journal still has. */
 #ifndef QUIPU_KEYSPACE_RECEIPTS_STEP_LOG_H
 #define QUIPU_KEYSPACE_RECEIPTS_STEP_LOG_H
 
 #include "keyspace/receipts/unverified.h"
 
 #include <stdatomic.h>
+
+/* The audit that follows the return of a forgotten member, for which the receipts of strict steps may be gone. */
+enum return_audit { RETURN_AUDIT_DONE, RETURN_AUDIT_AWAITS_POLL, RETURN_AUDIT_DUE };
 
 enum log_kind { LOG_ORDINARY, LOG_STEPS, LOG_KINDS };
 
@@ -50,6 +53,7 @@ struct step_state {
     atomic_bool needs_append;  /* the unverified range has changed, and must not wait for the next write */
     _Atomic(uint64_t) version; /* of the state that is reported; 0 until is_used is set */
     uint64_t own_region;
+    enum return_audit return_audit;
     uint64_t bytes;            /* of the logs' chunks that are not kept */
     uint64_t record_refs;      /* how many receipts have one */
     uint64_t backlog_until_ms; /* a peer's old receipts are arriving, and must meet their copies before either goes */

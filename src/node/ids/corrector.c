@@ -2,12 +2,14 @@
 #include "node/ids/corrector.h"
 
 #include "keyspace/meter/record.h"
+#include "keyspace/meter/void_buckets.h"
 #include "keyspace/ops/step_audit.h"
 #include "keyspace/receipts/duplicates.h"
 #include "keyspace/receipts/retention.h"
 #include "node/context.h"
 #include "node/ids/handover_round.h"
 #include "node/ids/id_lease.h"
+#include "node/ids/removal_sync.h"
 #include "node/replication/salvage.h"
 
 #define ROUND_MS 250u
@@ -87,6 +89,7 @@ static void continue_pass(struct node *n)
     if (c->pass.has_polled && barrier_poll_state(n, c->poll) == POLL_VOID)
         c->pass.corrects = c->pass.has_polled = false;
     c->is_passing = !duplicate_pass_step(n->keyspace, &c->pass, SUSPECTS_PER_STEP);
+    if (!c->is_passing && c->pass.corrects) removal_sync_raise_horizon(n, c->pass.horizon_ms);
     c->pass_at_ms = n->now_ms + c->pass.next / SUSPECTS_PER_PAUSE_MS;
 }
 
@@ -107,6 +110,9 @@ static void start_round(struct node *n)
     spinlock_take(&r->lock);
     /* A horizon from a wrong clock would date all new receipts in the future. */
     if (r->horizon_ms > clock_ms + CLOCK_ERROR_MS) r->horizon_ms = clock_ms;
+    if (r->removals.dormant_ms > clock_ms + CLOCK_ERROR_MS) r->removals.dormant_ms = clock_ms;
+    /* Dormant receipts keep void buckets too, which must not exhaust the meters' reserve. */
+    if (void_buckets_use_reserve(n->keyspace)) receipts_raise_horizon(r, r->removals.dormant_ms);
     const bool has_receipts = r->by_id.count > 0 || r->trailers > 0 || has_recent_steps(r);
     spinlock_give(&r->lock);
     c->round_at_ms = n->now_ms + ROUND_MS + (uint64_t)ROUND_MS_PER_LINK * n->links_count;

@@ -5,7 +5,8 @@
  *  (2) It polls all members first (barrier.h), so it holds every correction that a predecessor has made.
  *  (3) The horizon stays a window behind the clocks that the members reported before that poll. So receipts outlast
  *      any outage, memory permitting. It also waits for the handover of ids to their meters, and for an
- *      audit (keyspace/ops/step_audit.h). */
+ *      audit (keyspace/ops/step_audit.h).
+ *  (4) A forgotten member does not delay corrections, but holds the horizon back (keyspace/receipts/removals.h). */
 #ifndef QUIPU_NODE_IDS_CORRECTOR_H
 #define QUIPU_NODE_IDS_CORRECTOR_H
 

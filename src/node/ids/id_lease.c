@@ -12,7 +12,7 @@
 static bool has_remembered_events(struct receipts *r)
 {
     spinlock_take(&r->lock);
-    const bool has_any = r->trailers > 0 || r->witness_ms > r->horizon_ms;
+    const bool has_any = r->trailers > 0 || r->witness_ms > receipts_settled_ms(r);
     spinlock_give(&r->lock);
     return has_any;
 }

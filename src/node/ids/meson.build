@@ -4,6 +4,7 @@ node_sources += files(
   'handover_round.c',
   'id_lease.c',
   'receipt_sync.c',
+  'removal_sync.c',
   'step_round.c',
   'step_sync.c',
 )

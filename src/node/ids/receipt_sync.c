@@ -4,6 +4,7 @@
 #include "keyspace/receipts/batch.h"
 #include "keyspace/receipts/retention.h"
 #include "node/context.h"
+#include "node/ids/removal_sync.h"
 #include "node/ids/step_sync.h"
 #include "node/records.h"
 
@@ -135,7 +136,7 @@ void receipt_sync_report(struct node *n, struct peer_link *l)
     buffer_u8(&body, RECEIPTS_REPORT);
     buffer_u8(&body, receipt_sync_corrector(n) == n->members.members[l->member].name);
     buffer_u64(&body, keyspace_clock_ms(n->keyspace));
-    buffer_u32(&body, 0); /* the length of a list that is no longer used */
+    removal_sync_write_report(n, &body);
     spinlock_take(&r->lock);
     buffer_u64(&body, r->horizon_ms);
     for (uint32_t i = 0; i < r->logs_count; i++) {
@@ -151,8 +152,18 @@ void receipt_sync_report(struct node *n, struct peer_link *l)
 
 void receipt_sync_greet(struct node *n, struct peer_link *l)
 {
-    if (n->receipts->logs_count > 0) receipt_sync_report(n, l);
+    struct receipts *r = n->receipts;
+    spinlock_take(&r->lock);
+    const bool has_removals = r->removals.count > 0;
+    spinlock_give(&r->lock);
+    if (r->logs_count > 0 || has_removals) receipt_sync_report(n, l);
     step_sync_send(n, l);
+}
+
+void receipt_sync_note_forgotten(struct node *n, const struct member *m)
+{
+    if (!removal_sync_note_forgotten(n, m)) return;
+    FOR_EACH_PEER (n, l) receipt_sync_report(n, l);
 }
 
 static bool is_linked(const struct node *n, uint64_t incarnation_id)
@@ -190,15 +201,17 @@ bool receipt_sync_send(struct node *n, struct peer_link *l, uint64_t needed)
 
 /* Receiving */
 
-static enum err receive_report(struct receipts *r, struct receipt_link *link, struct reader *in)
+static enum err receive_report(struct node *n, struct receipt_link *link, struct reader *in)
 {
+    struct receipts *r = n->receipts;
     const uint8_t elects = reader_u8(in);
     link->clock_ms = reader_u64(in);
-    (void)reader_bytes(in, reader_u32(in) * sizeof(uint64_t));
+    const struct bytes removals = reader_bytes(in, reader_u32(in) * sizeof(uint64_t));
     const uint64_t horizon_ms = reader_u64(in);
     if (in->failed || elects > 1) return ERR_CORRUPT;
     link->wants_report = reader_left(in) > 0;
     link->elects_this_node = elects;
+    removal_sync_receive(n, removals);
     enum err err = ERR_OK;
     spinlock_take(&r->lock);
     link->wants_report |= r->steps.is_used && horizon_ms < r->horizon_ms; /* its step logs are not listed */
@@ -227,7 +240,7 @@ void receipt_sync_receive(struct node *n, struct peer_link *l, struct bytes body
     const uint8_t message = reader_u8(&in);
     enum err err = ERR_CORRUPT;
     if (message == RECEIPTS_BATCH) err = receive_batch(n, &l->receipts, reader_bytes(&in, reader_left(&in)));
-    if (message == RECEIPTS_REPORT) err = receive_report(n->receipts, &l->receipts, &in);
+    if (message == RECEIPTS_REPORT) err = receive_report(n, &l->receipts, &in);
     if (message == RECEIPTS_STEP_REPORT) err = step_sync_receive(n, l, &in);
     if (err == ERR_NOMEM)
         n->failed = true;

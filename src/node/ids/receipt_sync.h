@@ -49,6 +49,8 @@ uint64_t receipt_sync_unjournaled(const struct node *n);
 bool receipt_sync_needs_append(const struct node *n);
 
 void receipt_sync_greet(struct node *n, struct peer_link *l); /* before the link's first digest */
+/* Call before a member is forgotten. */
+void receipt_sync_note_forgotten(struct node *n, const struct member *m);
 void receipt_sync_report(struct node *n, struct peer_link *l);
 /* Call before sending entries. False if receipts remain, so that the entries have to wait. `needed`: an incarnation
  * whose log is sent in any case, as for a proposal (strict/vote_link.h); 0: none. */

@@ -22,6 +22,11 @@ struct step_round {
     struct buffer polled; /* the version vector after the poll */
     struct step_audit audit;
     bool is_busy; /* an audit or abandonment continues at once */
+    /* Rule (3). */
+    uint64_t gossip_seq, rejoins; /* the latter: the sum of all epochs, as of the former */
+    uint32_t own_epoch;
+    bool is_polling_for_audit;
+    struct full_poll audit_poll;
 };
 
 /* Returns whether any receipt is not obsolete yet. */
@@ -107,6 +112,40 @@ static bool abandon_receipts(struct node *n)
     return has_more;
 }
 
+static void set_return_audit(struct node *n, enum return_audit state)
+{
+    spinlock_take(&n->receipts->lock);
+    n->receipts->steps.return_audit = state;
+    spinlock_give(&n->receipts->lock);
+    n->step_round->is_polling_for_audit = false;
+}
+
+/* A node that starts takes all earlier rejoins for new, since it does not store what its audits have found. */
+static void detect_rejoin(struct node *n)
+{
+    struct step_round *s = n->step_round;
+    if (s->gossip_seq == n->members.gossip_seq && s->own_epoch == n->epoch) return;
+    s->gossip_seq = n->members.gossip_seq;
+    s->own_epoch = n->epoch;
+    uint64_t rejoins = n->epoch;
+    FOR_EACH_MEMBER (n, m) rejoins += m->epoch;
+    if (rejoins == s->rejoins) return;
+    s->rejoins = rejoins;
+    s->audit = (struct step_audit){ 0 };
+    set_return_audit(n, RETURN_AUDIT_AWAITS_POLL);
+}
+
+static void poll_for_audit(struct node *n)
+{
+    struct step_round *s = n->step_round;
+    const bool was_polling = s->is_polling_for_audit;
+    s->is_polling_for_audit = n->receipts->steps.return_audit == RETURN_AUDIT_AWAITS_POLL && n->ready &&
+                              full_poll_obstacle(n) == ADMIN_RESULT_DONE;
+    if (!s->is_polling_for_audit) return;
+    if (!was_polling) s->audit_poll = full_poll_start(n);
+    if (full_poll_has_ended(n, &s->audit_poll)) set_return_audit(n, RETURN_AUDIT_DUE);
+}
+
 /* Returns whether there is more to do. */
 static bool continue_audit(struct node *n)
 {
@@ -123,8 +162,10 @@ static bool continue_audit(struct node *n)
 void step_round_step(struct node *n)
 {
     struct step_round *s = n->step_round;
+    detect_rejoin(n);
     if (n->now_ms < s->step_at_ms || !n->receipts->steps.is_used) return;
     advance_rounds(n);
+    poll_for_audit(n);
     const bool is_auditing = continue_audit(n);
     s->is_busy = abandon_receipts(n) || is_auditing;
     s->step_at_ms = n->now_ms + (s->is_busy ? 2 : FULL_POLL_RETRY_MS);
@@ -133,7 +174,7 @@ void step_round_step(struct node *n)
 uint64_t step_round_wake_at_ms(const struct node *n)
 {
     const struct step_round *s = n->step_round;
-    return s->is_busy || s->stage != ROUND_IDLE ? s->step_at_ms : UINT64_MAX;
+    return s->is_busy || s->is_polling_for_audit || s->stage != ROUND_IDLE ? s->step_at_ms : UINT64_MAX;
 }
 
 static void release(struct node *n)

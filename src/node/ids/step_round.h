@@ -6,7 +6,8 @@
  *      steps, and the second any record that a delta had omitted as superseded. No member can run a copy after that,
  *      and the third round gives them all the earlier copies.
  *  (2) In a cluster of one region, the audit finds every duplicate for as long as the records last. So a node keeps
- *      only the receipts from the first window of an outage, even if it has room for more. */
+ *      only the receipts from the first window of an outage, even if it has room for more.
+ *  (3) When a forgotten member rejoins, each node polls all members, and then runs the audit. */
 #ifndef QUIPU_NODE_IDS_STEP_ROUND_H
 #define QUIPU_NODE_IDS_STEP_ROUND_H
 

@@ -80,6 +80,7 @@ void roster_forget(struct node *n, uint32_t member, const char *source)
 {
     const struct member *m = &n->members.members[member];
     enum membership_change change = MEMBERSHIP_UNCHANGED;
+    receipt_sync_note_forgotten(n, m);
     /* The member exists, so only memory can be short. */
     node_fail(n, membership_merge(&n->members, bytes_of_text(m->name), (struct membership_status){ m->epoch, true },
                                   n->now_ms, &member, &change));
