@@ -343,6 +343,22 @@ def test_holds_that_end_outside_a_strict_step_make_no_debt(node, clock, way, is_
     assert api.settle("a", "z", 30) == "settled" and api.balance("a") == (55, 0, 0)
 
 
+@pytest.mark.parametrize("way", ["strict", "script", "local"])
+def test_carried_credit_pays_only_the_costs_of_its_own_holds(node, clock, way):  # noqa: F811
+    api = RespBudgets(node)
+    api.set("a", 100, "hour")
+    for id in "released", "cheap job", "costly":
+        api.reserve("a", id, 20, DAY)
+    clock.advance(HOUR)
+    api.reserve("a", "new", 30, DAY)
+    for step, id, *cost in ("release", "released"), ("settle", "cheap job", 5), ("settle", "new", 30):
+        assert end_hold(node, way, step, id, *cost) == STATES[step]
+    assert api.fields("a", "available", "carried") == (70, 20) and api.list() == [api.info("a")]
+    assert [row["type"] for row in api.history("a")] == ["hold"]
+    assert end_hold(node, way, "settle", "costly", 26) == "settled" and api.balance("a") == (61, 0, 64)
+    assert api.charge("a", "fee", 4) == "charged" and api.balance("a") == (65, 0, 60)
+
+
 @pytest.mark.parametrize("way", ["strict", "local", "script", "expiry"])
 def test_ended_holds_leave_no_fields(node, clock, way):  # noqa: F811
     """The holds overlap, so that some are granted while credit is carried over."""

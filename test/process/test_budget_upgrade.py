@@ -151,8 +151,7 @@ def test_the_earlier_release_serves_budgets_with_carried_and_revoked_credit(mixe
         "charged", "released", "held"]
     assert old.list() == [old.info("a")] and old.history("a")
     assert new.settle("a", "z", 20) == "settled" and old.balance("a") == new.balance("a")
-    # The upgraded node cannot tell that the fee was not the cost of y, so the credit that y carried may pay it.
-    assert new.balance("a") in [(45, 0, 95), (45, 0, 100)]
+    assert new.balance("a") == (45, 0, 95)  # the credit that y carried has lapsed, and does not pay the fee
     assert old.delete("a") == "deleted"
     wait_equal(mixed[0].redis().keys, [])
 

@@ -178,14 +178,25 @@ static enum err run_on_one(struct budget_run *r)
     return run_end(r);
 }
 
+static enum err run_action(struct budget_run *r)
+{
+    const enum budget_action action = budget_action_of(r->call->step);
+    return action == BUDGET_LIST                   ? survey_list(r)
+           : action == BUDGET_DELETE               ? survey_delete(r)
+           : r->call->step->names == NAMES_SEVERAL ? spending_run(r)
+                                                   : run_on_one(r);
+}
+
 static enum err run_here(struct command_context *c, struct budget_call *call)
 {
     struct budget_run r = { .context = c, .call = call };
-    const enum budget_action action = budget_action_of(call->step);
-    const enum err err = action == BUDGET_LIST                ? survey_list(&r)
-                         : action == BUDGET_DELETE            ? survey_delete(&r)
-                         : call->step->names == NAMES_SEVERAL ? spending_run(&r)
-                                                              : run_on_one(&r);
+    enum err err = run_action(&r);
+    if (r.needs_all_locks && !r.has_all_locks) {
+        buffer_clear(&call->rows);
+        buffer_clear(&call->cursor);
+        call->rows_count = 0;
+        err = run_action(&(struct budget_run){ .context = c, .call = call, .needs_all_locks = true });
+    }
     if (err != ERR_OK) return err;
     return call->cursor.failed ? ERR_NOMEM : buffer_end(&call->rows);
 }

@@ -27,6 +27,11 @@ decimal carried_of_allowance(const struct carried *c)
     return sum;
 }
 
+struct carry_over carried_latest(const struct carried *c)
+{
+    return c->items.len > 0 ? *item_at(c, c->items.len / sizeof(struct carry_over) - 1) : (struct carry_over){ 0 };
+}
+
 decimal carried_need(const struct carried *c, decimal credit)
 {
     return amount_within(credit, c->held - carried_sum(c));
@@ -58,6 +63,11 @@ void carried_count(struct carried *c, int64_t mark, decimal amount)
 {
     c->held += amount;
     FOR_EACH_CARRY_OVER (c, o) o->held += o->number > mark ? amount : 0;
+}
+
+void carried_forgo(struct carried *c, int64_t mark, decimal unused)
+{
+    FOR_EACH_CARRY_OVER (c, o) o->held_before -= o->number > mark ? unused : 0;
 }
 
 void carried_forget_holds(struct carried *c)

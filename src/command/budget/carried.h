@@ -27,6 +27,8 @@ struct carried {
 
 decimal carried_sum(const struct carried *c);
 decimal carried_of_allowance(const struct carried *c);
+/* Zeroes if there is none. */
+struct carry_over carried_latest(const struct carried *c);
 /* As much of this credit as the holds still need. */
 decimal carried_need(const struct carried *c, decimal credit);
 /* Carries that much over. */
@@ -36,6 +38,8 @@ decimal carried_detach(struct carried *c);
 
 /* For a hold that begins or, with a negative amount, ends. */
 void carried_count(struct carried *c, int64_t mark, decimal amount);
+/* For the part of an ended hold that its cost has not used. */
+void carried_forgo(struct carried *c, int64_t mark, decimal unused);
 /* Before all open holds are counted again. */
 void carried_forget_holds(struct carried *c);
 /* Applies (3) to a new cost, and then (2). Returns what was paid, and adds the allowance's part to *allowance_used. */

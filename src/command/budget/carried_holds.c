@@ -11,8 +11,7 @@ static struct bytes mark_field(struct bytes request, struct key_room *room)
     return name_join(bytes_of_text("mark "), int128_text(request_key_hash(request), digits), room);
 }
 
-/* 0 if it has none. */
-static int64_t read_mark(struct terms *t, struct bytes request)
+int64_t carried_holds_mark(struct terms *t, struct bytes request)
 {
     if (t->credits.carried.last_number == 0) return 0;
     struct key_room room;
@@ -35,7 +34,8 @@ static void tally_hold(void *context, struct member_value member)
     const struct tally *tally = context;
     decimal amount;
     if (word_take_amount(&member.name, &amount))
-        carried_count(&tally->terms->credits.carried, read_mark(tally->terms, member.name), tally->sign * amount);
+        carried_count(&tally->terms->credits.carried, carried_holds_mark(tally->terms, member.name),
+                      tally->sign * amount);
 }
 
 /* Counts the holds that end after counted_ms, and up to this time. */
@@ -84,7 +84,7 @@ void carried_holds_begin(struct terms *t, struct bytes request, decimal amount)
 void carried_holds_end(struct terms *t, struct bytes request, decimal amount)
 {
     struct key_room room;
-    const int64_t mark = read_mark(t, request);
+    const int64_t mark = carried_holds_mark(t, request);
     carried_count(&t->credits.carried, mark, -amount);
     if (mark != 0) run_delete_field(t->run, run_key(t->run, t->name, PART_SUMS), mark_field(request, &room));
 }

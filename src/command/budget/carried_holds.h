@@ -10,6 +10,9 @@
 
 #include "command/budget/terms.h"
 
+/* 0 if it has none. */
+int64_t carried_holds_mark(struct terms *t, struct bytes request);
+
 /* Takes out the holds that have expired by this time, and lets their credit lapse. */
 void carried_holds_expire(struct terms *t, int64_t until_ms, decimal lasting);
 /* The script and steps below `strict` end holds without storing the sums. So this counts all holds again unless they

@@ -3,6 +3,7 @@ command_sources += files(
   'call.c',
   'carried.c',
   'carried_holds.c',
+  'carried_list.c',
   'credits.c',
   'ended_step.c',
   'ledger.c',

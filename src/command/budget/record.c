@@ -239,6 +239,25 @@ void record_load(struct record *q)
     (void)run_note(r, buffer_end(&q->others));
 }
 
+/* A run of its own keeps a malformed or forbidden record from failing the caller's. */
+bool record_find_cost(const struct budget_run *r, struct bytes budget, struct bytes request, decimal *ret_cost)
+{
+    REQUIRE(r->has_all_locks);
+    if (request.len == 0 || request.len > ID_BYTES_MAX) return false;
+    const size_t first_len = bytes_find(request, REQUEST_INFIX);
+    struct budget_run run = { .context = r->context, .call = &(struct budget_call){ 0 }, .now_ms = r->now_ms };
+    struct record q = { .run = &run,
+                        .budget = first_len > 0 && first_len < request.len ? bytes_of(request.ptr, first_len) : budget,
+                        .key = command_key(r->context, request),
+                        .id = request_id_of(request_key_id(request)) };
+    record_load(&q);
+    record_close(&q);
+    buffer_release(&run.text);
+    if (run.err != ERR_OK || !(q.steps[RECORDED_SETTLE].exists || q.steps[RECORDED_RELEASE].exists)) return false;
+    *ret_cost = q.steps[RECORDED_SETTLE].amount;
+    return true;
+}
+
 /* --- Writing --- */
 
 /* The TTL to give a key so that it lasts this long; 0 if it does already. */

@@ -41,6 +41,10 @@ lock_set record_locks(const struct record *q);
 void record_load(struct record *q);
 void record_close(struct record *q);
 
+/* What another request has cost, by the name of its key; 0 if it was released. False if no readable record shows its
+ * end. `budget` is one that it holds. The run needs all locks. */
+bool record_find_cost(const struct budget_run *r, struct bytes budget, struct bytes request, decimal *ret_cost);
+
 bool record_exists(const struct record *q);
 /* Whether the call names the budgets that the recorded steps have named. */
 bool record_has_budgets(const struct record *q);

@@ -120,7 +120,8 @@ static enum err check_clock(void *context, struct write_limits limits)
 void run_begin(struct budget_run *r, lock_set locks, bool writes)
 {
     struct command_context *c = r->context;
-    REQUIRE(command_atomic_begin(c, locks, NULL, NULL) == ERR_OK);
+    r->has_all_locks = r->needs_all_locks || locks == LOCKS_ALL;
+    REQUIRE(command_atomic_begin(c, r->has_all_locks ? LOCKS_ALL : locks, NULL, NULL) == ERR_OK);
     r->now_ms = (int64_t)keyspace_clock_ms(c->service->keyspace);
     r->writes = writes;
     r->packs = keyspace_may_pack_steps(c->service->keyspace);
@@ -128,6 +129,12 @@ void run_begin(struct budget_run *r, lock_set locks, bool writes)
     const enum err waited = may_wait ? command_await_keys(c, list_keys, r->call) : ERR_OK;
     if (run_note(r, waited == ERR_PARTIAL ? ERR_LOCKED : waited) && writes)
         (void)run_note(r, command_atomic_begin_writes(c, check_clock, NULL));
+}
+
+bool run_require_all_locks(struct budget_run *r)
+{
+    r->needs_all_locks = true;
+    return run_note(r, r->has_all_locks ? ERR_OK : ERR_LOCKED);
 }
 
 enum err run_end(struct budget_run *r)

@@ -38,6 +38,7 @@ struct budget_run {
     enum err err;
     int64_t now_ms;
     bool writes;
+    bool has_all_locks, needs_all_locks;
     bool packs;         /* keyspace_may_pack_steps, at the start of the section */
     bool has_written;   /* a field or a member, since the last ledger was opened */
     struct buffer text; /* the value that is being written; see run_text */
@@ -61,6 +62,9 @@ static inline bool run_needs_id_memory(const struct budget_run *r)
 
 /* Opens the section. Fails with ERR_LOCKED if it has to wait for the call's keys. */
 void run_begin(struct budget_run *r, lock_set locks, bool writes);
+/* For reading keys that the call does not name, before its first effect. If it returns false, the run has failed, and
+ * has to be repeated with needs_all_locks set. */
+bool run_require_all_locks(struct budget_run *r);
 /* Returns the run's error. */
 MUST_USE enum err run_end(struct budget_run *r);
 

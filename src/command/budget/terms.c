@@ -2,6 +2,7 @@
 #include "command/budget/terms.h"
 
 #include "command/budget/carried_holds.h"
+#include "command/budget/carried_list.h"
 #include "command/budget/plan.h"
 
 #include <math.h>
@@ -180,12 +181,15 @@ static bool load_fields(struct terms *t)
 /* A hold gives its part of a lowered allowance back only if it has expired within the period. */
 static void count_holds(struct terms *t, decimal lasting, decimal held)
 {
+    const decimal stored_sum = carried_latest(&t->credits.carried).held;
+    const int64_t stored_ms = t->credits.carried.counted_ms;
     struct grant *period = credits_current_period(&t->credits);
     if (period && period->end_ms <= t->run->now_ms) {
         carried_holds_expire(t, period->end_ms, lasting);
         period->used += carried_detach(&t->credits.carried);
     }
     carried_holds_expire(t, t->run->now_ms, lasting);
+    if (t->credits.carried.held != held) carried_list_apply(t, stored_sum, stored_ms);
     carried_holds_verify(t, held);
 }
 
@@ -220,6 +224,7 @@ void terms_close(struct terms *t)
         if (t->has_jumped) run_write_field(r, run_key(r, t->name, PART_SUMS), bytes_of_text("origin"), 0);
         carried_encode(&t->credits.carried, run_text(r));
         if (stores_carried) run_write_field(r, run_key(r, t->name, PART_SUMS), bytes_of_text("carried"), 0);
+        if (stores_carried) carried_list_store(t);
         if (t->plan.stage != t->plan.stored_stage) plan_store(t);
         if (t->past.end_ms > 0) store_past_period(t);
     }
