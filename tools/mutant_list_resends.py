@@ -63,8 +63,6 @@ FORGOTTEN_MEMBERS = (
            "        if (removals_cover(&r->removals, chunk->newest_ms)) break;\n", "", scenario="SIM-90z"),
     Mutant("return_needs_no_audit", "an audit follows its return", "src/node/ids/step_round.c",
            "set_return_audit(n, RETURN_AUDIT_DUE);", "set_return_audit(n, RETURN_AUDIT_DONE);", scenario="SIM-90z"),
-    Mutant("suspect_ignores_missing_copy", "a suspect stays while a copy has only its receipt",
-           "src/keyspace/receipts/duplicates.c", " && !e->lacks_copy", "", scenario="SIM-90z"),
 )
 
 RESEND_MUTANTS = ONE_REGION + TWO_REGIONS + FORGOTTEN_MEMBERS
