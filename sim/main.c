@@ -20,6 +20,7 @@
 #include "sim/meters/metering.h"
 #include "sim/meters/rebuilding.h"
 #include "sim/meters/renaming.h"
+#include "sim/operator/operator.h"
 #include "sim/options.h"
 #include "sim/run.h"
 #include "sim/scenarios/scenario_common.h"
@@ -122,6 +123,7 @@ static uint64_t run_once(const struct sim_arguments *a, uint64_t seed, const str
     if (stuck_disks_have_seed(seed)) scenario_stuck_disks(seed, tally);
     if (boards_has_seed(seed)) scenario_boards(seed, tally);
     if (limits_have_seed(seed)) scenario_limits(seed, tally);
+    if (operator_has_seed(seed)) scenario_operator(seed, tally);
     return tally->trace;
 }
 

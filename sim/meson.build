@@ -21,13 +21,16 @@ subdir('exact')
 subdir('limits')
 subdir('strict')
 subdir('meters')
+subdir('operator')
 subdir('oracle')
 subdir('scale')
 subdir('scenarios')
 subdir('types')
 subdir('world')
 
-sim = static_library('sim', sim_sources, include_directories: root, dependencies: xxhash, c_args: '-DQUIPU_FORCE',
+# The health checks need the objects of src/http. Its library would bring a second copy of the core.
+sim = static_library('sim', sim_sources, objects: http.extract_all_objects(recursive: false),
+  include_directories: root, dependencies: [xxhash, jansson, llhttp], c_args: '-DQUIPU_FORCE',
   link_with: core_forced, build_by_default: false)
 
 executable('quipu-sim', 'main.c', 'options.c', include_directories: root,

@@ -68,6 +68,9 @@
     X(RETURNS, "... and the node returns when its disk works")                                                         \
     X(TRUE_TIME, "budgets and rate limits go by true time on a node whose clock is wrong")                             \
     X(ROLLOUT, "... and hold through a restart with another name, region, directory or --peers")                       \
+    X(GRANTED_ONCE, "while an operator follows the manual, no credit or limit is granted twice")                       \
+    X(COMPLETE_SUM, "... a complete answer counts each acknowledged event once")                                       \
+    X(SERVICE, "... and every node serves afterwards")                                                                 \
     X(CAUGHT_UP, "after a stall or restart, a read sees what the peers had acknowledged")                              \
     X(LEFT, "4: ... and a node leaves only when other disks hold all its data")                                        \
     X(QUERY, "a peer query ends in time, with the answers of the queried peers")                                       \

@@ -19,6 +19,7 @@
 #include "sim/meters/metering.h"
 #include "sim/meters/rebuilding.h"
 #include "sim/meters/renaming.h"
+#include "sim/operator/operator.h"
 #include "sim/scenarios/scenario_common.h"
 #include "sim/scenarios/scenario_ids.h"
 #include "sim/scenarios/scenario_relay.h"
@@ -328,6 +329,7 @@ static const struct scenario scenarios[] = {
     { "SIM-91", "rate limits admit and count what an application expects, at every level", scenario_limits },
     { "SIM-91b", "... and wait for a stuck disk, however seldom a client calls", scenario_limits_with_pauses },
     { "SIM-91c", "forced costs keep a rate limit's key small", scenario_limits_with_forced_costs },
+    { "SIM-95", "an operator follows the manual's procedures while clients use the cluster", scenario_operator },
 };
 _Static_assert(sizeof scenarios / sizeof *scenarios <= SCENARIOS_MAX, "SCENARIOS_MAX is too small");
 

@@ -43,11 +43,12 @@ static struct node *make_node(struct sim *s, uint32_t node)
     char names[SIM_SEEDS_MAX][SIM_NAME_BYTES];
     const char *seeds[SIM_SEEDS_MAX];
     uint32_t listed[SIM_SEEDS_MAX];
-    const uint32_t count = list_seeds(s, node, listed);
+    uint32_t count = m->lists_balancer ? 0 : list_seeds(s, node, listed);
     for (uint32_t i = 0; i < count; i++) {
         snprintf(names[i], sizeof names[i], SIM_NAME_FORMAT, listed[i], 1u); /* it may not have been added yet */
         seeds[i] = listed[i] < s->options.nodes ? sim_machine(s, listed[i])->name : names[i];
     }
+    if (m->lists_balancer) seeds[count++] = SIM_BALANCER;
     struct node_options options = { .name = m->name,
                                     .cluster = "sim",
                                     .region = m->region,

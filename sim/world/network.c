@@ -144,8 +144,19 @@ static void end_schedule(struct sim *s, enum sim_task_kind kind, uint32_t wire, 
     };
 }
 
-static uint32_t node_by_address(const struct sim *s, const char *address)
+/* It may be the node that dials. */
+static uint32_t node_behind_balancer(struct sim *s)
 {
+    uint32_t chosen = UINT32_MAX;
+    for (uint32_t node = 0, running = 0; node < s->options.nodes; node++) {
+        if (sim_is_up(s, node) && sim_random(s, running++) == 0) chosen = node;
+    }
+    return chosen;
+}
+
+static uint32_t node_by_address(struct sim *s, const char *address)
+{
+    if (strcmp(address, SIM_BALANCER) == 0) return node_behind_balancer(s);
     unsigned node = 0;
     if (sscanf(address, "n%u:", &node) != 1 || node >= s->options.nodes) return UINT32_MAX;
     return strcmp(address, sim_machine(s, node)->name) == 0 ? node : UINT32_MAX;

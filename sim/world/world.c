@@ -121,6 +121,22 @@ static void record_notice(struct sim *s, uint32_t node, const struct notice *not
     if (s->listener) s->listener(s->listener_context, s->now_ms, node, notice);
 }
 
+static void record_admin_reply(struct sim *s, uint32_t node, const struct action *a)
+{
+    struct machine *m = sim_machine(s, node);
+    const uint64_t ticket = a->as.admin_reply.ticket;
+    if (ticket >= QUERY_TICKET_FIRST) {
+        oracle_query_ended(s, node, a);
+    } else if (ticket == CONFIRMATION_TICKET) {
+        m->confirmation.has_ended = true;
+        m->confirmation.result = a->as.admin_reply.result;
+    } else {
+        m->admin_replies++;
+        m->admin_result = a->as.admin_reply.result;
+        if (ticket == ADMIN_LEAVE && m->admin_result == ADMIN_RESULT_DONE) op_log_left(s, node);
+    }
+}
+
 static void execute_action(struct sim *s, uint32_t node, struct action *a)
 {
     switch (a->kind) {
@@ -148,14 +164,7 @@ static void execute_action(struct sim *s, uint32_t node, struct action *a)
         if (a->as.notice.kind == NOTICE_CAUGHT_UP) sim_machine(s, node)->is_newcomer = false;
         break;
     case ACTION_ADMIN_REPLY:
-        if (a->as.admin_reply.ticket >= QUERY_TICKET_FIRST) {
-            oracle_query_ended(s, node, a);
-            break;
-        }
-        sim_machine(s, node)->admin_replies++;
-        sim_machine(s, node)->admin_result = a->as.admin_reply.result;
-        if (a->as.admin_reply.ticket == ADMIN_LEAVE && a->as.admin_reply.result == ADMIN_RESULT_DONE)
-            op_log_left(s, node);
+        record_admin_reply(s, node, a);
         break;
     case ACTION_ACKED:
         oracle_acked(s, node, a->as.acked.ticket, &a->as.acked.acked);

@@ -27,6 +27,8 @@
 
 #define SIM_NAME_FORMAT "n%u:%u" /* a node and a port */
 #define SIM_NAME_BYTES 24u
+#define SIM_BALANCER "balancer:1" /* an address that leads to a random running node on each dial */
+#define CONFIRMATION_TICKET 1000u /* of an ADMIN_CONFIRM whose result goes to the machine's `confirmation` */
 #define SIM_STRIPES 4u
 #define SIM_SLICE_CELLS 32u /* that a node merges in a millisecond (costs.h) */
 #define AUDIT_MS 2000u      /* interval between full audits, one node at a time */
@@ -58,6 +60,7 @@ struct machine {
     uint32_t port_max;         /* of its names so far */
     uint32_t seeds;            /* of sim_set_peers */
     bool has_own_seeds;        /* otherwise those of the options apply */
+    bool lists_balancer;       /* SIM_BALANCER is its only seed */
     const char *region;        /* from its next start on; NULL: none */
     struct disk *disk, *image; /* image: a backup of the disk, for rollbacks */
     struct restored restored, image_restored;
@@ -106,6 +109,10 @@ struct machine {
     char *peers;
     uint32_t admin_replies;
     enum admin_result admin_result; /* of the last admin request */
+    struct {
+        bool has_ended;
+        enum admin_result result;
+    } confirmation;
     /* For oracle_members.c. Times are on the node's clock. */
     struct reported_peer *peer_states; /* by node */
     uint32_t peer_states_cap;
