@@ -50,6 +50,13 @@ static uint32_t draw_peers(struct deployment *d, uint32_t candidates)
     return 1u << first | 1u << pick(d, candidates);
 }
 
+/* Sometimes one machine that is gone. */
+static uint32_t draw_stale_peer(struct deployment *d)
+{
+    const uint32_t gone = ((1u << d->machines_used) - 1) & ~deployment_nodes(d);
+    return gone != 0 && draw(d, 2) == 0 ? 1u << pick(d, gone) : 0;
+}
+
 static void set_peers(struct deployment *d, uint32_t nodes, uint32_t peers)
 {
     FOR_EACH_NODE (node, nodes) sim_set_peers(d->sim, node, peers);
@@ -210,7 +217,8 @@ static bool grow(struct deployment *d, uint32_t site)
     announce(d, names_region ? "OPERATOR GROWS WITH A REGION" : "OPERATOR GROWS", site);
     const uint32_t added = add_machines(d, site, count);
     const uint32_t new_peers = draw(d, 3) > 0 ? added : 0;
-    set_peers(d, added, new_peers | draw_peers(d, old));
+    const uint32_t stale = draw_stale_peer(d);
+    set_peers(d, added, new_peers | stale | draw_peers(d, old));
     const bool is_concurrent = draw(d, 3) > 0;
     uint32_t restarts = names_region || is_concurrent || draw(d, 2) == 0 ? old : 0;
     if (draw(d, 4) > 0) set_peers(d, restarts, deployment_nodes(d));
@@ -274,11 +282,11 @@ static bool shrink(struct deployment *d, uint32_t site)
     return true;
 }
 
-/* `stale` may be added to the new node's --peers. Returns false if the operator has undone the site's region. */
-static bool add_replacement(struct deployment *d, uint32_t site, uint32_t stale, bool names_region)
+/* Returns false if the operator has undone the site's region. */
+static bool add_replacement(struct deployment *d, uint32_t site, bool names_region)
 {
     const uint32_t peers = draw_peers(d, d->sites[site].nodes), node = deployment_add(d, site);
-    sim_set_peers(d->sim, node, peers | (draw(d, 2) == 0 ? stale : 0));
+    sim_set_peers(d->sim, node, peers | draw_stale_peer(d));
     deployment_start(d, node, 0, 0);
     if (names_region) return await_or_undo_region(d, site, 1u << node);
     deployment_await_probe(d, 1u << node, d->probe, JOIN_MS_MAX);
@@ -290,13 +298,13 @@ static bool replace(struct deployment *d, uint32_t site)
 {
     bool names_region = draw_first_region(d, site);
     announce(d, names_region ? "OPERATOR REPLACES WITH A REGION" : "OPERATOR REPLACES", site);
-    uint32_t old = d->sites[site].nodes, stale = 0;
+    uint32_t old = d->sites[site].nodes;
     if (!names_region && draw(d, 2) == 0) old = 1u << pick(d, old);
     const bool adds_first = site_size(d, site) < 3 || draw(d, 2) == 0;
     while (old != 0) {
         const uint32_t node = take(d, &old);
         if (adds_first) {
-            names_region &= add_replacement(d, site, stale, names_region);
+            names_region &= add_replacement(d, site, names_region);
             hesitate(d);
             remove_node(d, site, node);
         } else {
@@ -304,10 +312,9 @@ static bool replace(struct deployment *d, uint32_t site)
             const bool forgets_first = removal == REMOVAL_FORGET && draw(d, 2) == 0;
             take_down(d, site, node, removal);
             if (forgets_first) deployment_forget(d, sim_machine(d->sim, node)->name);
-            names_region &= add_replacement(d, site, 1u << node, names_region);
+            names_region &= add_replacement(d, site, names_region);
             if (removal == REMOVAL_FORGET && !forgets_first) deployment_forget(d, sim_machine(d->sim, node)->name);
         }
-        stale = 1u << node;
         hesitate(d);
     }
     return true;
@@ -321,7 +328,8 @@ static bool replace_disk(struct deployment *d, uint32_t site)
     deployment_drain(d, 1u << node);
     deployment_stop(d, node);
     deployment_empty_directory(d, node);
-    sim_set_peers(d->sim, node, draw_peers(d, d->sites[site].nodes & ~(1u << node)));
+    const uint32_t stale = draw_stale_peer(d);
+    sim_set_peers(d->sim, node, stale | draw_peers(d, d->sites[site].nodes & ~(1u << node)));
     deployment_start(d, node, 0, 0);
     await_nodes(d, 1u << node);
     return true;
@@ -430,12 +438,33 @@ static bool change_node_id(struct deployment *d, uint32_t site)
     return true;
 }
 
+static bool change_all_addresses(struct deployment *d, uint32_t site)
+{
+    const uint32_t nodes = deployment_nodes(d);
+    if (nodes_count(nodes) == 1) return false;
+    announce(d, "OPERATOR CHANGES ALL ADDRESSES", site);
+    char former[MACHINES_MAX][SIM_NAME_BYTES];
+    FOR_EACH_NODE (node, nodes) deployment_stop(d, node);
+    FOR_EACH_NODE (node, nodes) {
+        const struct machine *m = sim_machine(d->sim, node);
+        snprintf(former[node], sizeof former[node], "%s", m->name);
+        sim_rename(d->sim, node, m->port_max + 1);
+    }
+    set_peers(d, nodes, nodes);
+    start_in_any_order(d, nodes);
+    deployment_await_probe(d, nodes, PROBE_READY, PATIENCE_MS);
+    FOR_EACH_NODE (node, nodes) deployment_forget(d, former[node]);
+    await_nodes(d, nodes);
+    return true;
+}
+
 void procedure_run_any(struct deployment *d)
 {
     /* Each returns false, and does nothing, if it does not apply to the site. The usual ones are listed twice. */
     static bool (*const procedures[])(struct deployment *, uint32_t) = {
-        grow,    grow,    shrink,        replace,       replace,        replace_disk,      restore,
-        upgrade, upgrade, rename_region, rename_region, change_node_id, add_second_region, give_up_region
+        grow,          grow,    shrink,        replace,       replace,        replace_disk,         restore,
+        upgrade,       upgrade, rename_region, rename_region, change_node_id, change_all_addresses, add_second_region,
+        give_up_region
     };
     REQUIRE(d->machines_used + NEW_MACHINES_MAX <= MACHINES_MAX);
     /* A single node usually grows. */
