@@ -33,6 +33,7 @@ static uint32_t running_nodes(const struct deployment *d)
 static void start_due_nodes(struct deployment *d)
 {
     FOR_EACH_NODE (node, d->starting) {
+        sim_machine(d->sim, node)->is_loading = d->sim->now_ms >= d->launch_ms[node];
         if (d->sim->now_ms < d->start_ms[node]) continue;
         d->starting &= ~(1u << node);
         d->with_data |= 1u << node;
@@ -104,13 +105,14 @@ uint32_t deployment_add(struct deployment *d, uint32_t site)
     return node;
 }
 
-void deployment_start(struct deployment *d, uint32_t node, uint32_t delay_ms, uint32_t loading_ms_max)
+void deployment_start(struct deployment *d, uint32_t node, uint32_t delay_ms)
 {
     const struct machine *m = sim_machine(d->sim, node);
     REQUIRE(!m->up);
+    d->launch_ms[node] = d->sim->now_ms + delay_ms;
     if (d->with_data >> node & 1)
         delay_ms +=
-            deployment_draw(d, deployment_draw(d, d->slow_loading_one_in) == 0 ? loading_ms_max : FAST_LOADING_MS_MAX);
+            deployment_draw(d, deployment_draw(d, d->slow_loading_one_in) == 0 ? LOADING_MS_MAX : FAST_LOADING_MS_MAX);
     sim_trace(d->sim, node, "operator starts: peers, delay", m->seeds, delay_ms);
     if (m->region) sim_trace(d->sim, node, m->region, 0, 0);
     d->start_ms[node] = d->sim->now_ms + delay_ms;

@@ -15,6 +15,7 @@
 
 #define SITES_MAX 2u
 #define PATIENCE_MS 60000u /* above the longest dial backoff, plus a node's wait for unreachable peers */
+#define START_DELAY_MS_MAX 15000u
 #define LOADING_MS_MAX 20000u
 
 struct site_plan {
@@ -34,10 +35,11 @@ struct deployment {
     uint32_t slow_loading_one_in; /* the odds that a node with data takes long to load it */
 
     uint32_t machines_used;
-    uint32_t with_data;              /* the nodes whose data directory is not empty */
-    uint32_t starting;               /* the nodes that do not answer yet, ... */
-    uint64_t start_ms[MACHINES_MAX]; /* ... until this time */
-    uint32_t passing, drained, busy; /* busy: they have open requests */
+    uint32_t with_data;               /* the nodes whose data directory is not empty */
+    uint32_t starting;                /* the nodes that do not answer yet, ... */
+    uint64_t start_ms[MACHINES_MAX];  /* ... until this time */
+    uint64_t launch_ms[MACHINES_MAX]; /* when their processes begin to load */
+    uint32_t passing, drained, busy;  /* busy: they have open requests */
     uint64_t probe_due_ms, request_due_ms;
 };
 
@@ -47,8 +49,8 @@ void deployment_run_ms(struct deployment *d, uint64_t ms);
 
 /* Returns a new machine with the site's region, which has not been started. */
 uint32_t deployment_add(struct deployment *d, uint32_t site);
-/* Returns at once. The node answers after the delay and, if it has data, after a random time for loading that. */
-void deployment_start(struct deployment *d, uint32_t node, uint32_t delay_ms, uint32_t loading_ms_max);
+/* Returns at once. The node's port opens after the delay. If it has data, it then loads for a random time. */
+void deployment_start(struct deployment *d, uint32_t node, uint32_t delay_ms);
 /* With SIGTERM, or sometimes with SIGKILL or by switching the machine off. */
 void deployment_stop(struct deployment *d, uint32_t node);
 void deployment_empty_directory(struct deployment *d, uint32_t node);

@@ -7,8 +7,9 @@
 #include <stdlib.h>
 
 #define PROCEDURES_MAX 4u
-#define FORGET_AFTER_MS (LOADING_MS_MAX + 15000u) /* above the longest restart, as the manual asks */
-#define SHORT_ID_WINDOW_MS 10000u                 /* after it, only the meter's own ids reveal a resent event */
+#define FORGET_AFTER_MS                                                                                                \
+    (START_DELAY_MS_MAX + LOADING_MS_MAX + 15000u) /* above the longest restart, as the manual asks */
+#define SHORT_ID_WINDOW_MS 10000u                  /* after it, only the meter's own ids reveal a resent event */
 #define ID_MEMORY_BYTES (16u << 20)
 
 static struct sim *draw_world(struct deployment *d, uint64_t seed)

@@ -84,13 +84,13 @@ static bool draw_first_region(struct deployment *d, uint32_t site)
 /* Rule (3). */
 static uint32_t start_spread_ms(const struct deployment *d)
 {
-    return d->probe == PROBE_READY ? PROMPT_START_MS_MAX : LOADING_MS_MAX;
+    return d->probe == PROBE_READY ? PROMPT_START_MS_MAX : START_DELAY_MS_MAX;
 }
 
 static void start_in_any_order(struct deployment *d, uint32_t nodes)
 {
     const uint32_t spread_ms = draw(d, 2) == 0 ? 100 : start_spread_ms(d);
-    FOR_EACH_NODE (node, nodes) deployment_start(d, node, draw(d, spread_ms), start_spread_ms(d));
+    FOR_EACH_NODE (node, nodes) deployment_start(d, node, draw(d, spread_ms));
 }
 
 static void await_nodes(struct deployment *d, uint32_t nodes)
@@ -104,18 +104,19 @@ static void hesitate(struct deployment *d)
     if (draw(d, 2) == 0) deployment_run_ms(d, draw(d, 3000));
 }
 
-static void restart_with_region(struct deployment *d, uint32_t node, const char *region, uint32_t loading_ms_max)
+/* Sometimes the whole machine reboots. */
+static void restart_with_region(struct deployment *d, uint32_t node, const char *region)
 {
     deployment_stop(d, node);
     sim_machine(d->sim, node)->region = region;
-    deployment_start(d, node, 0, loading_ms_max);
+    deployment_start(d, node, draw(d, 3) == 0 ? draw(d, start_spread_ms(d)) : 0);
 }
 
 static void restart_in_turn(struct deployment *d, uint32_t nodes, const char *region)
 {
     while (nodes != 0) {
         const uint32_t node = take(d, &nodes);
-        restart_with_region(d, node, region, LOADING_MS_MAX);
+        restart_with_region(d, node, region);
         await_nodes(d, 1u << node);
         hesitate(d);
     }
@@ -131,7 +132,7 @@ static bool await_or_undo_region(struct deployment *d, uint32_t site, uint32_t n
     FOR_EACH_NODE (node, d->sites[site].nodes) named |= (uint32_t)(sim_machine(d->sim, node)->region != NULL) << node;
     const uint32_t failing = named & ~d->passing;
     (void)deployment_try_probe(d, named, d->probe, 0); /* they have all started */
-    FOR_EACH_NODE (node, failing) restart_with_region(d, node, NULL, PROMPT_START_MS_MAX);
+    FOR_EACH_NODE (node, failing) restart_with_region(d, node, NULL);
     await_nodes(d, failing);
     restart_in_turn(d, named & ~failing, NULL);
     return false;
@@ -165,7 +166,7 @@ static void create_behind_balancer(struct deployment *d)
     const uint32_t nodes = add_machines(d, 0, 3 + draw(d, 3));
     FOR_EACH_NODE (node, nodes) sim_machine(d->sim, node)->lists_balancer = true;
     announce(d, "OPERATOR LISTS A BALANCER", 0);
-    FOR_EACH_NODE (node, nodes) deployment_start(d, node, draw(d, 20), 0);
+    FOR_EACH_NODE (node, nodes) deployment_start(d, node, draw(d, 20));
     d->drained = nodes;
     deployment_await_members(d);
     deployment_await_probe(d, nodes, PROBE_STRICT, PATIENCE_MS);
@@ -226,7 +227,7 @@ static bool grow(struct deployment *d, uint32_t site)
     uint32_t awaited = added;
     if (is_concurrent) {
         const uint32_t first = take(d, &restarts);
-        restart_with_region(d, first, d->sites[site].region, start_spread_ms(d));
+        restart_with_region(d, first, d->sites[site].region);
         awaited |= 1u << first;
     }
     start_in_any_order(d, added);
@@ -287,7 +288,7 @@ static bool add_replacement(struct deployment *d, uint32_t site, bool names_regi
 {
     const uint32_t peers = draw_peers(d, d->sites[site].nodes), node = deployment_add(d, site);
     sim_set_peers(d->sim, node, peers | draw_stale_peer(d));
-    deployment_start(d, node, 0, 0);
+    deployment_start(d, node, 0);
     if (names_region) return await_or_undo_region(d, site, 1u << node);
     deployment_await_probe(d, 1u << node, d->probe, JOIN_MS_MAX);
     return true;
@@ -330,7 +331,7 @@ static bool replace_disk(struct deployment *d, uint32_t site)
     deployment_empty_directory(d, node);
     const uint32_t stale = draw_stale_peer(d);
     sim_set_peers(d->sim, node, stale | draw_peers(d, d->sites[site].nodes & ~(1u << node)));
-    deployment_start(d, node, 0, 0);
+    deployment_start(d, node, 0);
     await_nodes(d, 1u << node);
     return true;
 }
@@ -378,8 +379,8 @@ static bool restore(struct deployment *d, uint32_t site)
     (void)add_machines(d, site, nodes_count(replaced));
     set_peers(d, deployment_nodes(d), deployment_nodes(d));
 
-    deployment_start(d, first, 0, LOADING_MS_MAX);
-    if (d->probe == PROBE_READY || draw(d, 3) > 0) deployment_await_probe(d, 1u << first, PROBE_READY, PATIENCE_MS);
+    deployment_start(d, first, 0);
+    if (draw(d, 3) > 0) deployment_await_probe(d, 1u << first, PROBE_READY, PATIENCE_MS);
     start_in_any_order(d, deployment_nodes(d) & ~(1u << first));
     deployment_await_probe(d, deployment_nodes(d), PROBE_READY, PATIENCE_MS);
     FOR_EACH_NODE (node, replaced) deployment_forget(d, sim_machine(d->sim, node)->name);
@@ -414,7 +415,7 @@ static bool rename_region(struct deployment *d, uint32_t site)
     }
     plan->region = region;
     if (kind == 1) {
-        FOR_EACH_NODE (node, plan->nodes) restart_with_region(d, node, region, LOADING_MS_MAX);
+        FOR_EACH_NODE (node, plan->nodes) restart_with_region(d, node, region);
         await_nodes(d, plan->nodes);
     } else {
         restart_in_turn(d, plan->nodes, region);
@@ -431,7 +432,7 @@ static bool change_node_id(struct deployment *d, uint32_t site)
     snprintf(former, sizeof former, "%s", m->name);
     deployment_stop(d, node);
     sim_rename(d->sim, node, m->port_max + 1);
-    deployment_start(d, node, 0, LOADING_MS_MAX);
+    deployment_start(d, node, 0);
     deployment_await_probe(d, 1u << node, PROBE_READY, PATIENCE_MS);
     if (nodes_count(deployment_nodes(d)) > 1) deployment_forget(d, former);
     await_nodes(d, 1u << node);

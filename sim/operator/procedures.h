@@ -6,7 +6,8 @@
  *  (2) A cluster may refuse only one change: a first --region that arrives with new machines. The operator then undoes
  *      it. Every other procedure has to end without a step that the manual does not list.
  *  (3) An empty node that reaches no peer passes /readyz after ten seconds, as documented. So an operator who relies on
- *      that probe starts the peers of an empty node within a few seconds. With the other probes, any order is allowed.
+ *      that probe launches the peers of an empty node within a few seconds. With the other probes, any order is
+ * allowed.
  */
 #ifndef QUIPU_SIM_OPERATOR_PROCEDURES_H
 #define QUIPU_SIM_OPERATOR_PROCEDURES_H

@@ -154,7 +154,7 @@ enum err machine_start(struct sim *s, uint32_t node)
     oracle_check_corruption(s, node, report.corrupt_count);
     oracle_query_start(s, node);
     m->up = true;
-    m->paused = m->has_left = false;
+    m->paused = m->has_left = m->is_loading = false;
     const struct flush_options flush = { .journal = m->journal,
                                          .storage = options.storage,
                                          .keyspace = node_keyspace(m->node),

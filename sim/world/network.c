@@ -388,10 +388,13 @@ static void end_down(struct sim *s, const struct sim_task *task, const char *rea
     struct wire_end *e = &s->network.wires[task->wire].ends[task->end];
     link_id link = e->link;
     uint64_t lived_ms = e->established_ms > 0 ? s->now_ms - e->established_ms : 0;
-    oracle_link_ends(s, task->node, s->network.wires[task->wire].ends[!task->end].node, task->end == 0, lived_ms);
+    const uint32_t peer = s->network.wires[task->wire].ends[!task->end].node;
+    oracle_link_ends(s, task->node, peer, task->end == 0, lived_ms);
     e->link = 0;
     wire_release_if_unused(s, task->wire);
-    const enum link_failure failure = task->kind == SIM_TASK_REFUSE ? LINK_FAILURE_NO_LISTENER : LINK_FAILURE_OTHER;
+    enum link_failure failure = LINK_FAILURE_OTHER;
+    if (task->kind == SIM_TASK_REFUSE)
+        failure = sim_machine(s, peer)->is_loading ? LINK_FAILURE_LOADING : LINK_FAILURE_NO_LISTENER;
     sim_event(
         s, task->node,
         &(struct event){ .kind = EVENT_LINK_DOWN, .as.link = { .link = link, .reason = reason, .failure = failure } });

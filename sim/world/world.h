@@ -50,6 +50,7 @@ enum crash { CRASH_NONE, CRASH_KILL, CRASH_POWER, CRASH_IN_DELTA };
 
 struct machine {
     bool up, paused, disk_held, is_diskless, is_removed;
+    bool is_loading;      /* it is not up yet, and tells the peers that dial it why */
     bool has_left;        /* its leave request has completed */
     bool is_stopping;     /* the running process has had SIGTERM */
     uint64_t ended_ms;    /* when its last incarnation ended */
