@@ -7,7 +7,8 @@
 #include <stdio.h>
 
 #define SITE_NODES_MAX 5u
-#define NEW_MACHINES_MAX 8u /* that one procedure needs */
+#define NEW_MACHINES_MAX 8u                     /* that one procedure needs */
+#define UNKNOWN_PEER (1u << (MACHINES_MAX - 1)) /* an address that no member has ever had */
 #define REGION_NAMES 4u
 #define PROMPT_START_MS_MAX 2000u
 #define JOIN_MS_MAX 8000u /* for an empty node whose cluster is running: less than any wait for an unreachable peer */
@@ -166,6 +167,7 @@ static void create_behind_balancer(struct deployment *d)
     const uint32_t nodes = add_machines(d, 0, 3 + draw(d, 3));
     FOR_EACH_NODE (node, nodes) sim_machine(d->sim, node)->lists_balancer = true;
     announce(d, "OPERATOR LISTS A BALANCER", 0);
+    if (draw(d, 2) == 0) d->sim->balancer_pairs_until_ms = d->sim->now_ms + draw(d, 3000);
     FOR_EACH_NODE (node, nodes) deployment_start(d, node, draw(d, 20));
     d->drained = nodes;
     deployment_await_members(d);
@@ -287,10 +289,15 @@ static bool shrink(struct deployment *d, uint32_t site)
 static bool add_replacement(struct deployment *d, uint32_t site, bool names_region)
 {
     const uint32_t peers = draw_peers(d, d->sites[site].nodes), node = deployment_add(d, site);
-    sim_set_peers(d->sim, node, peers | draw_stale_peer(d));
+    const bool lists_unknown = !names_region && draw(d, 4) == 0;
+    sim_set_peers(d->sim, node, peers | (lists_unknown ? UNKNOWN_PEER : draw_stale_peer(d)));
     deployment_start(d, node, 0);
     if (names_region) return await_or_undo_region(d, site, 1u << node);
     deployment_await_probe(d, 1u << node, d->probe, JOIN_MS_MAX);
+    if (lists_unknown) { /* `quipu status` warns of it, and it would block a later override of the vote */
+        sim_set_peers(d->sim, node, peers);
+        restart_in_turn(d, 1u << node, d->sites[site].region);
+    }
     return true;
 }
 
@@ -467,7 +474,7 @@ void procedure_run_any(struct deployment *d)
         upgrade,       upgrade, rename_region, rename_region, change_node_id, change_all_addresses, add_second_region,
         give_up_region
     };
-    REQUIRE(d->machines_used + NEW_MACHINES_MAX <= MACHINES_MAX);
+    REQUIRE(d->machines_used + NEW_MACHINES_MAX < MACHINES_MAX);
     /* A single node usually grows. */
     bool has_run = nodes_count(deployment_nodes(d)) == 1 && draw(d, 3) > 0 && grow(d, 0);
     while (!has_run) {

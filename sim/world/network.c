@@ -145,8 +145,9 @@ static void end_schedule(struct sim *s, enum sim_task_kind kind, uint32_t wire, 
 }
 
 /* It may be the node that dials. */
-static uint32_t node_behind_balancer(struct sim *s)
+static uint32_t node_behind_balancer(struct sim *s, uint32_t from)
 {
+    if (s->now_ms < s->balancer_pairs_until_ms && (from ^ 1) < s->options.nodes) return from ^ 1;
     uint32_t chosen = UINT32_MAX;
     for (uint32_t node = 0, running = 0; node < s->options.nodes; node++) {
         if (sim_is_up(s, node) && sim_random(s, running++) == 0) chosen = node;
@@ -154,9 +155,9 @@ static uint32_t node_behind_balancer(struct sim *s)
     return chosen;
 }
 
-static uint32_t node_by_address(struct sim *s, const char *address)
+static uint32_t node_by_address(struct sim *s, uint32_t from, const char *address)
 {
-    if (strcmp(address, SIM_BALANCER) == 0) return node_behind_balancer(s);
+    if (strcmp(address, SIM_BALANCER) == 0) return node_behind_balancer(s, from);
     unsigned node = 0;
     if (sscanf(address, "n%u:", &node) != 1 || node >= s->options.nodes) return UINT32_MAX;
     return strcmp(address, sim_machine(s, node)->name) == 0 ? node : UINT32_MAX;
@@ -165,7 +166,7 @@ static uint32_t node_by_address(struct sim *s, const char *address)
 void network_connect(struct sim *s, uint32_t node, link_id link, const char *address)
 {
     struct machine *m = sim_machine(s, node);
-    uint32_t wire = wire_new(s), to = node_by_address(s, address);
+    uint32_t wire = wire_new(s), to = node_by_address(s, node, address);
     struct wire *w = &s->network.wires[wire];
     w->ends[0] = (struct wire_end){ .node = node, .incarnation = m->incarnation, .link = link };
     w->ends[1] = (struct wire_end){ .node = to == UINT32_MAX ? node : to };

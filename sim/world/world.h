@@ -162,8 +162,9 @@ struct sim {
     void *listener_context;
     sim_planner *planner;
     void *planner_context;
-    bool is_bridged;           /* two participating nodes cannot reach each other */
-    bool forces_early_timeout; /* FORCE_PROBE_EARLY is enabled in this run */
+    uint64_t balancer_pairs_until_ms; /* SIM_BALANCER happens to connect n0 with n1, n2 with n3, and so on */
+    bool is_bridged;                  /* two participating nodes cannot reach each other */
+    bool forces_early_timeout;        /* FORCE_PROBE_EARLY is enabled in this run */
 };
 
 static inline struct machine *sim_machine(const struct sim *s, uint32_t node)
