@@ -28,8 +28,7 @@ from .tree import listed_lines
 
 MUTANTS = (CORE_MUTANTS + GC_MUTANTS + EXPIRY_MUTANTS + EXACT_MUTANTS + METER_MUTANTS + TYPE_MUTANTS + STRICT_MUTANTS
            + COMMIT_MUTANTS + ADMISSION_MUTANTS + BULK_MUTANTS + BUDGET_MUTANTS + LIMIT_MUTANTS + CURSOR_MUTANTS
-           + TIME_MUTANTS + DISK_MUTANTS)
-           + TIME_MUTANTS + OPERATOR_MUTANTS)
+           + TIME_MUTANTS + DISK_MUTANTS + OPERATOR_MUTANTS)
 CATCHES_FILE = "tools/mutant_catches.txt"
 CATCHES_HEADER = """\
 # Each line is `MUTANT SEED CHECK`: with that seed, the mutant makes that check of the simulator fail.
