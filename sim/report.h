@@ -28,6 +28,7 @@
     X(LOCK_WAIT, "... and wait for a bounded time")                                                                    \
     X(STRICT, "a history of strict commands is strictly serializable")                                                 \
     X(STRICT_UNKNOWN, "... also with a command whose outcome is unknown")                                              \
+    X(STRICT_RESTART, "a node that has lost an acknowledged strict write refuses to read its key")                     \
     X(STRICT_AVAILABLE, "a strict command succeeds with a majority, or fails in time without one")                     \
     X(BUDGET, "a step on budgets has the reply of the reference's model, which conserves credit")                      \
     X(BUDGET_UNKNOWN, "... also a step that took effect without an acknowledgement")                                   \

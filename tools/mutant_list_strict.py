@@ -283,6 +283,25 @@ DEFERRED_SYNC = tuple(Mutant(*fields, scenario="SIM-43x") for fields in (
      "src/node/replication/acks.c", "if (n->config.durability_sync) staging_expedite(n, n->commits.published);", ""),
 ))
 
+RECOVERED_VOTE = "src/node/strict/recovered_vote.c"
+POWER_LOSS = tuple(Mutant(*fields, scenario="SIM-43z") for fields in (
+    ("undecided_key_is_read", "after a power loss, a node refuses to read the keys of its vote",
+     "src/command/admission.c", "r->reads_undecided && command_has", "r->reads_undecided && r->writes && command_has"),
+    ("restart_forgets_undecided", "... also after another restart", RECOVERED_VOTE,
+     "if (!is_undecided && (!acceptor_is_used(n) || n->stopping)) return;",
+     "if (!acceptor_is_used(n) || n->stopping) return;"),
+    ("new_voters_decide_vote", "... and after it has heard of new voters", RECOVERED_VOTE,
+     "(state->accepted > 0 && !is_accepted)", "!is_accepted"),
+    ("kill_is_power_loss", "a crash of the process causes no refusal", RECOVERED_VOTE,
+     "v->found_boot_id != boot_marker_boot_id(n)", "n->epoch < UINT32_MAX"),
+    ("stop_keeps_voter_marker", "... nor does a reboot after a stop", RECOVERED_VOTE,
+     "(!acceptor_is_used(n) || n->stopping)", "!acceptor_is_used(n)"),
+)) + (
+    Mutant("power_loss_is_unnoticed", "a restarted node has each write that it has acknowledged, or refuses its key",
+           RECOVERED_VOTE, "if (!v->has_found_marker) return false;", "if (!n->failed) return false;",
+           scenario="SIM-43m"),
+)
+
 REPLICA_IDS = (
     Mutant("turn_abandoned_repeatedly", "a failed proposal costs one replica id, whatever the node's statistics say",
            "src/node/strict/turns.c", "        divergence_abandon_replica(n);\n",
@@ -293,4 +312,4 @@ REPLICA_IDS = (
 
 STRICT_MUTANTS = (SAFETY + PROPOSALS + FAILED_TURNS + SICK_MEMBERS + LOST_COPY + TAKEOVERS + RACES + JOINS +
                   MEMBERS + MACHINES + NEW_VOTERS + VOTERS + IDENTITY + PARTIAL_DELTA + UNDONE_VALUES + UNDONE_EFFECTS +
-                  COMPLETE_QUERIES + DEFERRED_SYNC + REPLICA_IDS)
+                  COMPLETE_QUERIES + DEFERRED_SYNC + POWER_LOSS + REPLICA_IDS)

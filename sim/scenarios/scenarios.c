@@ -197,6 +197,7 @@ static const struct scenario scenarios[] = {
     { "SIM-43w", "a complete query waits for undecided strict writes", scenario_strict_complete_queries },
     { "SIM-43x", "all levels see a strict write after a power loss of all nodes", scenario_strict_deferred_sync },
     { "SIM-43y", "a voter exits after SIGTERM, even if it cannot hand over its vote", scenario_shutdown_of_a_voter },
+    { "SIM-43z", "no read goes backwards on a node that boots first after a power loss", scenario_strict_power_loss },
     { "SIM-44", "a random run under the region lock, in which bulk work takes time", scenario_exact_with_bursts },
     { "SIM-44b", "exact and strict clients do not wait for a mass expiry", scenario_mass_expiry },
     { "SIM-44c", "... nor for a flush", scenario_large_flush },

@@ -77,3 +77,18 @@ void increments_admit_session(struct strict_clients *c, struct sim_session *x, u
     scenario_expect(c->sim, x->verdict == ADMIT_RUN, "the other client's request is admitted");
     sim_tick_clock(c->sim, node);
 }
+
+bool increments_read(struct strict_clients *c, uint32_t node, enum consistency level, const char *key)
+{
+    const uint64_t deadline_ms = c->sim->now_ms + RECOVERY_MS;
+    struct sim_session x = { 0 };
+    sim_session_open(&x, c->sim, node);
+    const bool is_undecided = command_key_is_undecided(&x.context, bytes_of_text(key));
+    (void)sim_session_send(&x, (struct request_profile){ level, USES_ALL_VALUES, .reads_undecided = is_undecided });
+    while (sim_session_poll(&x) == ADMIT_WAIT && c->sim->now_ms < deadline_ms) increments_step(c);
+    const enum request_verdict verdict = x.verdict;
+    scenario_expect(c->sim, verdict == ADMIT_RUN || verdict == ADMIT_UNDECIDED, "a read gets a reply");
+    sim_session_end_feed(&x);
+    sim_session_close(&x);
+    return verdict == ADMIT_RUN;
+}

@@ -30,5 +30,7 @@ bool increments_are_accepted(struct sim *s, uint32_t node);
 
 /* For another client: opens its session if necessary, and returns when a request that uses values may run. */
 void increments_admit_session(struct strict_clients *c, struct sim_session *x, uint32_t node, enum consistency level);
+/* Has another client read the key. False: the node refuses that, because a write to the key is undecided. */
+bool increments_read(struct strict_clients *c, uint32_t node, enum consistency level, const char *key);
 
 #endif

@@ -8,6 +8,8 @@ sim_sources += files(
   'identity.c',
   'increments.c',
   'membership.c',
+  'own_writes.c',
+  'power_loss.c',
   'proposals.c',
   'safety.c',
   'scripted.c',

@@ -93,10 +93,7 @@ static void run_abandoned(uint64_t seed, struct tally *tally, enum proposer_faul
                      tally);
     struct sim *s = c.sim;
     if (fault == PROPOSER_SNAPSHOTS) write_usage(s, PROPOSER, 30000);
-    if (fault == PROPOSER_LOSES_POWER) {
-        sim_run_ms(s, 20); /* the first write's commit is synced, since no peer could restore it (SIM-43x) */
-        sim_slow_disk(s, PROPOSER, SLOW_SYNC_MS);
-    }
+    if (fault == PROPOSER_LOSES_POWER) sim_slow_disk(s, PROPOSER, SLOW_SYNC_MS);
     const struct strict_client *client = propose_to_one(&c, true);
     const uint64_t began_ms = s->now_ms;
     const struct id128 proposed_as = own_id(sim_node(s, PROPOSER));
@@ -108,7 +105,8 @@ static void run_abandoned(uint64_t seed, struct tally *tally, enum proposer_faul
     while (!sim_admits_others(s, PROPOSER)) strict_clients_serve(&c, 2);
     scenario_expect(s, s->now_ms - began_ms < WAIT_MS_MAX, "other levels wait under a second");
     scenario_expect(s, fault != PROPOSER_SNAPSHOTS || snapshots_is_running(sim_node(s, PROPOSER)), "a snapshot runs");
-    scenario_expect(s, sim_value(s, PROPOSER, INCREMENTS_KEY) == 1, "they do not see the undecided write");
+    if (fault != PROPOSER_LOSES_POWER || increments_read(&c, PROPOSER, CONSISTENCY_LOCAL, INCREMENTS_KEY))
+        scenario_expect(s, sim_value(s, PROPOSER, INCREMENTS_KEY) == 1, "they see the first write, and not the second");
     const struct id128 writes_as = own_id(sim_node(s, PROPOSER));
     scenario_expect(s, memcmp(&writes_as, &proposed_as, sizeof writes_as) != 0, "they write under a new replica ID");
     REQUIRE(sim_add(s, PROPOSER, "usage:0", 100) == ERR_OK);

@@ -23,6 +23,7 @@ static void reply(struct strict_clients *c, uint32_t node, struct strict_client 
     sim_trace(c->sim, node, "strict reply: kind, sent", result, client->request.ops[0].sent);
     end_request(c, client, ends[result]);
     if (result == REPLY_ACKNOWLEDGED) c->acknowledged_ms[node] = c->sim->now_ms;
+    if (result == REPLY_ACKNOWLEDGED && client->write.key[0]) c->own_writes[node].confirmed = client->write;
     if (c->observe) c->observe(c, node, client->sent_ms, &result);
     client->due_ms = c->sim->now_ms + 1 + sim_random(c->sim, c->think_ms_max);
 }
@@ -84,6 +85,9 @@ static void execute(struct strict_clients *c, uint32_t node, struct strict_clien
     sim_session_leave_section(session);
     sim_session_end_section(session);
     sim_trace(c->sim, node, "strict command: history, sent", r->history, r->ops[0].sent);
+    client->write = (struct own_write){ 0 };
+    if (r->ops[0].kind == OP_ADD && r->ops[0].effect == EFFECT_APPLIED)
+        client->write = own_write_of(session, strict_workload_keys(&c->workload, r->history), r->ops[0].key);
     client->stage = CLIENT_HELD;
     if (has_written && c->has_written) c->has_written(c, node, r);
     if (sim_session_is_open(session)) sim_session_end_feed(session);
@@ -125,6 +129,7 @@ void strict_clients_step(struct strict_clients *c)
         const struct machine *m = sim_machine(s, node);
         struct strict_client *client = &c->clients[i];
         if (!sim_session_is_open(&client->session)) disconnect(c, client);
+        if (m->up) own_writes_check(&c->own_writes[node], s, node);
         if (!m->up || m->paused || is_idle(c, node)) continue;
         if (m->node->stopping || c->is_resting) /* the server closes its connections before it stops the node */
             disconnect(c, client);

@@ -4,6 +4,7 @@
 #ifndef QUIPU_SIM_STRICT_STRICT_CLIENTS_H
 #define QUIPU_SIM_STRICT_STRICT_CLIENTS_H
 
+#include "sim/strict/own_writes.h"
 #include "sim/strict/strict_workload.h"
 #include "sim/world/session.h"
 
@@ -20,6 +21,7 @@ struct strict_client {
     struct sim_session session;
     uint64_t sent_ms, due_ms;
     struct strict_request request; /* open unless it is thinking */
+    struct own_write write;        /* of that request, if it has added to a key */
     enum request_end last_end;
 };
 
@@ -36,6 +38,7 @@ struct strict_clients {
     void (*has_written)(struct strict_clients *c, uint32_t node, const struct strict_request *r);
     struct strict_client clients[STRICT_CLIENTS];
     uint64_t acknowledged_ms[STRICT_NODES_MAX]; /* the latest on each node */
+    struct own_writes own_writes[STRICT_NODES_MAX];
     struct strict_workload workload;
 };
 

@@ -182,6 +182,7 @@ static enum request_verdict decide(struct command_context *c, const struct reque
     if (r->writes && bytes >= BULK_INPUT_BYTES && await_allowance(c, bytes)) return ADMIT_WAIT;
     if (r->may_forward && r->level == CONSISTENCY_STRICT && !r->is_followed && forward_try(c)) return ADMIT_RUN;
     enum request_verdict verdict = await_level(c, r->level); /* a read barrier, the region lock or a strict turn */
+    if (verdict == ADMIT_RUN && r->reads_undecided && command_has_undecided_keys(c)) return ADMIT_UNDECIDED;
     if (verdict == ADMIT_RUN) verdict = await_gate(c);
     if (verdict == ADMIT_RUN) verdict = await_keys(c, r);
     if (verdict != ADMIT_RUN) return verdict;
@@ -243,6 +244,7 @@ const char *command_refusal_text(const struct command_context *c, enum request_v
     if (verdict == ADMIT_UNCONFIRMED) return UNCONFIRMED_TEXT;
     if (verdict == ADMIT_LOADING)
         return status_lacks_cluster(c->service) && !status_is_loading(c->service) ? NO_CLUSTER_TEXT : LOADING_TEXT;
+    if (verdict == ADMIT_UNDECIDED) return UNDECIDED_DETAIL;
     if (verdict == ADMIT_SHARD_DOWN) return "CLUSTERDOWN " SHARD_DOWN_TEXT;
     REQUIRE(verdict == ADMIT_NO_REPLICAS && c->waits.refusal != STRICT_ADMITTED);
     return no_replicas[c->waits.refusal];

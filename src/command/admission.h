@@ -17,6 +17,7 @@
 #define QUIPU_COMMAND_ADMISSION_H
 
 #include "command/forward.h"
+#include "command/undecided.h"
 
 #define LOADING_WAIT_MS 1000u
 #define NO_CLUSTER_TEXT                                                                                                \
@@ -43,6 +44,7 @@ struct request_profile {
     bool is_followed;        /* by more of the client's input */
     bool may_forward;        /* it has an id, and its handler follows forward.h */
     bool may_be_replay;      /* it has an event whose id the meter keeps (event_is_remembered) */
+    bool reads_undecided;    /* undecided.h; never for a plain increment */
     size_t body_bytes;       /* of its input, if the session has consumed that already */
     lock_set locks;          /* of its keys; needed only while key_locks_are_on */
     claim_lister *list_keys; /* lists its keys and their modes; NULL: it has none, or claims them itself */
@@ -59,6 +61,7 @@ enum request_verdict {
     ADMIT_NO_REPLICAS,
     ADMIT_NO_MEMORY,
     ADMIT_UNCONFIRMED, /* it is refused here, but may have run on a peer */
+    ADMIT_UNDECIDED,   /* undecided.h; clients get the error code of ADMIT_LOADING, which they retry */
 };
 
 MUST_USE enum request_verdict command_admit(struct command_context *c, const struct request_profile *r);

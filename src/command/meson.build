@@ -37,6 +37,7 @@ command_sources = files(
   'score_text.c',
   'shard_table.c',
   'sorted_sets.c',
+  'undecided.c',
   'waits.c',
   'write_group.c',
 )

@@ -30,6 +30,16 @@ static void list_keys(struct command_context *context, const void *exchange)
         command_claim_key(context, reader_string(&r, SIZE_MAX), replaces || context->jobs ? CLAIM_EXCLUSIVE : shared);
 }
 
+/* A request without keys can read all. A backup holds the vote, so a node that starts on it refuses the same keys. */
+static bool reads_undecided(const struct exchange *x)
+{
+    if (!command_has_undecided_keys(x->context) || x->is_admin) return false;
+    bool is_undecided = x->reads_undecided || (x->names->len == 0 && !x->derives_keys);
+    for (struct reader r = reader_of(buffer_view(x->names)); reader_left(&r) > 0;)
+        is_undecided |= command_key_is_undecided(x->context, reader_string(&r, SIZE_MAX));
+    return is_undecided;
+}
+
 static struct request_profile describe(const struct exchange *x, bool uses_values)
 {
     struct request_profile profile = {
@@ -44,6 +54,7 @@ static struct request_profile describe(const struct exchange *x, bool uses_value
     };
     for (struct reader r = reader_of(buffer_view(x->names)); key_locks_are_on(x->service) && reader_left(&r) > 0;)
         profile.locks |= command_lock_of(x->context, command_hash(x->context, reader_string(&r, SIZE_MAX)));
+    profile.reads_undecided = profile.use == USES_ALL_VALUES && reads_undecided(x);
     /* A batch is applied item by item, so the keyspace cannot admit it as a whole. */
     const size_t len = x->names_key ? 0 : x->request->body.len;
     profile.body_bytes = len;
@@ -57,7 +68,7 @@ bool exchange_admit(struct exchange *x, bool uses_values)
     static const enum fault faults[] = {
         [ADMIT_ABANDONED] = FAULT_CLOSING,       [ADMIT_LOADING] = FAULT_LOADING,
         [ADMIT_SHARD_DOWN] = FAULT_LOADING,      [ADMIT_NO_REPLICAS] = FAULT_NO_REPLICAS,
-        [ADMIT_UNCONFIRMED] = FAULT_UNCONFIRMED,
+        [ADMIT_UNCONFIRMED] = FAULT_UNCONFIRMED, [ADMIT_UNDECIDED] = FAULT_LOADING,
     };
     if (x->is_admitted) return true;
     const struct request_profile profile = describe(x, uses_values);

@@ -70,6 +70,7 @@ struct exchange {
     bool is_followed;        /* by a pipelined request */
     bool may_forward;        /* as in struct request_profile */
     bool may_be_replay;      /* likewise */
+    bool reads_undecided;    /* likewise, for keys that are not in `names` */
     bool is_admitted;
     enum consistency level; /* set by the router */
     bool is_deferred;       /* the client is blocked, and the handler runs again later */

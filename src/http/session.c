@@ -319,7 +319,8 @@ static bool read_path_key(struct exchange *x, struct name *ret_key)
 static bool read_key_early(struct exchange *x)
 {
     const struct service *service = x->service;
-    if (!x->names_key || !(service->shard_table || key_locks_are_on(service) || key_claims_exist(service))) return true;
+    const bool has_locks = key_locks_are_on(service) || key_claims_exist(service);
+    if (!x->names_key || !(service->shard_table || has_locks || command_has_undecided_keys(x->context))) return true;
     struct name name;
     const bool is_observer = x->is_observer;
     x->is_observer = true; /* read_path counts the request */

@@ -22,6 +22,11 @@ void node_set_boot_id(struct node *n, uint64_t boot_id)
     n->boot_marker->boot_id = boot_id;
 }
 
+uint64_t boot_marker_boot_id(const struct node *n)
+{
+    return n->boot_marker->boot_id;
+}
+
 void boot_marker_request(struct node *n)
 {
     struct boot_marker *b = n->boot_marker;

@@ -13,6 +13,8 @@
 #include "cluster/message.h"
 #include "node/part.h"
 
+/* Of the running process; 0 if it is unknown. */
+uint64_t boot_marker_boot_id(const struct node *n);
 /* Has it written and synced, unless that is under way or done. */
 void boot_marker_request(struct node *n);
 bool boot_marker_is_synced(const struct node *n);

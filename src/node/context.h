@@ -36,7 +36,7 @@
     X(acks) X(barrier) X(read_barrier) X(catch_up) X(lock) X(lock_role) X(pauses) X(sharing) /* waiting clients */ \
     X(peer_wait) /* ... and how long they wait for a peer */ \
     X(bulk) X(bulk_pacing) /* bulk work */ \
-    X(acceptor) X(voter) X(proposer) X(turns) X(strict_status) /* the level strict */ \
+    X(acceptor) X(recovered_vote) X(voter) X(proposer) X(turns) X(strict_status) /* the level strict */ \
     X(electorate) X(founding) X(announcer) X(reconfiguration) /* ... and its voters */ \
     X(origin) X(runner) /* ... and forwarded budget steps */ \
     X(corrector) X(step_round) X(step_sync) X(handover_round) X(confirmations) X(sweeper) /* ids and meters */

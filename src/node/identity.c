@@ -18,7 +18,9 @@
 #include "node/rotation.h"
 #include "node/snapshots.h"
 #include "node/strict/electorate.h"
+#include "node/strict/recovered_vote.h"
 #include "node/strict/voters_record.h"
+#include "node/strict_gate.h"
 
 struct recovery {
     bool has_identity, has_older_format;    /* of the last identity record */
@@ -73,12 +75,14 @@ static enum err recover_members(struct node *n, struct bytes record)
     boot_marker_discard(n);
     bootstrap_discard(n);
     removal_sync_recover_items(n, record);
+    recovered_vote_discard_marker(n);
     while ((err = member_next(&items, &item)) == ERR_OK) {
         uint32_t member;
         enum membership_change change;
         struct membership_status status = { item.epoch, item.left };
         if (voters_record_is_item(&item) || boot_marker_recover(n, &item) || bootstrap_recover(n, &item)) continue;
         if (removal_sync_is_item(&item)) continue;
+        if (recovered_vote_recover_marker(n, &item)) continue;
         if (bytes_equal(item.node, bytes_of_text(n->name))) { /* may be a peer's item, if this node was renamed */
             if (item.epoch > n->epoch) n->epoch = item.epoch;
             continue;
@@ -335,6 +339,7 @@ enum err identity_finish_recovery(struct node *n)
     if (err == ERR_OK) err = rotation_start(n);
     electorate_finish_recovery(n, directory);
     if (salvage_is_corrupt(n)) acceptor_clear_value(n);
+    if (err == ERR_OK) err = recovered_vote_start(n, &node_strict_gate(n)->undecided, directory == DIRECTORY_RESTORED);
     if (err == ERR_OK) err = mark_recovered_durable(n);
     return err;
 }

@@ -8,6 +8,7 @@
 #include "node/peers/bootstrap.h"
 #include "node/peers/format.h"
 #include "node/peers/region.h"
+#include "node/strict/recovered_vote.h"
 #include "node/strict/voters_record.h"
 
 void records_add(struct node *n, struct record_list *list, struct record record)
@@ -95,6 +96,7 @@ static void write_members(const struct node *n, struct buffer *out)
     boot_marker_write(n, out);
     bootstrap_write(n, out);
     removal_sync_put_items(n, out);
+    recovered_vote_write_marker(n, out);
 }
 
 static void write_vector(const struct node *n, struct buffer *out)

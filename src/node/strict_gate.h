@@ -12,6 +12,7 @@
 
 #include "node/forward_gate.h"
 #include "node/turn_queue.h"
+#include "node/undecided_keys.h"
 
 /* Why no command may run in a turn. */
 #define STRICT_REFUSAL_LIST(X)                                                                                         \
@@ -49,6 +50,7 @@ struct strict_gate {
     atomic_uint_fast64_t ended, failed; /* the latest turn that has ended, and the latest that ended unconfirmed */
     struct turn_queue others;
     atomic_bool is_closed;
+    struct undecided_keys undecided;
     struct forward_gate forwarding;
 };
 

@@ -49,6 +49,21 @@ static enum data_use data_use_of(struct resp_session *s, const struct request *q
     return status_is_loading(s->service) && sets_ttl_of_known_key(s, q, c) ? USES_KNOWN_VALUES : USES_ALL_VALUES;
 }
 
+static bool reads_undecided_key(struct resp_session *s, const struct request *q, const struct command *c)
+{
+    if (c->traits & TRAIT_INCREMENTS && !increment_is_conditional(q, c)) return false;
+    return request_has_undecided_key(s, q, c);
+}
+
+/* WATCH has refused such keys already. */
+static bool reads_undecided(struct resp_session *s, const struct request *q, const struct command *c)
+{
+    if (!command_has_undecided_keys(&s->context)) return false;
+    if (c->traits & TRAIT_RUNS_QUEUE) return transaction_has_command(s, reads_undecided_key);
+    if (c->handler == quipu_budget) return budget_is_undecided(s, q, c);
+    return reads_undecided_key(s, q, c) && !sets_ttl_of_known_key(s, q, c);
+}
+
 static enum consistency level_of(const struct resp_session *s, const struct request *q, const struct command *c)
 {
     if (c->handler == quipu_budget) return budget_level(q, c);
@@ -68,6 +83,7 @@ enum request_verdict request_admit(struct resp_session *s, const struct request 
         .is_followed = q->end < s->input_bytes,
         .may_forward = is_budget && budget_has_id(q),
         .may_be_replay = request_may_be_replay(q, c),
+        .reads_undecided = reads_undecided(s, q, c),
         .list_keys = is_exec || is_budget ? NULL : claimant_list_keys,
         .request = &claimant,
     };

@@ -3,6 +3,7 @@
 
 #include "command/atomic.h"
 #include "command/members.h"
+#include "command/undecided.h"
 #include "resp/commands/zadd_options.h"
 
 /* The argument before the first key is the number of keys. */
@@ -91,6 +92,17 @@ bool request_would_create(struct resp_session *s, const struct request *q)
     const struct key_range keys = request_keys(q, q->command);
     for (uint32_t i = keys.first; i < keys.end; i = key_range_next(q, keys, i)) {
         if (command_would_grow(&s->context, request_arg(q, i), stored_text_len(q, i))) return true;
+    }
+    return false;
+}
+
+bool request_has_undecided_key(const struct resp_session *s, const struct request *q, const struct command *c)
+{
+    if (!command_has_undecided_keys(&s->context)) return false;
+    if (command_scope(c) == SCOPE_ALL && !(c->traits & TRAIT_RUNS_SCRIPT)) return true;
+    const struct key_range keys = request_keys(q, c);
+    for (uint32_t i = keys.first; i < keys.end; i = key_range_next(q, keys, i)) {
+        if (command_key_is_undecided(&s->context, request_arg(q, i))) return true;
     }
     return false;
 }

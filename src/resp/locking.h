@@ -47,6 +47,10 @@ size_t request_text_len(const struct request *q, uint32_t index);
 /* Whether the request would create a key or member. A script is assumed to create its declared keys. */
 bool request_would_create(struct resp_session *s, const struct request *q);
 
+/* Whether it names an undecided key (command/undecided.h), or can read every key. A script counts by those that it
+ * declares. */
+bool request_has_undecided_key(const struct resp_session *s, const struct request *q, const struct command *c);
+
 /* The locks of the keys that the request names. */
 lock_set request_key_locks(const struct resp_session *s, const struct request *q, const struct command *c);
 /* The locks of all keys that the request may touch. */

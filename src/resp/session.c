@@ -198,7 +198,7 @@ static void reply_not_admitted(struct resp_session *s, const struct command *c, 
     else if (verdict == ADMIT_NO_REPLICAS || verdict == ADMIT_SHARD_DOWN || verdict == ADMIT_UNCONFIRMED)
         reply_error(&s->reply, command_refusal_text(&s->context, verdict));
     else
-        reply_errorf(&s->reply, "%s %s", verdict == ADMIT_LOADING ? "LOADING" : start,
+        reply_errorf(&s->reply, "%s %s", verdict == ADMIT_LOADING || verdict == ADMIT_UNDECIDED ? "LOADING" : start,
                      command_refusal_text(&s->context, verdict));
 }
 
@@ -526,6 +526,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     s->is_monitored = monitors_exist(&s->service->resp->monitors);
     s->sample_limit = sample_limit(s->service->sample, SAMPLE_REQUESTS);
     s->may_defer = status_is_loading(s->service) | s->service->may_be_behind | (s->consistency != CONSISTENCY_LOCAL);
+    s->may_defer |= command_has_undecided_keys(&s->context);
     s->may_defer = s->may_defer || status_lacks_cluster(s->service) || command_is_paced(&s->context) ||
                    !command_try_gate(&s->context);
     s->needs_slow_path = s->times_all || s->is_monitored || !s->context.is_unrestricted;

@@ -313,6 +313,16 @@ static struct request queued_request(const struct transaction *t, uint32_t index
     };
 }
 
+bool transaction_has_command(struct resp_session *s, request_test *test)
+{
+    const struct transaction *t = s->transaction;
+    for (uint32_t i = 0; t && i < t->queued_count; i++) {
+        const struct request q = queued_request(t, i);
+        if (test(s, &q, t->queued[i].run)) return true;
+    }
+    return false;
+}
+
 static bool is_created_before(const struct transaction *t, uint32_t index, struct bytes name)
 {
     for (uint32_t i = index; i > 0 && index - i < CREATOR_DISTANCE_MAX; i--) {

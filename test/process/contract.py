@@ -109,8 +109,8 @@ class Contract:
             return
         if answer.status == 503 and b'"error":"NOREPLICAS ' in answer.body:  # in the basic API's error format
             return
-        if (method, path, answer.status) == ("GET", "/count", 503):  # the initial sync, in this route's error format
-            assert "still receiving" in answer.json["error"]
+        if (method, path, answer.status) == ("GET", "/count", 503):  # `loading`, in this route's error format
+            assert "still receiving" in answer.json["error"] or "in a power loss" in answer.json["error"]
             return
         if (method, path, answer.status) == ("OPTIONS", "/readyz", 503):
             return

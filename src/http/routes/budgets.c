@@ -152,6 +152,7 @@ static bool admit_call(struct exchange *x, struct budget_call *call)
     if (!x->context->has_chosen_level) x->level = CONSISTENCY_STRICT;
     call->level = x->level;
     x->may_forward = budget_step_has_id(call->step);
+    x->reads_undecided = command_budget_is_undecided(x->context, call);
     if (!exchange_admit(x, true)) return false;
     if (call->count > 0 && !command_has_forwarded(x->context))
         command_record_request(x->context, call->budgets[0].name);

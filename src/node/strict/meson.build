@@ -9,6 +9,7 @@ node_sources += files(
   'origin.c',
   'proposer.c',
   'reconfiguration.c',
+  'recovered_vote.c',
   'runner.c',
   'strict_status.c',
   'turns.c',

@@ -5,6 +5,7 @@
 #include "node/strict/announcer.h"
 #include "node/strict/electorate.h"
 #include "node/strict/reconfiguration.h"
+#include "node/strict/recovered_vote.h"
 #include "node/strict/turns.h"
 #include "node/strict/vote_quorum.h"
 
@@ -15,6 +16,9 @@ struct strict_status {
 
 static const char *find_warning(const struct node *n)
 {
+    if (n->ready && recovered_vote_is_undecided(n))
+        return "refuses to read the keys of its last strict write before a power loss, until a majority of the voters "
+               "is back; start or forget each member that is down";
     if (electorate_is_moving(n))
         return "votes in another region than its --region until all members there run with the same one; to move it "
                "alone, run quipu leave and empty its data directory";

@@ -15,6 +15,7 @@
 #include "node/strict/founding.h"
 #include "node/strict/proposer.h"
 #include "node/strict/reconfiguration.h"
+#include "node/strict/recovered_vote.h"
 #include "node/strict/runner.h"
 #include "node/strict/vote_quorum.h"
 #include "node/strict/voter.h"
@@ -173,7 +174,7 @@ static bool needs_probe(const struct node *n)
 {
     if (n->stopping) return false;
     if (n->now_ms >= reconfiguration_due_ms(n)) return true;
-    if (!has_accepted_value(n)) return false;
+    if (!has_accepted_value(n)) return recovered_vote_is_undecided(n);
     return acceptor_has_orphan(n) || n->now_ms - voter_voted_ms(n) >= timeout_ms(n, TIMEOUT_VOTE);
 }
 
@@ -190,7 +191,7 @@ bool turns_awaits_recovery(struct node *n)
     struct turns *t = n->turns;
     if (t->recovery_ends_ms > 0 && n->now_ms >= t->recovery_ends_ms) return false;
     if (!may_probe(n)) return false; /* only a quorum can show that there is nothing to recover */
-    bool has_orphan = acceptor_has_orphan(n);
+    bool has_orphan = acceptor_has_orphan(n) || recovered_vote_is_undecided(n);
     FOR_EACH_PEER (n, l)
         has_orphan |= l->votes.report.flags & REPORT_ORPHAN && region_includes(&n->members.members[l->member]);
     if (!has_orphan && catch_up_state(n) == CATCH_UP_DONE) t->recovery_ends_ms = n->now_ms;
@@ -438,6 +439,7 @@ enum commit_demand turns_seal(struct node *n, enum commit_demand demand)
 {
     struct turns *t = n->turns;
     atomic_bool *has_run_step = &t->gate.forwarding.has_run_step;
+    recovered_vote_step(n, !recovered_vote_is_undecided(n) || find_obstacle(n) != STRICT_UNSUPPORTED);
     t->is_reassigning = demand != COMMIT_IF_NEEDED || n->fenced;
     if (atomic_load(has_run_step) && atomic_exchange(has_run_step, false)) runner_note_own_step(n);
     if (runner_is_active(n)) runner_step(n, turns_is_healthy(n));
@@ -514,7 +516,8 @@ bool turns_step(struct node *n)
 bool turns_is_timed(const struct node *n)
 {
     if (n->turns->stage != TURN_IDLE || has_waiters(n)) return true;
-    return (has_accepted_value(n) || reconfiguration_due_ms(n) != UINT64_MAX) && may_probe(n);
+    const bool is_undecided = has_accepted_value(n) || recovered_vote_is_undecided(n);
+    return (is_undecided || reconfiguration_due_ms(n) != UINT64_MAX) && may_probe(n);
 }
 
 enum wait_cause turns_wait_cause(const struct node *n)

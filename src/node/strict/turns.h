@@ -18,7 +18,7 @@
  *      second.
  *  (8) A reply does not wait for the sync of the published commit, so after a power loss only acceptors may have its
  *      writes. When a restarted node first reaches a quorum, it holds its other clients for a limited time, while a
- *      probe recovers those writes.
+ *      probe recovers those writes. Without a quorum, it refuses to read the keys of its own vote (recovered_vote.h).
  *
  * A node that is alone in its region publishes its writes at once; rules (1) to (3) do not apply. */
 #ifndef QUIPU_NODE_STRICT_TURNS_H

@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "command/budget/call.h"
 #include "command/budget/words.h"
+#include "command/undecided.h"
 #include "resp/commands/counter.h"
 #include "resp/consistency.h"
 
@@ -97,6 +98,12 @@ static const char *read_call(const struct request *q, const struct command *c, s
     call->level = CONSISTENCY_STRICT;
     if (!level.ptr || consistency_parse(level, &call->level)) return NULL;
     return "ERR the consistency must be strict, exact, fresh or local";
+}
+
+bool budget_is_undecided(const struct resp_session *s, const struct request *q, const struct command *c)
+{
+    struct budget_call call = { .step = step_of(q) };
+    return !read_call(q, c, &call) && command_budget_is_undecided(&s->context, &call);
 }
 
 /* --- Replies --- */

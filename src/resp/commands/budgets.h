@@ -10,5 +10,7 @@ command_handler quipu_budget;
 /* The level of a call, whatever that of its connection: `strict`, unless its CONSISTENCY option names another. */
 enum consistency budget_level(const struct request *q, const struct command *c);
 bool budget_has_id(const struct request *q);
+/* As command_budget_is_undecided. False for a call with a syntax error. */
+bool budget_is_undecided(const struct resp_session *s, const struct request *q, const struct command *c);
 
 #endif

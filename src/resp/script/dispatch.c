@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The checks between redis.call and a command's handler. */
 #include "command/atomic.h"
+#include "command/undecided.h"
 #include "resp/admission.h"
 #include "resp/call.h"
 #include "resp/commands/counter.h"
@@ -68,6 +69,9 @@ static const char *refusal(const struct script_run *run, const struct request *q
     if (c->flags & COMMAND_WRITE && run->is_read_only)
         return "ERR Write commands are not allowed from read-only scripts.";
     if (request_may_be_replay(q, c) && status_lacks_cluster(s->service)) return "LOADING " NO_CLUSTER_TEXT;
+    /* The key is not in KEYS. Clients retry after LOADING, which would repeat the writes so far. */
+    if (request_has_undecided_key(s, q, c))
+        return run->has_written || transaction_is_running(s) ? "ERR " UNDECIDED_DETAIL : "LOADING " UNDECIDED_DETAIL;
     if (request_locks(s, q, c) & ~s->context.section) /* only if analysis.c is wrong */
         return "ERR script used a key that it has not locked; pass the key in KEYS";
     return NULL;
