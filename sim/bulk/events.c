@@ -265,7 +265,8 @@ void scenario_backlog_on_slow_disk(uint64_t seed, struct tally *tally)
     if (!is_own_backlog) fill(r, 0, KEYS, 0);
     r->strict.clients.idle_nodes = 1u << 2;
     sim_start(s, 2);
-    sim_slow_disk(s, 2, 260 + sim_random(s, 40));
+    sim_slow_disk(s, 2, 260 + sim_random(s, 1240));
+    limit_waits(r, SLOW_RETURN_WAIT_MS_MAX);
     link_id first[2] = { 0 };
     for (const uint64_t end_ms = s->now_ms + EVENT_MS_MAX; keys_of(s, 2) < KEYS * 9 / 10; serve(r, 1)) {
         sim_hold_disk(s, 2, keys_of(s, 2) > KEYS / 5 && s->now_ms % 500 < 300);
@@ -278,6 +279,7 @@ void scenario_backlog_on_slow_disk(uint64_t seed, struct tally *tally)
         scenario_expect(s, s->now_ms < end_ms, "the node catches up");
     }
     sim_slow_disk(s, 2, 0);
+    limit_waits(r, WAIT_MS_MAX); /* the voters may change */
     catch_up(r, 2, KEYS);
     finish(r);
 }

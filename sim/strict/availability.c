@@ -210,13 +210,14 @@ void availability_begin(struct availability *a, struct sim *s, struct random *ra
     sim_run_ms(s, 3000);
 }
 
-static void start(struct availability *a, uint64_t seed, struct tally *tally)
+static void start_with_grace(struct availability *a, uint64_t seed, uint32_t grace_ms, struct tally *tally)
 {
     struct random random;
     random_init(&random, seed * 49979687 + 11);
     struct sim_options options = {
         .seed = seed, .unchecked = true, .has_gc = true, .seeds = 2, .backoff_ms_max = 1000, .relays = true
     };
+    options.grace_ms = grace_ms;
     options.nodes = random_below(&random, 2) == 0 ? 3 : 4 + (uint32_t)random_below(&random, 2);
     options.async = random_below(&random, 2) == 0;
     options.latency_ms_max = 1 + (uint32_t)random_below(&random, 4);
@@ -227,11 +228,44 @@ static void start(struct availability *a, uint64_t seed, struct tally *tally)
     availability_serve(a, 200);
 }
 
+static void start(struct availability *a, uint64_t seed, struct tally *tally)
+{
+    start_with_grace(a, seed, 0, tally);
+}
+
+/* A node restarts on a slow disk. Only its own clients wait for that. */
+static void return_slowly(struct availability *a, struct random *random)
+{
+    struct sim *s = a->sim;
+    const uint32_t node = (uint32_t)random_below(random, s->options.nodes);
+    const uint32_t sync_ms = 260 + (uint32_t)random_below(random, 1240);
+    void (*const ends[])(struct sim * s, uint32_t node) = { sim_stop, sim_kill, sim_power_cut };
+    availability_serve(a, WAIT_MS_MAX);
+    ends[random_below(random, 3)](s, node);
+    while (sim_is_up(s, node)) availability_serve(a, 1);
+    availability_serve(a, WAIT_MS_MAX);
+    sim_trace(s, node, "slow return: sync", sync_ms, 0);
+    availability_excuse(a, node, 3 * sync_ms + RECONNECT_MS, true);
+    sim_start(s, node);
+    sim_slow_disk(s, node, sync_ms);
+    a->wait_ms_max = SLOW_RETURN_WAIT_MS_MAX;
+    availability_serve(a, 3 * sync_ms);
+    a->wait_ms_max = WAIT_MS_MAX;
+    sim_slow_disk(s, node, 0);
+    availability_serve(a, sync_ms + WAIT_MS_MAX);
+}
+
 void scenario_strict_availability(uint64_t seed, struct tally *tally)
 {
     struct availability a;
     start(&a, seed, tally);
     for (uint32_t faults = 1 + sim_random(a.sim, 2); faults > 0; faults--) inject_one(&a);
+    availability_finish(&a);
+    struct random random;
+    random_init(&random, seed * 86028121 + 15);
+    if (random_below(&random, 2) == 0) return;
+    start_with_grace(&a, seed, 10000, tally); /* only with a grace period does a new link wait for a sync */
+    return_slowly(&a, &random);
     availability_finish(&a);
 }
 

@@ -18,9 +18,10 @@ struct coordination {
     /* node/peers/peer_wait.h */
     uint64_t awaited_ms[COORDINATION_WAITS]; /* by barrier kind: when its timeout last started; 0: it is not running */
     /* node/replication/lock.h */
-    uint64_t needed_ms;  /* since when its permission has been due, across restarts of the timeout; 0: it is not */
-    bool is_silent;      /* the lock does not wait for it */
-    bool is_skip_logged; /* commands have run without it, and it has given no permission since */
+    uint64_t needed_ms;      /* since when its permission has been due, across restarts of the timeout; 0: it is not */
+    uint64_t incarnation_id; /* of its process that last sent a request or a permission; 0: none has */
+    bool is_silent;          /* the lock does not wait for it */
+    bool is_skip_logged;     /* commands have run without it, and it has given no permission since */
 };
 
 #endif

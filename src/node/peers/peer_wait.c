@@ -60,10 +60,18 @@ bool peer_has_backlog(const struct node *n, struct peer_link *l, enum barrier_ki
            digest_lookup(&l->digest, replica).known >= n->syncs[replica].accepted + entries;
 }
 
+/* A link that has had its one read waits for the next append, which a slow disk delays. */
+static bool has_paused_links(const struct node *n)
+{
+    const enum intake intake = node_intake(n);
+    return intake == INTAKE_NONE ||
+           (intake == INTAKE_ONE_READ && n->now_ms - n->commits.began_ms >= n->config.barrier_period_ms);
+}
+
 static enum peer_verdict judge(struct node *n, struct member *m, enum barrier_kind kind, uint64_t waited_ms)
 {
     struct peer_link *l = region_link(n, m);
-    const bool is_unread = merge_queue_is_merging(n) || node_intake(n) == INTAKE_NONE;
+    const bool is_unread = merge_queue_is_merging(n) || has_paused_links(n);
     const bool is_flooded = l && (n->now_ms < l->backlog_ms + timeout_ms(n, TIMEOUT_RECENT_TRAFFIC) || is_unread);
     if (is_flooded && waited_ms >= timeout_ms(n, kind == BARRIER_READ ? TIMEOUT_REPLY : TIMEOUT_BACKLOG))
         return PEER_HAS_BACKLOG;

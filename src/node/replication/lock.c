@@ -66,6 +66,19 @@ static bool is_skipped(const struct node *n, const struct member *m)
     return m->coordination.is_silent || peer_has_stopped(n, m);
 }
 
+/* Rule (10). */
+static bool is_returning(const struct member *m, const struct peer_link *l)
+{
+    return l && m->coordination.incarnation_id != 0 && m->coordination.incarnation_id != l->incarnation_id;
+}
+
+static bool returns_slowly(const struct node *n, const struct member *m, struct peer_link *l)
+{
+    if (!is_returning(m, l) || peer_has_backlog(n, l, BARRIER_LOCK, bulk_backlog(n))) return false;
+    const struct barrier_outgoing *out = &l->barrier.out[BARRIER_LOCK];
+    return out->requested > 0 && n->now_ms - out->requested_ms >= n->config.barrier_period_ms;
+}
+
 /* Rules (4) and (9). */
 static bool take_permission(struct node *n, struct member *m, struct peer_link *l)
 {
@@ -90,8 +103,9 @@ static void take_messages(struct node *n, struct peer_link *l)
     const bool is_sending = m->coordination.is_silent && l->barrier.out[BARRIER_LOCK].reply == BARRIER_REPLY_NONE &&
                             peer_has_backlog(n, l, BARRIER_LOCK, bulk_backlog(n));
     const bool is_alive = link->is_busy || (link->has_new_request && m->coordination.is_silent) || is_sending;
-    if (take_permission(n, m, l) || is_alive || barrier_awaits_merge(n, l, BARRIER_LOCK))
-        peer_wait_restart(m, BARRIER_LOCK);
+    const bool has_permitted = take_permission(n, m, l);
+    if (has_permitted || link->has_new_request) m->coordination.incarnation_id = l->incarnation_id;
+    if (has_permitted || is_alive || barrier_awaits_merge(n, l, BARRIER_LOCK)) peer_wait_restart(m, BARRIER_LOCK);
     link->is_busy = link->has_new_request = false;
     /* A withdrawal may be old if it is read just after a stall, or if a backlog hides the request that revokes it. */
     const uint64_t read_ms = l->barrier.out[BARRIER_LOCK].requested_ms;
@@ -107,6 +121,12 @@ static void ask(struct node *n, struct peer_link *l)
     region_check_distance(n, l);
 }
 
+/* Rule (9). After the request, the peer waits for this node's grants again. */
+static bool may_revoke_withdrawal(const struct node *n, const struct peer_link *l)
+{
+    return l->barrier.lock.withdrawal != WITHDRAWAL_NONE && n->ready && !outage_holds_link(n, l);
+}
+
 /* is_wanted: by waiters, or for a renewal. */
 static void pursue(struct node *n, struct member *m, bool is_wanted)
 {
@@ -116,13 +136,14 @@ static void pursue(struct node *n, struct member *m, bool is_wanted)
     c->is_silent &= !peer_has_stopped(n, m); /* so that the node waits for it when it is back */
     const bool is_due = is_wanted && permission_until_ms(l) <=
                                          n->now_ms + timeout_ms(n, TIMEOUT_LOCK_LEASE) - n->config.barrier_period_ms;
-    if (l && competes(n) && (is_due || c->is_silent || l->barrier.lock.withdrawal != WITHDRAWAL_NONE)) ask(n, l);
+    const bool is_missing = c->is_silent || is_returning(m, l);
+    if (l && competes(n) && (is_due || is_missing || may_revoke_withdrawal(n, l))) ask(n, l);
     if (!is_due || !competes(n) || is_skipped(n, m)) {
         c->awaited_ms[BARRIER_LOCK] = c->needed_ms = 0;
         return;
     }
     if (c->needed_ms == 0) c->needed_ms = n->now_ms;
-    const enum peer_verdict verdict = peer_wait_judge(n, m, BARRIER_LOCK);
+    const enum peer_verdict verdict = returns_slowly(n, m, l) ? PEER_SILENT : peer_wait_judge(n, m, BARRIER_LOCK);
     const bool is_rejoining = l && l->barrier.lock.withdrawal != WITHDRAWAL_NONE;
     if (verdict == PEER_HAS_BACKLOG || (verdict == PEER_DELAYED && is_rejoining)) catch_up_fall_behind(n);
     c->is_silent = verdict == PEER_SILENT;

@@ -21,7 +21,11 @@
  *      unless it may have writes that were made under the lock. The node then sends BARRIER_BUSY.
  *  (9) A node that is behind withdraws: it gives each peer a permission without a time limit, since their requests
  *      would queue behind its backlog. That ends with the node's next request, which it sends once it has caught up.
- *      The peer also drops it after its own stall, or when a backlog arrives, since it could miss that request. */
+ *      Without clients, it also waits until it is ready and its link waits for no sync.
+ *      The peer also drops it after its own stall, or when a backlog arrives, since it could miss that request.
+ * (10) A peer that has restarted cannot hold the lock before it has sent a request. Until that or its first permission,
+ *      it is silent after one barrier period, even if it sends BARRIER_BUSY, unless it has a backlog to send. So
+ *      clients do not wait for its first syncs. */
 #ifndef QUIPU_NODE_REPLICATION_LOCK_H
 #define QUIPU_NODE_REPLICATION_LOCK_H
 

@@ -75,15 +75,14 @@ bool frontier_is_held(const struct node *n, const struct frontier *f)
 }
 
 /* A replica's entries are accepted only from its owner while that is linked (gossip.c). So the link to an owner that
- * has stalled is closed. During a backlog, this node itself stops reading all links for up to a quarter of the peer
- * timeout (node_intake), and a new link would restart the sender's scan. */
+ * has stalled is closed. During a backlog, that is left to the peer timeout: this node pauses its links whenever its
+ * disk is busy (node_intake), and a new link would restart the sender's scan. */
 static bool awaits_owner(struct node *n, struct peer_link *owner, uint64_t since_ms, bool is_backlog)
 {
-    const uint64_t patience_ms =
-        timeout_ms(n, TIMEOUT_RECENT_TRAFFIC) + (is_backlog ? n->members.peer_timeout_ms / 4 : 0);
     if (n->now_ms - since_ms >= n->config.barrier_period_ms)
         link_monitor_suspect(n, &n->members.members[owner->member]);
-    if (n->now_ms - since_ms < patience_ms || n->now_ms - owner->heard_ms < patience_ms) return true;
+    const uint64_t silent_ms = n->now_ms - greater(since_ms, owner->heard_ms);
+    if (is_backlog || silent_ms < timeout_ms(n, TIMEOUT_RECENT_TRAFFIC)) return true;
     link_close(n, owner, "it does not answer, and another peer has more of its writes");
     return false;
 }
