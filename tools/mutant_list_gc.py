@@ -336,7 +336,7 @@ GC_MUTANTS = (
         "contact_keeps_clock_jump",
         "the contact time comes down again after a clock was far ahead",
         "src/node/gc/outage.c",
-        "    if (a->contact_ms > clock_ms + SKEW_MS_MAX) a->contact_ms = clock_ms + SKEW_MS_MAX;\n",
+        "    if (a->contact_ms > clock_ms + CLOCK_ERROR_MS_MAX) a->contact_ms = clock_ms + CLOCK_ERROR_MS_MAX;\n",
         "",
         scenario="SIM-50j"),
     Mutant(
@@ -558,7 +558,7 @@ GC_MUTANTS = (
         "contact_time_is_exact",
         "a forgotten member's absence may have begun before its contact time",
         "src/node/gc/outage.c",
-        "return 2 * n->members.forget_after_ms + SKEW_MS_MAX;",
+        "return 2 * n->members.forget_after_ms + CLOCK_ERROR_MS_MAX;",
         "return n->failed;",
         scenario="SIM-65f"),
     Mutant(

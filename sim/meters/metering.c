@@ -151,7 +151,7 @@ static void await_invoices(struct billing *b)
 static void set_clocks(struct billing *b, uint64_t ahead_ms)
 {
     for (uint32_t node = 0; node < b->sim->options.nodes; node++) sim_wall_offset(b->sim, node, (int64_t)ahead_ms);
-    sim_run_ms(b->sim, JUMP_HOLD_MS);
+    sim_run_ms(b->sim, CLOCK_JUMP_HOLD_MS);
 }
 
 /* The sweeper's clock jumps beyond all retention, with its peers and without them. The node with the longest retention
@@ -162,7 +162,7 @@ static void survive_wrong_clock(struct billing *b)
     sim_wall_offset(s, 0, 100 * (int64_t)DAY_MS);
     sim_run_ms(s, SETTLE_MS);
     if (draw(b, 2) == 0) sim_isolate(s, 0);
-    sim_run_ms(s, JUMP_HOLD_MS + 2 * SETTLE_MS);
+    sim_run_ms(s, CLOCK_JUMP_HOLD_MS + 2 * SETTLE_MS);
     sim_wall_offset(s, 0, (int64_t)HOUR_MS);
     settle(b);
     struct keyspace *k = ids_keyspace(s, 0);

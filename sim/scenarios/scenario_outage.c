@@ -384,13 +384,13 @@ void scenario_clock_jump_before_an_outage(uint64_t seed, struct tally *tally)
 {
     struct sim *s = outage_scenario_begin(3, seed, tally);
     for (uint32_t i = 0; i < 3; i++) sim_wall_offset(s, i, HOUR_MS);
-    sim_run_ms(s, JUMP_HOLD_MS);
+    sim_run_ms(s, CLOCK_JUMP_HOLD_MS);
     sim_run_ms(s, PHASE_MS);
     for (uint32_t i = 0; i < 3; i++) sim_wall_offset(s, i, 0);
     sim_run_ms(s, PHASE_MS);
     scenario_add(s, 0, "k", 5);
     sim_kill(s, 2);
-    sim_run_ms(s, SKEW_MS_MAX + PHASE_MS);
+    sim_run_ms(s, CLOCK_ERROR_MS_MAX + PHASE_MS);
     expect_collection(s, 0, "other");
     expect_after_healing(s, 5, "the live counter is kept");
 }

@@ -77,7 +77,7 @@ static void run_all_clocks(struct sim *s)
     set_clocks(s, offset_ms);
     expect_time(s, 0, 1000, "a jump is held back at once");
     if (s->options.nodes > 1) restart(s, 0);
-    expect_time(s, 0, JUMP_HOLD_MS - CONNECT_MS - 2000, "a jump is held back");
+    expect_time(s, 0, CLOCK_JUMP_HOLD_MS - CONNECT_MS - 2000, "a jump is held back");
     expect_warnings(s, ~0u);
     sim_run_ms(s, 3 * CONNECT_MS);
     expect_time(s, offset_ms, 1000, "a jump that has lasted applies");
@@ -91,7 +91,7 @@ static void run_all_clocks(struct sim *s)
 static void run_one_clock(struct sim *s)
 {
     sim_wall_offset(s, 0, draw_offset_ms(s));
-    expect_time(s, 0, JUMP_HOLD_MS + CONNECT_MS, "one clock's jump never applies");
+    expect_time(s, 0, CLOCK_JUMP_HOLD_MS + CONNECT_MS, "one clock's jump never applies");
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         restart(s, i);
         expect_time(s, 0, 1000, "a node that starts takes the confirmed time");
@@ -121,7 +121,7 @@ static void run_paused_machine(struct sim *s)
 static void run_dispute(struct sim *s)
 {
     for (uint32_t i = 0; i < 2; i++) sim_kill(s, i);
-    sim_wall_offset(s, 0, 10 * SKEW_MS_MAX);
+    sim_wall_offset(s, 0, 10 * CLOCK_ERROR_MS_MAX);
     sim_start_all(s);
     sim_run_ms(s, CONNECT_MS);
     for (uint32_t i = 0; i < 2; i++)

@@ -32,7 +32,7 @@ static void jump(struct wrong_clocks *w)
 {
     struct sim *s = w->run->sim;
     const bool lasts = w->kind == JUMPS_LASTING, is_of_all = !lasts && random_below(&w->random, 2) == 0;
-    const uint64_t length_ms_max = random_below(&w->random, 8) == 0 ? JUMP_HOLD_MS / 2 : 8000;
+    const uint64_t length_ms_max = random_below(&w->random, 8) == 0 ? CLOCK_JUMP_HOLD_MS / 2 : 8000;
     struct wall_error error = { .ms = draw_jump_ms(&w->random), .outlives_process = lasts };
     error.until_ms = s->now_ms + 1 + random_below(&w->random, length_ms_max);
     if (lasts && random_below(&w->random, 3) == 0) error.until_ms = UINT32_MAX;
@@ -75,7 +75,7 @@ void wrong_clocks_step(struct wrong_clocks *w, bool has_faults)
     const struct machine *m = sim_machine(s, w->node);
     if (m->up && time_error_ms(s, w->node) < TIME_ERROR_MS_MAX / 2)
         w->informed_incarnation = m->incarnation;
-    else if (m->is_excluded && s->now_ms + SIM_PEER_TIMEOUT_MS >= w->jumped_ms + JUMP_HOLD_MS)
+    else if (m->is_excluded && s->now_ms + SIM_PEER_TIMEOUT_MS >= w->jumped_ms + CLOCK_JUMP_HOLD_MS)
         w->informed_incarnation = 0;
 }
 
@@ -100,7 +100,7 @@ bool wrong_clocks_check(const struct wrong_clocks *w, uint32_t node, bool is_str
     s->tally->checks[CHECK_TRUE_TIME] += s->now_ms < m->clock.error.until_ms;
     if (error_ms <= wrong_clocks_tolerance_ms(w)) return true;
     const bool cannot_know = w->kind == JUMPS_LASTING && node == w->node && w->informed_incarnation != m->incarnation;
-    if (!cannot_know || (is_strict && error_ms > SKEW_MS_MAX + TIME_ERROR_MS_MAX && serves_with_peer(m->node)))
+    if (!cannot_know || (is_strict && error_ms > CLOCK_ERROR_MS_MAX + TIME_ERROR_MS_MAX && serves_with_peer(m->node)))
         oracle_fail(s, node, "TRUE_TIME", "it runs a command while its time is %s off by %llu ms",
                     cannot_know ? "still" : "newly", (unsigned long long)error_ms);
     return false;

@@ -5,16 +5,16 @@
  *  (2) If none does, it follows the oldest TTL that its creator did not know and that, with extensions, ends after its
  *      birth. Otherwise it is persistent.
  *  (3) A key's time is the wall clock, or a later time that one of its writers has seen pass: the birth of a
- *      generation, or the end of a record's passed TTLs. A write over KEY_TIME_AHEAD_MS_MAX in the future, or a birth
+ *      generation, or the end of a record's passed TTLs. A write over CLOCK_ERROR_MS_MAX in the future, or a birth
  *      after its generation's end, comes from a wrong clock and is ignored.
  *
  * Queries are pure functions of the TTL records and the time. */
 #ifndef QUIPU_CRDT_LIFETIME_H
 #define QUIPU_CRDT_LIFETIME_H
 
+#include "base/clock_margins.h"
 #include "crdt/entry.h"
 
-#define KEY_TIME_AHEAD_MS_MAX 60000u
 #define LEGACY_TTLS_MAX 2u
 
 /* Zero-initialized, it has no TTL and its time is 0: every generation lives. */
@@ -33,7 +33,7 @@ uint64_t lifetime_end_ms(const struct lifetime *l, generation_id g);
 /* Rule (3). Call these for the key's records and generations before any query that depends on the time. */
 static inline void lifetime_note_record(struct lifetime *l, const struct ttl_record *record)
 {
-    const uint64_t passed_ms = record->ended.at_ms, limit_ms = l->wall_ms + KEY_TIME_AHEAD_MS_MAX;
+    const uint64_t passed_ms = record->ended.at_ms, limit_ms = l->wall_ms + CLOCK_ERROR_MS_MAX;
     if (passed_ms > l->now_ms && passed_ms <= limit_ms && record->current.timestamp / 1000 <= limit_ms)
         l->now_ms = passed_ms;
 }
@@ -41,7 +41,7 @@ static inline void lifetime_note_record(struct lifetime *l, const struct ttl_rec
 static inline void lifetime_note_birth(struct lifetime *l, generation_id g)
 {
     const uint64_t born_ms = generation_born(g) / 1000;
-    if (born_ms > l->now_ms && born_ms - l->wall_ms <= KEY_TIME_AHEAD_MS_MAX && lifetime_end_ms(l, g) > born_ms)
+    if (born_ms > l->now_ms && born_ms - l->wall_ms <= CLOCK_ERROR_MS_MAX && lifetime_end_ms(l, g) > born_ms)
         l->now_ms = born_ms;
 }
 

@@ -7,6 +7,7 @@
 #ifndef QUIPU_KEYSPACE_CHANGE_H
 #define QUIPU_KEYSPACE_CHANGE_H
 
+#include "base/clock_margins.h"
 #include "keyspace/keyspace.h"
 #include "keyspace/slice.h"
 
@@ -145,10 +146,6 @@ void keyspace_begin_work(struct keyspace *k);
 void keyspace_end_work(struct keyspace *k);
 /* Once writes are refused and this returns false, no further write can happen. */
 bool keyspace_has_work(const struct keyspace *k);
-
-/* Clocks within this agree (node/peers/timekeeper.h). It is just under 2 s, to allow for the error of measuring. */
-#define CLOCK_TOLERANCE_MS 1900
-#define CLOCK_SPREAD_MS 4000 /* the times of connected nodes differ by less */
 
 /* Sets the clock for expiry and timestamps, in Unix microseconds. */
 void keyspace_set_clock(struct keyspace *k, uint64_t now_us);

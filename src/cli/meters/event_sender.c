@@ -130,7 +130,7 @@ static void take_check(struct event_sender *s, struct queued_event *event, bool 
 {
     if (!is_retained)
         refuse(&s->sent, event, "the time is beyond the meter's retention");
-    else if ((uint64_t)event->row.at_ms > clock_wall_us() / 1000 + METER_AHEAD_MS_MAX)
+    else if ((uint64_t)event->row.at_ms > clock_wall_us() / 1000 + CLOCK_CLIENT_AHEAD_MS_MAX)
         refuse(&s->sent, event, "the time is more than an hour in the future");
     else
         event->outcome = event->row.is_repeat ? EVENT_DUPLICATE : EVENT_RECORDED;

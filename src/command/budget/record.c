@@ -8,7 +8,6 @@
 #define ENDED_FIELD_BYTES 16u /* the step's initial, and 90 bits of the id's hash */
 #define DISTANT_RECORDS_MAX 4096
 #define RECORDS_PER_BLOCK 16 /* about the average */
-#define SKEW_MS_MAX 2000u    /* a node reports a larger one */
 
 const char *const recorded_step_names[RECORDED_STEPS] = { "settle", "release", "topup", "reserve" };
 
@@ -21,7 +20,7 @@ static int64_t retention_ms(const struct record *q)
 /* Rule (4). */
 static int64_t margin_ms(const struct record *q)
 {
-    return (int64_t)lesser((uint64_t)retention_ms(q) / 8, SKEW_MS_MAX);
+    return (int64_t)lesser((uint64_t)retention_ms(q) / 8, CLOCK_BUDGET_MARGIN_MS);
 }
 
 void record_init(struct record *q, struct budget_run *r)

@@ -12,11 +12,11 @@
 #ifndef QUIPU_KEYSPACE_METER_METER_H
 #define QUIPU_KEYSPACE_METER_METER_H
 
+#include "base/clock_margins.h"
 #include "keyspace/meter/bucket.h"
 #include "keyspace/receipts/ids.h"
 
 #define METER_NOW UINT64_MAX
-#define METER_AHEAD_MS_MAX HOUR_MS
 #define METER_LEASE_MS 2000u /* see node/ids/id_lease.h */
 
 struct meter_event {
@@ -35,7 +35,7 @@ enum record_outcome {
     RECORD_APPLIED,
     RECORD_REPLAYED,
     RECORD_TOO_OLD,   /* nothing was changed */
-    RECORD_TOO_EARLY, /* likewise: it is over METER_AHEAD_MS_MAX in the future */
+    RECORD_TOO_EARLY, /* likewise: it is over CLOCK_CLIENT_AHEAD_MS_MAX in the future */
 };
 
 struct recorded {

@@ -23,7 +23,7 @@ static bool accepts_time(const struct open_key *o, const struct meter_times *ret
     const uint64_t now_ms = view_ms(o->by), kept_ms = floors_of_retention(retention, now_ms).ms[RESOLUTION_DAY];
     const uint64_t earliest_ms = kept_ms > floor_ms ? kept_ms : floor_ms;
     const uint64_t latest_ms =
-        now_ms + METER_AHEAD_MS_MAX < METER_TIME_MAX ? now_ms + METER_AHEAD_MS_MAX : METER_TIME_MAX - 1;
+        now_ms + CLOCK_CLIENT_AHEAD_MS_MAX < METER_TIME_MAX ? now_ms + CLOCK_CLIENT_AHEAD_MS_MAX : METER_TIME_MAX - 1;
     if (at_ms >= earliest_ms && at_ms <= latest_ms) return true;
     recorded->outcome = at_ms < earliest_ms ? RECORD_TOO_OLD : RECORD_TOO_EARLY;
     recorded->limit_ms = at_ms < earliest_ms ? earliest_ms : latest_ms;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/receipts/retention.h"
 
-#define MISDATED_MS 3600000u    /* a receipt this far in the future came from a wrong clock */
+#include "base/clock_margins.h"
+
 #define STEP_AGE_MS_MIN 5000u   /* by then, the connected peers have a step's receipts and have sent their copies */
 #define STEP_SHARE 4u           /* the earliest steps of an outage keep at least one part in this many of the limit */
 #define BACKLOG_MS 10000u       /* after old receipts have arrived, more may follow */
@@ -23,7 +24,7 @@ static bool is_past_window(const struct receipts *r, uint64_t time_ms, uint64_t 
 
 static bool is_misdated(const struct receipt_chunk *chunk, uint64_t now_ms)
 {
-    return chunk->newest_ms > now_ms + MISDATED_MS;
+    return chunk->newest_ms > now_ms + CLOCK_MISDATED_MS;
 }
 
 bool receipts_have_expired(const struct receipts *r, uint64_t time_ms, uint64_t now_ms)

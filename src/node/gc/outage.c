@@ -10,7 +10,6 @@
 #include "node/peers/timekeeper.h"
 
 /* Covers the error in the peers' clock readings from heartbeats. */
-#define CONTACT_MARGIN_MS 2000u
 #define PROGRESS_ROUNDS 3u
 #define PROBATION_BASE_MS_MAX (READY_AFTER_MS / 2)
 #define CRASH_LOOP_RUN_MS_MAX 300000u /* a member that stays up longer is not in a crash loop */
@@ -51,23 +50,23 @@ void outage_discard(struct node *n)
 
 /* --- Tracking absences --- */
 
-/* An upper bound for the timestamps of the TTLs set so far. A node beyond SKEW_MS_MAX sets none. */
+/* An upper bound for the timestamps of the TTLs set so far. A node beyond CLOCK_ERROR_MS_MAX sets none. */
 static uint64_t latest_clock_ms(const struct node *n)
 {
     int64_t lead_ms = 0;
     FOR_EACH_LINK (n, l) {
         if (!l->clock.is_known) continue;
         const int64_t ahead_ms = timekeeper_peer_ms(n, l) - (int64_t)n->clock_ms;
-        if (ahead_ms > lead_ms && ahead_ms <= SKEW_MS_MAX) lead_ms = ahead_ms;
+        if (ahead_ms > lead_ms && ahead_ms <= CLOCK_ERROR_MS_MAX) lead_ms = ahead_ms;
     }
-    return n->clock_ms + (uint64_t)lead_ms + CONTACT_MARGIN_MS;
+    return n->clock_ms + (uint64_t)lead_ms + CLOCK_CONTACT_MARGIN_MS;
 }
 
 /* The limit undoes the effect of a clock that was far ahead. */
 static void note_contact(struct absence *a, uint64_t clock_ms)
 {
     if (a->contact_ms < clock_ms) a->contact_ms = clock_ms;
-    if (a->contact_ms > clock_ms + SKEW_MS_MAX) a->contact_ms = clock_ms + SKEW_MS_MAX;
+    if (a->contact_ms > clock_ms + CLOCK_ERROR_MS_MAX) a->contact_ms = clock_ms + CLOCK_ERROR_MS_MAX;
 }
 
 static void end_absence(struct node *n, struct absence *a)
@@ -363,7 +362,7 @@ static uint64_t latest_contact_ms(const struct node *n, enum absence_state state
  * the removal counts the member as just contacted, and a start also restarts that node's timer. */
 static uint64_t contact_error_ms(const struct node *n)
 {
-    return 2 * n->members.forget_after_ms + SKEW_MS_MAX;
+    return 2 * n->members.forget_after_ms + CLOCK_ERROR_MS_MAX;
 }
 
 struct watermarks outage_watermarks(const struct node *n)

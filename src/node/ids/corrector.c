@@ -17,7 +17,6 @@
 #define SUSPECTS_PER_STEP 1024u
 #define SUSPECTS_PER_PAUSE_MS 64u /* keeps passes to a small share of the node's time */
 #define CHUNKS_PER_STEP 16u
-#define CLOCK_ERROR_MS 60000u
 
 struct corrector {
     uint64_t round_at_ms, pass_at_ms;
@@ -109,8 +108,8 @@ static void start_round(struct node *n)
     const uint64_t clock_ms = keyspace_clock_ms(n->keyspace);
     spinlock_take(&r->lock);
     /* A horizon from a wrong clock would date all new receipts in the future. */
-    if (r->horizon_ms > clock_ms + CLOCK_ERROR_MS) r->horizon_ms = clock_ms;
-    if (r->removals.dormant_ms > clock_ms + CLOCK_ERROR_MS) r->removals.dormant_ms = clock_ms;
+    if (r->horizon_ms > clock_ms + CLOCK_ERROR_MS_MAX) r->horizon_ms = clock_ms;
+    if (r->removals.dormant_ms > clock_ms + CLOCK_ERROR_MS_MAX) r->removals.dormant_ms = clock_ms;
     /* Dormant receipts keep void buckets too, which must not exhaust the meters' reserve. */
     if (void_buckets_use_reserve(n->keyspace)) receipts_raise_horizon(r, r->removals.dormant_ms);
     const bool has_receipts = r->by_id.count > 0 || r->trailers > 0 || has_recent_steps(r);

@@ -27,7 +27,7 @@ static enum admin_result check_time(const struct node *n, uint64_t time_ms)
     int64_t earliest_ms = own_ms;
     FOR_EACH_PEER (n, l) {
         const int64_t peer_ms = timekeeper_peer_ms(n, l);
-        if (!l->clock.is_known || own_ms - peer_ms > SKEW_MS_MAX) continue;
+        if (!l->clock.is_known || own_ms - peer_ms > CLOCK_ERROR_MS_MAX) continue;
         if (peer_ms < earliest_ms) earliest_ms = peer_ms;
     }
     return earliest_ms >= (int64_t)time_ms ? ADMIN_RESULT_DONE : ADMIN_RESULT_NOT_YET;

@@ -12,8 +12,6 @@
 #define FOLLOW_UP_MS 1000u
 #define REPOLL_MS 30000u /* after a poll has left something unsettled */
 #define PASS_PERIOD_MS (10 * MINUTE_MS)
-#define CLOCK_MARGIN_MS (2 * MINUTE_MS) /* for the skew of the node that stored an id */
-#define STEADY_CLOCK_MS (10 * MINUTE_MS)
 #define REPORT_WAIT_MS DAY_MS
 #define MEASURE_REST_MS 50u /* between two measurements, for each slice of the first */
 
@@ -98,13 +96,13 @@ static struct meter_times choose_limits(const struct node *n, uint64_t *ret_ids_
         if (timekeeper_peer_ms(n, l) < clock_ms) clock_ms = timekeeper_peer_ms(n, l);
     }
     struct meter_times limits = floors_of_retention(&retention, clock_ms > 0 ? (uint64_t)clock_ms : 0);
-    const bool trusts_clock = peers > 0 || n->now_ms >= timekeeper_steady_since_ms(n) + STEADY_CLOCK_MS;
+    const bool trusts_clock = peers > 0 || n->now_ms >= timekeeper_steady_since_ms(n) + CLOCK_STEADY_MS;
     if (!trusts_clock || !knows_all || !quorum_is_majority(&n->members, voters)) limits.ms[RESOLUTION_HOUR] = 0;
     if (!trusts_clock || full_poll_obstacle(n) != ADMIN_RESULT_DONE || n->now_ms < n->sweeper->days_at_ms)
         limits.ms[RESOLUTION_DAY] = 0;
     const bool frees_ids =
-        limits.ms[RESOLUTION_HOUR] > 0 && ids_ms > 0 && (uint64_t)clock_ms > ids_ms + CLOCK_MARGIN_MS;
-    *ret_ids_from_ms = frees_ids ? (uint64_t)clock_ms - ids_ms - CLOCK_MARGIN_MS : 0;
+        limits.ms[RESOLUTION_HOUR] > 0 && ids_ms > 0 && (uint64_t)clock_ms > ids_ms + CLOCK_METER_ID_MARGIN_MS;
+    *ret_ids_from_ms = frees_ids ? (uint64_t)clock_ms - ids_ms - CLOCK_METER_ID_MARGIN_MS : 0;
     return limits;
 }
 

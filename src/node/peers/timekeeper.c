@@ -43,7 +43,7 @@ void timekeeper_advance(struct node *n, uint64_t wall_ms)
     const int64_t lead_ms = (int64_t)(wall_ms - n->now_ms);
     if (!t->has_started) t->steady_lead_ms = t->previous_lead_ms = lead_ms;
     if (!agree(lead_ms, t->wall_lead_ms)) n->wake.tick_ms = 0; /* evaluate the jump in this step */
-    if (llabs(lead_ms - t->wall_lead_ms) > SKEW_MS_MAX) t->followed_ms = n->now_ms;
+    if (llabs(lead_ms - t->wall_lead_ms) > CLOCK_ERROR_MS_MAX) t->followed_ms = n->now_ms;
     t->has_started = true;
     t->wall_lead_ms = lead_ms;
     if (agree(lead_ms, t->steady_lead_ms)) {
@@ -68,7 +68,7 @@ static void review_jump(struct node *n)
     }
     const bool is_return = agree(t->wall_lead_ms, t->previous_lead_ms);
     const bool has_support = agreeing > 0 && 2 * agreeing >= known;
-    if (!is_return && !has_support && n->now_ms - t->followed_ms < JUMP_HOLD_MS) return;
+    if (!is_return && !has_support && n->now_ms - t->followed_ms < CLOCK_JUMP_HOLD_MS) return;
     const bool was_wrong = is_return || (has_support && !t->is_confirmed); /* so a jump back is no correction */
     t->previous_lead_ms = was_wrong ? t->wall_lead_ms : t->steady_lead_ms;
     t->steady_lead_ms = t->wall_lead_ms;
@@ -129,7 +129,7 @@ const char *view_clock_effect(struct view_clock clock)
 static void show_status(struct node *n, enum time_source source, int64_t ahead_ms)
 {
     const struct view_clock before = n->timekeeper->status,
-                            status = { source, llabs(ahead_ms) > SKEW_MS_MAX, ahead_ms };
+                            status = { source, llabs(ahead_ms) > CLOCK_ERROR_MS_MAX, ahead_ms };
     n->timekeeper->status = status;
     if (source == before.source && status.is_off == before.is_off) return;
     char detail[128];

@@ -5,23 +5,20 @@
  * steady clocks. It is then that median. So a minority of wrong clocks has no effect, nor has a brief jump of all.
  *
  *  (1) The steady clock is the wall clock without its jumps. It goes by elapsed time until a jump has lasted for
- *      JUMP_HOLD_MS, unless the jump is a correction: it returns to the previous time, or to that of the peers.
+ *      CLOCK_JUMP_HOLD_MS, unless the jump is a correction: it returns to the previous time, or to that of the peers.
  *  (2) An even number of clocks has two medians. The one applies that is nearer to the latest time that a majority has
  *      confirmed, since a paused machine's time can fall behind, but cannot get ahead.
- *  (3) If the medians differ and no time was ever confirmed, the time is disputed. Beyond SKEW_MS_MAX, the node then
- *      refuses TTLs and strict commands. So does a node that has just started, until a peer has reported its clock.
- *  (4) A node that loses its peers keeps its correction.
- *  (5) A report only bounds the peer's clock, by when it may have been sent. The estimate moves no further than it
- *      must, so a slow link or a stall does not change it. */
+ *  (3) If the medians differ and no time was ever confirmed, the time is disputed. Beyond CLOCK_ERROR_MS_MAX, the node
+ * then refuses TTLs and strict commands. So does a node that has just started, until a peer has reported its clock. (4)
+ * A node that loses its peers keeps its correction. (5) A report only bounds the peer's clock, by when it may have been
+ * sent. The estimate moves no further than it must, so a slow link or a stall does not change it. */
 #ifndef QUIPU_NODE_PEERS_TIMEKEEPER_H
 #define QUIPU_NODE_PEERS_TIMEKEEPER_H
 
+#include "base/clock_margins.h"
 #include "cluster/message.h"
 #include "node/part.h"
 #include "node/view.h"
-
-#define JUMP_HOLD_MS 300000u
-#define SKEW_MS_MAX 60000
 
 /* A clock's lead is its Unix time minus this node's monotonic time, and so stays constant. */
 struct peer_clock {

@@ -134,13 +134,13 @@ static void test_a_ttl_that_a_peer_shortened_is_not_revived(void **state)
 static void test_a_birth_advances_the_time_of_its_key_within_a_limit(void **state)
 {
     struct lifetime l = lifetime_at(*state, 1000);
-    lifetime_note_birth(&l, born_at(1001 + KEY_TIME_AHEAD_MS_MAX));
+    lifetime_note_birth(&l, born_at(1001 + CLOCK_ERROR_MS_MAX));
     lifetime_note_birth(&l, born_at(500));
     assert_int_equal(l.now_ms, 1000);
     lifetime_note_birth(&l, born_at(1001));
     assert_int_equal(lifetime_after_ms(&l, 10), 1010);
-    lifetime_note_birth(&l, born_at(1000 + KEY_TIME_AHEAD_MS_MAX));
-    assert_int_equal(lifetime_after_ms(&l, 10), 1010 + KEY_TIME_AHEAD_MS_MAX);
+    lifetime_note_birth(&l, born_at(1000 + CLOCK_ERROR_MS_MAX));
+    assert_int_equal(lifetime_after_ms(&l, 10), 1010 + CLOCK_ERROR_MS_MAX);
 }
 
 static void test_a_birth_after_its_own_expiry_is_ignored(void **state)
@@ -163,7 +163,7 @@ static void test_passed_ttls_have_passed_for_a_slow_clock(void **state)
 static void test_a_wrong_clock_does_not_make_a_ttl_pass(void **state)
 {
     struct counter *c = *state;
-    const uint64_t ahead_ms = 1001 + KEY_TIME_AHEAD_MS_MAX;
+    const uint64_t ahead_ms = 1001 + CLOCK_ERROR_MS_MAX;
     edit(c, A)->ttls =
         (struct ttl_record){ ttl_of(born_at(ahead_ms), ahead_ms, ahead_ms + 9), ttl_of(born_at(1), 40, 1020) };
     const struct lifetime l = lifetime_at(c, 1000);

@@ -213,7 +213,7 @@ static void test_node_uses_the_wall_clock_after_a_suspend(void **state)
     hypervisor_stops(s, 0);
     sim_run_ms(s, 300000);
     hypervisor_resumes(s, 0, 0);
-    sim_run_ms(s, JUMP_HOLD_MS + 1000);
+    sim_run_ms(s, CLOCK_JUMP_HOLD_MS + 1000);
     assert_ok(sim_add(s, 0, "quota", 1));
     assert_ok(sim_add(s, 0, "another", 1));
     const enum err err = expire(s, 0, "another", 24 * AN_HOUR_MS);
@@ -357,7 +357,7 @@ static void test_stale_heartbeats_are_ignored_after_a_suspend(void **state)
     sim_resume(s, 0);
     sim_run_ms(s, 1);
     isolate(s, 0);
-    sim_run_ms(s, JUMP_HOLD_MS + 1000);
+    sim_run_ms(s, CLOCK_JUMP_HOLD_MS + 1000);
     assert_ok(sim_add(s, 0, "quota", 1));
     assert_ok(sim_add(s, 0, "another", 1));
     const enum err err = expire(s, 0, "another", 24 * AN_HOUR_MS);
@@ -708,7 +708,7 @@ static void test_single_node_follows_a_clock_change_that_lasts(void **state)
     sim_run_ms(s, 2010);
     sim_wall_offset(s, 0, AN_HOUR_MS);
     assert_ok(sim_add(s, 0, "another", 1));
-    sim_run_ms(s, JUMP_HOLD_MS - 1000);
+    sim_run_ms(s, CLOCK_JUMP_HOLD_MS - 1000);
     assert_int_equal(sim_value(s, 0, "quota"), 3);
     sim_run_ms(s, 2000);
     assert_int_equal(sim_value(s, 0, "quota"), 0);
