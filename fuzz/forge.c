@@ -507,7 +507,8 @@ static void forge_beat(struct random *r, enum frame_kind kind, struct buffer *ou
 {
     const uint64_t wall_s = one_in(r, 2) ? CLOCK_US / 1000000 : random_below(r, 6000);
     beat_write(out, &(struct beat){ random_below(r, 6000000), wall_s });
-    const struct clock_report report = { wall_s * 1000, one_in(r, 2) ? wall_s * 1000 : CLOCK_US / 1000, one_in(r, 2) };
+    const struct clock_report report = { wall_s * 1000, one_in(r, 2) ? wall_s * 1000 : CLOCK_US / 1000, one_in(r, 2),
+                                         wall_s % 2 == 0 };
     if (kind == FRAME_PONG && !one_in(r, 4)) clock_report_write(out, &report);
 }
 

@@ -77,6 +77,7 @@ static bool send_event(struct billing *b, uint32_t node, const struct key_ref *k
     struct recorded recorded;
     const enum err err = keyspace_meter_record(k, key, &retention, &event, &recorded);
     if (err == ERR_FENCED || (err == ERR_IDS_FULL && billing_has_little_memory(b->sim))) return false;
+    if (err == ERR_OK && recorded.outcome == RECORD_NO_TIME && keyspace_ttls_refused(k)) return false;
     scenario_expect(b->sim, err == ERR_OK && recorded.outcome <= RECORD_REPLAYED, "an event is accepted");
     *ret_commit = sim_reply_commit(b->sim, node, recorded.commit);
     return true;

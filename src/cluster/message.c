@@ -68,11 +68,13 @@ uint64_t beat_age_us(const struct beat *beat, uint64_t now_us)
     return (now_us - beat->now_us) & BEAT_US_MASK;
 }
 
+#define CLOCK_IS_WITNESS 2u /* release 0.8.0 reads it as 1, a confirmed time */
+
 void clock_report_write(struct buffer *out, const struct clock_report *report)
 {
     buffer_u64(out, report->steady_ms);
     buffer_u64(out, report->time_ms);
-    buffer_u8(out, report->is_confirmed);
+    buffer_u8(out, report->is_witness ? CLOCK_IS_WITNESS : report->is_confirmed);
 }
 
 enum err clock_report_read(struct bytes body, struct clock_report *ret_report)
@@ -80,7 +82,9 @@ enum err clock_report_read(struct bytes body, struct clock_report *ret_report)
     struct reader r = reader_of(body);
     ret_report->steady_ms = reader_u64(&r);
     ret_report->time_ms = reader_u64(&r);
-    ret_report->is_confirmed = reader_u8(&r) != 0;
+    const uint8_t standing = reader_u8(&r);
+    ret_report->is_confirmed = standing != 0;
+    ret_report->is_witness = standing == CLOCK_IS_WITNESS;
     return (ret_report->steady_ms | ret_report->time_ms) >> CLOCK_MS_BITS != 0 ? ERR_CORRUPT : reader_end(&r);
 }
 

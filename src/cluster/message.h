@@ -45,7 +45,8 @@ uint64_t beat_age_us(const struct beat *beat, uint64_t now_us);
 /* Follows the token in a PONG to a peer with OPTION_CLOCK (node/peers/timekeeper.h). */
 struct clock_report {
     uint64_t steady_ms, time_ms; /* since 1970 */
-    bool is_confirmed;
+    bool is_confirmed;           /* of the time */
+    bool is_witness;             /* of the steady clock; implies is_confirmed */
 };
 #define BEAT_BYTES 8u
 void clock_report_write(struct buffer *out, const struct clock_report *report);

@@ -60,7 +60,8 @@ static enum request_verdict await_data(struct command_context *c, const atomic_b
 static bool may_misjudge_expiry(const struct service *service)
 {
     return keyspace_ttls_refused(service->keyspace) &&
-           keyspace_count_keys(service->keyspace, ALL_DATABASES).with_ttl > 0;
+           (keyspace_has_collections(service->keyspace) || /* a meter dates its events */
+            keyspace_count_keys(service->keyspace, ALL_DATABASES).with_ttl > 0);
 }
 
 /* A node gets a turn only after it has caught up. A delayed pipeline waits as a whole: if its client gave up between an

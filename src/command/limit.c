@@ -201,7 +201,7 @@ static enum err refund_cost(struct limit_state *s)
 
 /* What the first pass over a batch has found. */
 struct limit_plan {
-    bool writes, sets_ttl, creates_key;
+    bool writes, creates_key;
 };
 
 static enum err plan_item(const struct limit_state *s, bool is_forced, struct limit_plan *plan)
@@ -212,7 +212,6 @@ static enum err plan_item(const struct limit_state *s, bool is_forced, struct li
     if (r->cost == 0 || !s->item->result.is_allowed) return ERR_OK;
     plan->writes = true;
     if (r->cost < 0) return s->hash.write_error;
-    plan->sets_ttl |= needed_ttl_ms(s) > 0;
     plan->creates_key |= !s->hash.key.exists;
     return s->hash.live.len == 0 && s->hash.windows_count == LIMIT_WINDOWS_MAX ? ERR_WINDOWS : s->hash.write_error;
 }
@@ -221,7 +220,6 @@ static enum err plan_item(const struct limit_state *s, bool is_forced, struct li
 static enum err preflight(void *context, struct write_limits limits)
 {
     const struct limit_plan *plan = context;
-    if (limits.refuses_ttls && plan->sets_ttl) return ERR_SKEWED;
     return limits.refuses_new_keys && plan->creates_key ? ERR_NOMEM : ERR_OK;
 }
 
@@ -237,8 +235,11 @@ static bool is_tighter(const struct limit_item *a, const struct limit_item *b)
     return a->result.reset_ms > b->result.reset_ms;
 }
 
+/* Every answer depends on the time. But a transaction or script that has begun to write must run to its end. */
 static enum err check_batch(struct limit_state *s, struct limit_batch *batch)
 {
+    batch->decisive = 0;
+    if (keyspace_ttls_refused(s->context->service->keyspace) && !s->context->has_atomic_writes) return ERR_SKEWED;
     struct limit_plan plan = { 0 };
     enum err err = ERR_OK;
     batch->is_rejected = false;

@@ -155,6 +155,8 @@ uint64_t keyspace_time_us(const struct keyspace *k, uint64_t wall_us, uint64_t m
 /* Moves the clock forward to that time. Any thread may call it, and each event loop does once per iteration. */
 void keyspace_tick_clock(struct keyspace *k, uint64_t wall_us, uint64_t monotonic_us);
 uint64_t keyspace_clock_ms(const struct keyspace *k);
+/* How far the wall clock was ahead of the node's time at the latest tick, in whole seconds. */
+int64_t keyspace_wall_ahead_ms(const struct keyspace *k);
 /* Setting a TTL is refused while the node does not know the time. */
 void keyspace_refuse_ttls(struct keyspace *k, bool refused);
 bool keyspace_ttls_refused(const struct keyspace *k);

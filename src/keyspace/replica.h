@@ -53,6 +53,8 @@ void keyspace_set_unsynced_commit(struct keyspace *k, uint64_t commit);
 
 /* From now on a merge may also write own entries (key_type_row.complete_deletion). */
 void keyspace_end_recovery(struct keyspace *k);
+/* The latest Unix time that the recovered entries show to have passed; 0: they have no time. */
+uint64_t keyspace_recovered_ms(const struct keyspace *k);
 /* Reports progress while recovery loads a snapshot into the empty keyspace. Its entries are spread evenly over the
  * stripes, so their tables can grow in larger steps towards the extrapolated size. */
 void keyspace_size_hint(struct keyspace *k, uint64_t bytes, uint64_t bytes_all);
@@ -67,6 +69,8 @@ MUST_USE enum err keyspace_merge_with_images(struct keyspace *k, uint32_t replic
 /* Expires up to cells_max counters, so that statistics no longer count them. Reads do not depend on this. Returns true
  * if there may be more. */
 MUST_USE bool keyspace_expire(struct keyspace *k, uint32_t cells_max);
+/* After the time has stepped back: makes keyspace_expire count and schedule the keys that are live again. */
+void keyspace_rewind_expiry(struct keyspace *k);
 
 /* After incarnations of the replica were finalized: drops the before-images that are no longer needed. */
 void keyspace_prune_before_images(struct keyspace *k, uint32_t replica);

@@ -235,15 +235,16 @@ def test_a_brief_jump_of_all_clocks_changes_no_budget(cluster, clock, count):  #
 def test_a_single_node_follows_a_jump_that_lasts_and_its_correction_at_once(cluster, ahead):
     node, setting = start_with_clock(cluster, 0, [])
     node.increment()
+    setting.advance(MINUTE)  # in the first, it expects a correction
     setting.set_error(ahead)
     eventually(lambda: node.log_lines("goes by elapsed time"), 10)
-    check_right_time(node)
+    assert has_time(node, 60) and node.redis().set("window", 1, ex=1000)
     setting.advance(3 * MINUTE)
-    always(lambda: has_time(node, 180), 0.3)
+    always(lambda: has_time(node, 240), 0.3)
     setting.advance(3 * MINUTE)
-    eventually(lambda: has_time(node, 360 + ahead) and node.log_lines(RECOVERED), 10)
+    eventually(lambda: has_time(node, 420 + ahead) and node.log_lines(RECOVERED), 10)
     setting.set_error(0)
-    eventually(lambda: has_time(node, 360), 10)
+    eventually(lambda: has_time(node, 420), 10)
 
 
 @pytest.mark.parametrize("remedy", ["correction", "third_node"])

@@ -42,6 +42,12 @@ struct bytes sum_format(decimal sum, struct sum_text *room)
 
 static enum err refuse_time(uint64_t at_ms, const struct recorded *recorded, char ret_detail[METER_DETAIL_BYTES])
 {
+    if (recorded->outcome == RECORD_NO_TIME) {
+        snprintf(ret_detail, METER_DETAIL_BYTES,
+                 "this node's clock has jumped, is skewed or has not yet been checked against its peers, so nothing "
+                 "was recorded; send it again, and check NTP if this lasts");
+        return ERR_SKEWED;
+    }
     const char *when = at_ms == METER_NOW ? "the present" : "the time ";
     const struct time_text at = at_ms == METER_NOW ? (struct time_text){ "" } : shown(at_ms);
     if (recorded->outcome == RECORD_TOO_EARLY)
@@ -114,8 +120,8 @@ enum err command_set_bucket(struct command_context *c, struct key key, struct bu
     command_depend_on(c, recorded.commit);
     if (err != ERR_OK) command_audit_refusal(c, err);
     *ret_is_set = recorded.outcome == RECORD_APPLIED;
-    return recorded.outcome == RECORD_TOO_EARLY ? refuse_time(bucket_start_ms(bucket.bucket), &recorded, ret_detail)
-                                                : err;
+    const bool is_refused = recorded.outcome == RECORD_TOO_EARLY || recorded.outcome == RECORD_NO_TIME;
+    return is_refused ? refuse_time(bucket_start_ms(bucket.bucket), &recorded, ret_detail) : err;
 }
 
 enum err command_add_ids(struct command_context *c, struct key key, const struct id_import *import, uint64_t *ret_added)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* meters: recording and querying meters for a client, under the rules of context.h. Each operation fails with the
- * errors of command_check_key and of the keyspace function that it wraps, or with ERR_STALE and a detail. */
+ * errors of command_check_key and of the keyspace function that it wraps, or with ERR_STALE and a detail.
+ * ERR_SKEWED has a detail too. */
 #ifndef QUIPU_COMMAND_METER_METERS_H
 #define QUIPU_COMMAND_METER_METERS_H
 

@@ -114,7 +114,7 @@ static enum fault record(struct exchange *x, struct item *item, struct record_re
         item->event.has_id = false;
         err = command_record(x->context, key, &item->event, result);
     }
-    *ret_detail = err == ERR_STALE ? result->detail : record_memory_detail(x->context, err);
+    *ret_detail = err == ERR_STALE || err == ERR_SKEWED ? result->detail : record_memory_detail(x->context, err);
     if (err == ERR_NOMEM)
         *ret_detail = memory_report_refusal(x->service, *ret_detail ? *ret_detail : fault_title(FAULT_MEMORY));
     if (err != ERR_OK) return err == ERR_STALE ? FAULT_INVALID : fault_of_err(err);

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Merging entries from peers, or from the journal during recovery; and looking up single entries to send. */
 #include "base/alloc.h"
+#include "base/clock_margins.h"
 #include "base/force.h"
 #include "crdt/block.h"
 #include "crdt/gc/receiver.h"
 #include "crdt/replicas.h"
 #include "keyspace/merge/provenance.h"
 #include "keyspace/merge/repairs.h"
+#include "keyspace/meter/bucket.h"
 #include "keyspace/replica.h"
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/table.h"
@@ -127,6 +129,21 @@ void keyspace_end_recovery(struct keyspace *k)
     k->has_recovered = true;
 }
 
+uint64_t keyspace_recovered_ms(const struct keyspace *k)
+{
+    return k->recovered_ms;
+}
+
+/* A meter's events have no timestamps, but their buckets cannot begin far in the future. */
+static void note_recovered_time(struct keyspace *k, struct bytes name, const struct entry *entry)
+{
+    const uint64_t written_us = entries_latest_timestamp(&(struct replica_entry){ .entry = *entry }, 1);
+    k->recovered_ms = greater(k->recovered_ms, written_us / 1000);
+    struct bucket bucket;
+    if (meter_bucket_of_name(name, &bucket) && bucket_start_ms(bucket) > k->recovered_ms + CLOCK_CLIENT_AHEAD_MS_MAX)
+        k->recovered_ms = bucket_start_ms(bucket) - CLOCK_CLIENT_AHEAD_MS_MAX;
+}
+
 /* *number is the counter's cell, or 0 until it has one. */
 static enum err stripe_merge_versions(struct keyspace *k, struct stripe *s, const struct arrival *a, uint32_t *number,
                                       void **ret_retired)
@@ -160,6 +177,7 @@ enum err keyspace_merge_with_images(struct keyspace *k, uint32_t replica, uint64
     struct stripe *s = keyspace_stripe(k, hash);
     void *retired = NULL;
     enum err err = ERR_OK;
+    if (!k->has_recovered) note_recovered_time(k, name, entry);
     spinlock_take(&s->lock);
     uint32_t number = table_find_guessed(s, hash, name, (uint32_t)*cell);
     OBSERVE(s, number, false);

@@ -36,6 +36,7 @@ enum record_outcome {
     RECORD_REPLAYED,
     RECORD_TOO_OLD,   /* nothing was changed */
     RECORD_TOO_EARLY, /* likewise: it is over CLOCK_CLIENT_AHEAD_MS_MAX in the future */
+    RECORD_NO_TIME,   /* likewise: the node's time decides the outcome, and may be wrong */
 };
 
 struct recorded {

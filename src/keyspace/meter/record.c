@@ -16,17 +16,28 @@ static enum err begin_write(const struct open_key *o, struct recorded *ret_recor
     return err == ERR_OK ? keyspace_may_write(o->k) : err;
 }
 
-/* False after it has set the outcome. */
+/* RECORD_APPLIED, or else why the time is out of range when it is now_ms. */
+static struct recorded judge_time(const struct meter_times *retention, uint64_t floor_ms, uint64_t at_ms,
+                                  uint64_t now_ms)
+{
+    const uint64_t earliest_ms = greater(floors_of_retention(retention, now_ms).ms[RESOLUTION_DAY], floor_ms);
+    const uint64_t latest_ms = lesser(now_ms + CLOCK_CLIENT_AHEAD_MS_MAX, METER_TIME_MAX - 1);
+    if (at_ms < earliest_ms) return (struct recorded){ RECORD_TOO_OLD, .limit_ms = earliest_ms };
+    return (struct recorded){ at_ms > latest_ms ? RECORD_TOO_EARLY : RECORD_APPLIED, .limit_ms = latest_ms };
+}
+
+/* False after it has set the outcome. No client resends an invalid event, so a time is invalid only if the node knows
+ * the time, and its wall clock says the same. */
 static bool accepts_time(const struct open_key *o, const struct meter_times *retention, uint64_t floor_ms,
                          uint64_t at_ms, struct recorded *recorded)
 {
-    const uint64_t now_ms = view_ms(o->by), kept_ms = floors_of_retention(retention, now_ms).ms[RESOLUTION_DAY];
-    const uint64_t earliest_ms = kept_ms > floor_ms ? kept_ms : floor_ms;
-    const uint64_t latest_ms =
-        now_ms + CLOCK_CLIENT_AHEAD_MS_MAX < METER_TIME_MAX ? now_ms + CLOCK_CLIENT_AHEAD_MS_MAX : METER_TIME_MAX - 1;
-    if (at_ms >= earliest_ms && at_ms <= latest_ms) return true;
-    recorded->outcome = at_ms < earliest_ms ? RECORD_TOO_OLD : RECORD_TOO_EARLY;
-    recorded->limit_ms = at_ms < earliest_ms ? earliest_ms : latest_ms;
+    const struct recorded verdict = judge_time(retention, floor_ms, at_ms, view_ms(o->by));
+    if (verdict.outcome == RECORD_APPLIED) return true;
+    const uint64_t wall_ms = view_ms(o->by) + (uint64_t)keyspace_wall_ahead_ms(o->k);
+    const bool is_certain =
+        !keyspace_ttls_refused(o->k) && judge_time(retention, floor_ms, at_ms, wall_ms).outcome != RECORD_APPLIED;
+    recorded->outcome = is_certain ? verdict.outcome : RECORD_NO_TIME;
+    recorded->limit_ms = verdict.limit_ms;
     return false;
 }
 
@@ -160,6 +171,10 @@ static enum err check_event(const struct open_key *o, struct bucket leaf, const 
 static enum err record(struct open_key *o, const struct meter_times *retention, const struct meter_event *event,
                        struct recorded *recorded)
 {
+    if (event->at_ms == METER_NOW && keyspace_ttls_refused(o->k) && !keyspace_in_section()) {
+        recorded->outcome = RECORD_NO_TIME;
+        return ERR_OK;
+    }
     const uint64_t at_ms = event->at_ms == METER_NOW ? view_ms(o->by) : event->at_ms;
     struct bucket_name room;
     const uint32_t minute = meter_find(o, bucket_at(RESOLUTION_MINUTE, at_ms), &room).cell;

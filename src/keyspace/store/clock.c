@@ -30,6 +30,13 @@ void keyspace_tick_clock(struct keyspace *k, uint64_t wall_us, uint64_t monotoni
     uint64_t current_us = atomic_load(&k->clock_us), now_us;
     do now_us = keyspace_time_us(k, wall_us, monotonic_us);
     while (now_us > current_us && !atomic_compare_exchange_weak(&k->clock_us, &current_us, now_us));
+    const int64_t ahead_s = (int64_t)(wall_us - now_us) / 1000000;
+    if (atomic_load(&k->wall_ahead_s) != ahead_s) atomic_store(&k->wall_ahead_s, ahead_s);
+}
+
+int64_t keyspace_wall_ahead_ms(const struct keyspace *k)
+{
+    return atomic_load(&k->wall_ahead_s) * 1000;
 }
 
 uint64_t keyspace_clock_ms(const struct keyspace *k)

@@ -59,6 +59,11 @@ void expiry_index_schedule(struct expiry_index *e, uint32_t cell, uint64_t at_ms
     for (uint32_t node = leaf_of(e, cell); e->times[node] > at_ms; node = parent_of(node)) e->times[node] = at_ms;
 }
 
+void expiry_index_schedule_all(struct expiry_index *e)
+{
+    for (uint32_t node = 0; node < e->inner + e->cap; node++) e->times[node] = 0;
+}
+
 uint32_t expiry_index_next_due(const struct expiry_index *e, uint64_t now_ms)
 {
     if (e->cap == 0 || e->times[0] > now_ms) return 0;

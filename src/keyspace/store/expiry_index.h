@@ -31,6 +31,8 @@ size_t expiry_index_bytes(const struct expiry_index *e);
 MUST_USE enum err expiry_index_reserve(struct expiry_index *e);
 /* Schedules the cell's counter for evaluation at that time. */
 void expiry_index_schedule(struct expiry_index *e, uint32_t cell, uint64_t at_ms);
+/* Makes every bucket due, so that the caller scans it. */
+void expiry_index_schedule_all(struct expiry_index *e);
 /* The first cell of the earliest bucket, if its time has come; else 0. */
 uint32_t expiry_index_next_due(const struct expiry_index *e, uint64_t now_ms);
 /* Sets the time of the cell's bucket after a scan. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* expiry_timer: expires keys that no client reads, so that they are not counted and their memory is freed. */
 #include "base/alloc.h"
+#include "keyspace/replica.h"
 #include "keyspace/store/encoding.h"
 #include "keyspace/store/key_index.h"
 
@@ -8,14 +9,16 @@
 struct timer {
     struct expiry_index *index;
     uint32_t last; /* the highest number in use */
-    uint64_t (*due_ms)(const struct stripe *s, uint32_t number);
+    /* 0 if it was evaluated at a later time than now_ms, from which the clock has stepped back. */
+    uint64_t (*due_ms)(const struct stripe *s, uint32_t number, uint64_t now_ms);
     /* Takes at least 1 from *budget. False: it is still due, for lack of budget or memory. */
     bool (*expire)(struct stripe *s, uint32_t number, struct reader_view by, uint32_t *budget);
 };
 
-static uint64_t counter_due_ms(const struct stripe *s, uint32_t number)
+static uint64_t counter_due_ms(const struct stripe *s, uint32_t number, uint64_t now_ms)
 {
-    return cell_times(s, stripe_cell(s, number)).until_ms;
+    const struct counter_times times = cell_times(s, stripe_cell(s, number));
+    return now_ms < times.since_ms ? 0 : times.until_ms;
 }
 
 static bool counter_expire(struct stripe *s, uint32_t number, struct reader_view by, uint32_t *budget)
@@ -25,9 +28,10 @@ static bool counter_expire(struct stripe *s, uint32_t number, struct reader_view
     return true;
 }
 
-static uint64_t collection_due(const struct stripe *s, uint32_t number)
+static uint64_t collection_due(const struct stripe *s, uint32_t number, uint64_t now_ms)
 {
-    return collection_due_ms(index_slot(stripe_index(s->keyspace, s), number));
+    const struct collection *coll = index_slot(stripe_index(s->keyspace, s), number);
+    return now_ms < groups_validity(&coll->groups).since_ms ? 0 : collection_due_ms(coll);
 }
 
 /* Only an owner can discard a part; other members are queued when their owner's entry arrives. */
@@ -69,10 +73,10 @@ static bool expire_bucket(struct stripe *s, const struct timer *t, uint32_t firs
     const uint32_t before = *budget;
     uint64_t earliest_ms = EXPIRY_NEVER;
     for (uint32_t number = first; number < first + EXPIRY_BUCKET_CELLS && number <= t->last; number++) {
-        uint64_t due_ms = t->due_ms(s, number);
+        uint64_t due_ms = t->due_ms(s, number, view_ms(by));
         if (due_ms <= view_ms(by)) {
             if (*budget == 0 || !t->expire(s, number, by, budget)) return false;
-            due_ms = t->due_ms(s, number);
+            due_ms = t->due_ms(s, number, view_ms(by));
         }
         if (due_ms < earliest_ms) earliest_ms = due_ms;
     }
@@ -103,4 +107,14 @@ uint32_t stripe_expire(const struct keyspace *k, struct stripe *s, uint32_t cell
         expire_due(s, &(struct timer){ &x->timers, x->used, collection_due, collection_expire }, by, &budget);
     stripe_compact_arena(k, s);
     return cells_max - budget;
+}
+
+void keyspace_rewind_expiry(struct keyspace *k)
+{
+    for (struct stripe *s = k->stripes; s < k->stripes + k->count; s++) {
+        spinlock_take(&s->lock);
+        expiry_index_schedule_all(keyspace_expiry_index(k, s));
+        expiry_index_schedule_all(&stripe_index(k, s)->timers);
+        spinlock_give(&s->lock);
+    }
 }

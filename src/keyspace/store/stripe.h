@@ -85,6 +85,7 @@ struct keyspace {
     bool has_ignored_baselines; /* see keyspace_ignores_baselines; only for the node thread */
     uint64_t finalizing;        /* see keyspace_expect_finalization; likewise */
     bool has_recovered;         /* only for the node thread */
+    uint64_t recovered_ms;      /* see keyspace_recovered_ms; likewise */
     struct memory_usage *usage; /* memory_usage.h */
     struct feed *feed;          /* feed.h */
     struct receipts *receipts;  /* receipts/receipts.h */
@@ -95,9 +96,8 @@ struct keyspace {
     atomic_uint own, work_count; /* work_count: see keyspace_begin_work */
     atomic_int refused;
     _Atomic(uint64_t) clock_us;
-    _Atomic(int64_t) clock_lead_us;
-    atomic_bool ignores_wall;
-    atomic_bool ttls_refused;
+    _Atomic(int64_t) clock_lead_us, wall_ahead_s;
+    atomic_bool ignores_wall, ttls_refused;
     atomic_bool has_collections, is_catching_up;
     _Atomic(uint64_t) unsynced_commit; /* changes only while the region lock moves */
     uint8_t padding[LINE_BYTES];

@@ -48,7 +48,7 @@ static bool update_owners(struct node *n)
 static bool scan_begin(struct node *n)
 {
     struct retire *r = n->retire;
-    const uint64_t wall_ms = n->clock_ms;
+    const uint64_t wall_ms = lesser(n->clock_ms, timekeeper_collection_limit_ms(n));
     struct watermarks marks;
     r->scan_at_ms = n->now_ms + random_jitter(&n->random, SCAN_EVERY_MS, GOSSIP_JITTER_PERCENT);
     if (!update_owners(n)) return false;

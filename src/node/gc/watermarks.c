@@ -275,7 +275,7 @@ bool watermarks_find(struct node *n, struct watermarks *marks)
     marks->horizons = s->horizons;
     marks->count = count;
     marks->stable = durable;
-    marks->delivered_ms = UINT64_MAX;
+    marks->delivered_ms = timekeeper_collection_limit_ms(n);
     FOR_EACH_PEER (n, l) {
         if (!link_is_present(n, l)) continue;
         apply_stable(n, l);

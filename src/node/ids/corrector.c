@@ -50,7 +50,7 @@ static bool is_replicated(const void *context, uint32_t replica, uint64_t seq)
 static bool is_elected(const struct node *n, uint64_t *ret_clock_ms)
 {
     uint32_t missing = 0;
-    *ret_clock_ms = keyspace_clock_ms(n->keyspace);
+    *ret_clock_ms = lesser(keyspace_clock_ms(n->keyspace), timekeeper_collection_limit_ms(n));
     FOR_EACH_MEMBER (n, m) missing += member_is_active(m);
     FOR_EACH_PEER (n, l) {
         const struct receipt_link *link = &l->receipts;

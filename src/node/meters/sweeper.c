@@ -88,7 +88,7 @@ static struct meter_times choose_limits(const struct node *n, uint64_t *ret_ids_
         knows_all &= has_retention(&m->status.usage) || is_long_absent(n, m);
         if (m->status.usage.settings[SHARED_METER_IDS] > ids_ms) ids_ms = m->status.usage.settings[SHARED_METER_IDS];
     }
-    int64_t clock_ms = (int64_t)keyspace_clock_ms(n->keyspace);
+    int64_t clock_ms = (int64_t)lesser(keyspace_clock_ms(n->keyspace), timekeeper_collection_limit_ms(n));
     uint32_t peers = 0, voters = 0;
     FOR_EACH_PEER (n, l) {
         peers++;

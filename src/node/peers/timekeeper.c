@@ -3,6 +3,7 @@
 
 #include "cluster/quorum.h"
 #include "keyspace/change.h"
+#include "keyspace/replica.h"
 #include "node/context.h"
 
 #include <stdlib.h>
@@ -10,9 +11,12 @@
 struct timekeeper {
     int64_t wall_lead_ms, steady_lead_ms, lead_ms; /* of the wall clock, the steady clock and the time */
     int64_t previous_lead_ms;                      /* of the time, when it last differed from the wall clock */
-    uint64_t followed_ms; /* when the steady clock last followed the wall clock, or that jumped far */
-    uint64_t steady_since_ms, paused_ms;
-    bool has_started, is_outvoted, is_confirmed;
+    uint64_t followed_ms;   /* when the steady clock last followed the wall clock, or that jumped far */
+    int64_t stored_lead_ms; /* rule (2) */
+    uint64_t started_ms, collects_at_ms, steady_since_ms, paused_ms;
+    bool has_started, has_stored, is_outvoted;
+    bool is_confirmed; /* a majority has had this time */
+    bool is_witness;   /* a majority has had the time of the steady clock, which has not jumped since */
     struct view_clock status;
     struct buffer leads; /* room for sorting */
 };
@@ -22,12 +26,15 @@ static bool agree(int64_t lead_ms, int64_t other_ms)
     return llabs(lead_ms - other_ms) <= CLOCK_TOLERANCE_MS;
 }
 
-/* After a small step back, the keyspace's time stands still, so that no expired key returns. */
+/* After a small step back from a confirmed time, the keyspace's time stands still, so that no expired key returns. */
 static void set_lead(struct node *n, int64_t lead_ms)
 {
     struct timekeeper *t = n->timekeeper;
     keyspace_correct_clock(n->keyspace, lead_ms * 1000, lead_ms != t->wall_lead_ms);
-    if (t->lead_ms - lead_ms > CLOCK_SPREAD_MS) keyspace_set_clock(n->keyspace, (n->now_ms + (uint64_t)lead_ms) * 1000);
+    if (t->lead_ms - lead_ms > (t->is_confirmed ? CLOCK_SPREAD_MS : CLOCK_TOLERANCE_MS)) {
+        keyspace_set_clock(n->keyspace, (n->now_ms + (uint64_t)lead_ms) * 1000);
+        keyspace_rewind_expiry(n->keyspace);
+    }
     keyspace_tick_clock(n->keyspace, (n->now_ms + (uint64_t)t->wall_lead_ms) * 1000, n->now_ms * 1000);
     if (!agree(lead_ms, t->lead_ms)) {
         t->is_confirmed = false;
@@ -37,14 +44,24 @@ static void set_lead(struct node *n, int64_t lead_ms)
     n->clock_ms = lesser(n->clock_ms, keyspace_clock_ms(n->keyspace));
 }
 
+static void start(struct node *n, int64_t wall_lead_ms)
+{
+    struct timekeeper *t = n->timekeeper;
+    t->steady_lead_ms = t->previous_lead_ms = t->lead_ms = wall_lead_ms;
+    t->has_stored = keyspace_recovered_ms(n->keyspace) > 0;
+    t->stored_lead_ms = t->has_stored ? (int64_t)(keyspace_recovered_ms(n->keyspace) - n->now_ms) : wall_lead_ms;
+    t->started_ms = t->steady_since_ms = n->now_ms;
+    t->collects_at_ms = n->now_ms + CLOCK_STARTUP_MS;
+    t->has_started = true;
+}
+
 void timekeeper_advance(struct node *n, uint64_t wall_ms)
 {
     struct timekeeper *t = n->timekeeper;
     const int64_t lead_ms = (int64_t)(wall_ms - n->now_ms);
-    if (!t->has_started) t->steady_lead_ms = t->previous_lead_ms = lead_ms;
+    if (!t->has_started) start(n, lead_ms);
     if (!agree(lead_ms, t->wall_lead_ms)) n->wake.tick_ms = 0; /* evaluate the jump in this step */
     if (llabs(lead_ms - t->wall_lead_ms) > CLOCK_ERROR_MS_MAX) t->followed_ms = n->now_ms;
-    t->has_started = true;
     t->wall_lead_ms = lead_ms;
     if (agree(lead_ms, t->steady_lead_ms)) {
         t->steady_lead_ms = lead_ms;
@@ -56,22 +73,63 @@ void timekeeper_advance(struct node *n, uint64_t wall_ms)
 
 /* --- Choosing the time --- */
 
-/* Rule (1). A peer that has started during the jump has the same wrong clock, but not a confirmed time. */
+/* Rule (2). An empty node has no evidence against any time, and nothing to lose. */
+static bool is_plausible(const struct timekeeper *t, int64_t lead_ms, int64_t margin_ms)
+{
+    const int64_t past_ms = lead_ms - t->stored_lead_ms;
+    return !t->has_stored || (past_ms >= -margin_ms && past_ms <= CLOCK_DOWNTIME_MS_MAX);
+}
+
+/* A peer that has started during a jump of all clocks has the same wrong clock, but no majority has confirmed that. */
+static bool has_peer_as_witness(const struct node *n)
+{
+    const struct timekeeper *t = n->timekeeper;
+    FOR_EACH_PEER (n, l) {
+        if (l->clock.is_witness && agree(l->clock.steady_lead_ms, t->wall_lead_ms)) return true;
+        if (!t->is_confirmed && l->clock.is_known && agree(l->clock.lead_ms, t->wall_lead_ms)) return true;
+    }
+    return false;
+}
+
+/* Whether the node has nothing better to check a jump against. */
+static bool trusts_stored_time(const struct node *n)
+{
+    const struct timekeeper *t = n->timekeeper;
+    if (!membership_has_members(&n->members)) return n->now_ms - t->started_ms < CLOCK_STARTUP_MS;
+    return t->status.source == TIME_DISPUTED && !is_plausible(t, t->lead_ms, CLOCK_ERROR_MS_MAX);
+}
+
+/* Rule (1). The time that a jump leaves stays a witness, unless that was wrong for certain. */
 static void review_jump(struct node *n)
 {
     struct timekeeper *t = n->timekeeper;
-    uint32_t known = 0, agreeing = 0;
-    FOR_EACH_PEER (n, l) {
-        known += l->clock.is_known;
-        const bool counts = t->is_confirmed ? l->clock.is_confirmed : l->clock.is_known;
-        agreeing += counts && agree(l->clock.lead_ms, t->wall_lead_ms);
-    }
-    const bool is_return = agree(t->wall_lead_ms, t->previous_lead_ms);
-    const bool has_support = agreeing > 0 && 2 * agreeing >= known;
-    if (!is_return && !has_support && n->now_ms - t->followed_ms < CLOCK_JUMP_HOLD_MS) return;
-    const bool was_wrong = is_return || (has_support && !t->is_confirmed); /* so a jump back is no correction */
-    t->previous_lead_ms = was_wrong ? t->wall_lead_ms : t->steady_lead_ms;
+    if (agree(t->wall_lead_ms, t->previous_lead_ms) || has_peer_as_witness(n))
+        t->previous_lead_ms = t->wall_lead_ms;
+    else if (trusts_stored_time(n) && is_plausible(t, t->wall_lead_ms, CLOCK_SPREAD_MS))
+        t->collects_at_ms = n->now_ms + CLOCK_JUMP_HOLD_MS;
+    else if (n->now_ms - t->followed_ms >= CLOCK_JUMP_HOLD_MS)
+        t->previous_lead_ms = t->steady_lead_ms;
+    else
+        return;
     t->steady_lead_ms = t->wall_lead_ms;
+    t->is_witness = false;
+}
+
+/* A peer that has restarted under another name still has a link under its former one, until that times out. */
+static bool has_later_link(const struct node *n, const struct peer_link *l)
+{
+    const struct id128 *replica = &n->members.members[l->member].replica;
+    FOR_EACH_PEER (n, other) {
+        const bool is_same = memcmp(&n->members.members[other->member].replica, replica, sizeof *replica) == 0;
+        if (is_same && other->clock.is_known && other->id > l->id) return true;
+    }
+    return false;
+}
+
+/* The search is skipped for a clock that agrees, since that cannot move this node's time. */
+static bool has_vote(const struct node *n, const struct peer_link *l)
+{
+    return l->clock.is_known && (agree(l->clock.steady_lead_ms, n->timekeeper->lead_ms) || !has_later_link(n, l));
 }
 
 static int compare_leads(const void *a, const void *b)
@@ -83,7 +141,17 @@ struct median {
     int64_t lead_ms, rival_lead_ms; /* they differ only if the time is disputed */
 };
 
-/* Rules (2) to (4). */
+/* Rules (4) and (5), for a node that has members but none of their clocks. */
+static struct median keep_time(const struct node *n)
+{
+    const struct timekeeper *t = n->timekeeper;
+    if (t->is_outvoted) return (struct median){ t->lead_ms, t->lead_ms };
+    const bool is_disputed = !t->is_confirmed && n->now_ms - t->started_ms < CLOCK_JUMP_HOLD_MS &&
+                             !is_plausible(t, t->steady_lead_ms, CLOCK_ERROR_MS_MAX);
+    return (struct median){ t->steady_lead_ms, is_disputed ? t->stored_lead_ms : t->steady_lead_ms };
+}
+
+/* Rules (3) to (5). */
 static struct median find_median(struct node *n)
 {
     struct timekeeper *t = n->timekeeper;
@@ -92,15 +160,15 @@ static struct median find_median(struct node *n)
     buffer_clear(&t->leads);
     buffer_bytes(&t->leads, bytes_of(&t->steady_lead_ms, sizeof(int64_t)));
     FOR_EACH_PEER (n, l) {
-        if (l->clock.is_known) buffer_bytes(&t->leads, bytes_of(&l->clock.steady_lead_ms, sizeof(int64_t)));
+        if (has_vote(n, l)) buffer_bytes(&t->leads, bytes_of(&l->clock.steady_lead_ms, sizeof(int64_t)));
         if (l->clock.is_confirmed && (!is_confirmed || l->clock.lead_ms > latest_ms)) latest_ms = l->clock.lead_ms;
         is_confirmed |= l->clock.is_confirmed;
     }
     node_fail(n, buffer_end(&t->leads));
     int64_t *leads = (int64_t *)(void *)t->leads.ptr;
     const size_t count = t->leads.len / sizeof *leads;
-    if (n->failed || (count == 1 && t->is_outvoted && membership_has_members(&n->members)))
-        return (struct median){ t->lead_ms, t->lead_ms };
+    if (n->failed) return (struct median){ t->lead_ms, t->lead_ms };
+    if (count == 1 && membership_has_members(&n->members)) return keep_time(n);
     qsort(leads, count, sizeof *leads, compare_leads);
     const int64_t low_ms = leads[(count - 1) / 2], high_ms = leads[count / 2];
     const int64_t nearer_ms = latest_ms - low_ms < high_ms - latest_ms ? low_ms : high_ms;
@@ -144,6 +212,8 @@ static void show_status(struct node *n, enum time_source source, int64_t ahead_m
 static void choose_time(struct node *n)
 {
     struct timekeeper *t = n->timekeeper;
+    if (!t->has_stored) t->stored_lead_ms = t->lead_ms;
+    t->has_stored = t->has_stored || keyspace_count(n->keyspace) > 0;
     if (t->steady_lead_ms != t->wall_lead_ms) review_jump(n);
     const struct median median = find_median(n);
     const int64_t tolerance_ms = t->is_outvoted ? CLOCK_TOLERANCE_MS / 2 : CLOCK_TOLERANCE_MS; /* against flapping */
@@ -152,6 +222,7 @@ static void choose_time(struct node *n)
     set_lead(n, t->is_outvoted ? median.lead_ms : t->steady_lead_ms);
     REQUIRE(agree(t->lead_ms, median.lead_ms));
     t->is_confirmed = t->is_confirmed || has_majority(n);
+    t->is_witness |= t->is_confirmed && !t->is_outvoted;
     if (median.rival_lead_ms != median.lead_ms)
         show_status(n, TIME_DISPUTED, median.lead_ms - median.rival_lead_ms);
     else if (t->lead_ms != t->wall_lead_ms)
@@ -179,7 +250,7 @@ void timekeeper_step(struct node *n, bool timed, bool is_catching_up)
     const struct view_clock *status = &n->timekeeper->status;
     if (timed) choose_time(n);
     const bool refuses =
-        (status->source == TIME_DISPUTED && status->is_off) || awaits_first_report(n, is_catching_up); /* rule (3) */
+        (status->source == TIME_DISPUTED && status->is_off) || awaits_first_report(n, is_catching_up); /* rule (4) */
     if (refuses == keyspace_ttls_refused(n->keyspace)) return;
     keyspace_refuse_ttls(n->keyspace, refuses);
     n->view_version++;
@@ -191,10 +262,10 @@ struct clock_report timekeeper_report(const struct node *n)
 {
     const struct timekeeper *t = n->timekeeper;
     return (struct clock_report){ n->now_ms + (uint64_t)t->steady_lead_ms, n->now_ms + (uint64_t)t->lead_ms,
-                                  t->is_confirmed };
+                                  t->is_confirmed, t->is_confirmed && t->is_witness };
 }
 
-/* Rule (5). The age of a report from before a long pause may have wrapped (beat_age_us). */
+/* Rule (6). The age of a report from before a long pause may have wrapped (beat_age_us). */
 void timekeeper_receive(struct node *n, struct peer_link *l, const struct clock_report *report, uint64_t age_ms)
 {
     const struct timekeeper *t = n->timekeeper;
@@ -204,8 +275,8 @@ void timekeeper_receive(struct node *n, struct peer_link *l, const struct clock_
     const int64_t low_ms = (int64_t)(report->steady_ms - n->now_ms), high_ms = low_ms + (int64_t)age_ms;
     int64_t lead_ms = before.is_known ? before.steady_lead_ms : t->lead_ms - correction_ms;
     lead_ms = lead_ms < low_ms ? low_ms : lead_ms > high_ms ? high_ms : lead_ms;
-    l->clock =
-        (struct peer_clock){ true, report->is_confirmed, lead_ms, lead_ms + correction_ms, low_ms + correction_ms };
+    l->clock = (struct peer_clock){ true,    report->is_confirmed,    report->is_witness,
+                                    lead_ms, lead_ms + correction_ms, low_ms + correction_ms };
     if (!before.is_known || !agree(lead_ms, before.steady_lead_ms))
         timekeeper_step(n, true, false); /* before its entries */
 }
@@ -218,6 +289,27 @@ int64_t timekeeper_peer_ms(const struct node *n, const struct peer_link *l)
 void timekeeper_paused(struct node *n)
 {
     n->timekeeper->paused_ms = n->timekeeper->steady_since_ms = n->now_ms;
+}
+
+uint64_t timekeeper_collection_limit_ms(const struct node *n)
+{
+    const struct timekeeper *t = n->timekeeper;
+    if (n->now_ms >= t->collects_at_ms || membership_has_members(&n->members)) return UINT64_MAX;
+    return n->now_ms + (uint64_t)t->stored_lead_ms;
+}
+
+/* The votes of a peer can arrive before its first report. */
+bool timekeeper_is_agreed(const struct node *n)
+{
+    const struct timekeeper *t = n->timekeeper;
+    if (keyspace_ttls_refused(n->keyspace) || t->status.source == TIME_DISPUTED) return false;
+    if (t->is_confirmed) return true;
+    bool has_peers = false;
+    FOR_EACH_PEER (n, l) {
+        if (l->clock.is_known) return true;
+        has_peers = true;
+    }
+    return !has_peers;
 }
 
 struct view_clock timekeeper_status(const struct node *n)

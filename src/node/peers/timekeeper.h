@@ -5,13 +5,24 @@
  * steady clocks. It is then that median. So a minority of wrong clocks has no effect, nor has a brief jump of all.
  *
  *  (1) The steady clock is the wall clock without its jumps. It goes by elapsed time until a jump has lasted for
- *      CLOCK_JUMP_HOLD_MS, unless the jump is a correction: it returns to the previous time, or to that of the peers.
- *  (2) An even number of clocks has two medians. The one applies that is nearer to the latest time that a majority has
- *      confirmed, since a paused machine's time can fall behind, but cannot get ahead.
- *  (3) If the medians differ and no time was ever confirmed, the time is disputed. Beyond CLOCK_ERROR_MS_MAX, the node
- * then refuses TTLs and strict commands. So does a node that has just started, until a peer has reported its clock. (4)
- * A node that loses its peers keeps its correction. (5) A report only bounds the peer's clock, by when it may have been
- * sent. The estimate moves no further than it must, so a slow link or a stall does not change it. */
+ *      CLOCK_JUMP_HOLD_MS, or until a witness supports the new time. The witnesses are:
+ *       - the time that the node used before, or that its peers impose on it;
+ *       - a peer's steady clock that a majority has once confirmed, and that has not jumped since;
+ *       - while the node's own time is unconfirmed, the time of any peer;
+ *       - the stored time, if it makes the new one plausible, but only during CLOCK_STARTUP_MS of a node without
+ *         members, or in place of a disputed time that is implausible.
+ *  (2) The stored time is the latest in the recovered data, or else that of the first write, and runs on from there.
+ *      A time is plausible from then until CLOCK_DOWNTIME_MS_MAX later. That is weak evidence. So a node without
+ *      members collects only what has expired by the stored time, both during its startup and until a jump that it
+ *      has followed on that evidence has lasted.
+ *  (3) An even number of clocks has two medians. The one applies that is nearer to the latest time that a majority has
+ *      confirmed, since a paused machine's time can fall behind, but cannot get ahead. Each machine counts once.
+ *  (4) A time that no majority has confirmed is disputed if the medians differ. So is the implausible time of a node
+ *      that has started without its peers, for CLOCK_JUMP_HOLD_MS. The node then refuses strict commands, and beyond
+ *      CLOCK_ERROR_MS_MAX everything else that stores the time. So does a node that awaits its peers' first report.
+ *  (5) A node that loses its peers keeps its correction.
+ *  (6) A report only bounds the peer's clock, by when it may have been sent. The estimate moves no further than it
+ *      must, so a slow link or a stall does not change it. */
 #ifndef QUIPU_NODE_PEERS_TIMEKEEPER_H
 #define QUIPU_NODE_PEERS_TIMEKEEPER_H
 
@@ -22,7 +33,7 @@
 
 /* A clock's lead is its Unix time minus this node's monotonic time, and so stays constant. */
 struct peer_clock {
-    bool is_known, is_confirmed;
+    bool is_known, is_confirmed, is_witness;
     int64_t steady_lead_ms, lead_ms; /* estimates of the peer's steady clock and its time */
     int64_t lead_ms_min;             /* a lower bound of the latter */
 };
@@ -39,6 +50,11 @@ struct clock_report timekeeper_report(const struct node *n);
 void timekeeper_receive(struct node *n, struct peer_link *l, const struct clock_report *report, uint64_t age_ms);
 /* The Unix time that the peer has certainly reached, if its clock is known. */
 int64_t timekeeper_peer_ms(const struct node *n, const struct peer_link *l);
+
+/* Rule (2): nothing may be freed because it expires after this Unix time. It is usually UINT64_MAX. */
+uint64_t timekeeper_collection_limit_ms(const struct node *n);
+/* Rule (4): whether strict commands may run. */
+bool timekeeper_is_agreed(const struct node *n);
 
 struct view_clock timekeeper_status(const struct node *n);
 /* The monotonic time of the start, or of the latest pause or step of the time. */

@@ -122,7 +122,7 @@ static enum strict_refusal find_obstacle(const struct node *n)
     const bool is_override = acceptor_is_used(n) && has_quorum && !vote_quorum_is_majority(count);
     if (c && founding_awaits_nodes(n, count.intact, is_override)) return STRICT_UNHEARD;
     if (!has_quorum) return c ? STRICT_NO_MAJORITY : STRICT_NOT_FOUNDED;
-    if (keyspace_ttls_refused(n->keyspace)) return STRICT_NO_TIME;
+    if (!timekeeper_is_agreed(n)) return STRICT_NO_TIME;
     if (electorate_cannot_move(n)) return STRICT_CANNOT_MOVE;
     if (!c || vote_quorum_own_standing(n, c) == STANDING_INTACT) return STRICT_ADMITTED;
     return c->count == VOTERS_MAX && announcer_own_report(n)->flags & REPORT_FIT ? STRICT_ADMITTED : STRICT_NOT_VOTER;

@@ -16,8 +16,8 @@
 /* These three reply with the error, and then return false. */
 static bool meter_succeeded(struct resp_session *s, enum err err, const char *detail)
 {
-    if (err != ERR_STALE) return succeeded(s, err);
-    reply_errorf(&s->reply, "ERR %s", detail);
+    if (err != ERR_STALE && err != ERR_SKEWED) return succeeded(s, err);
+    reply_errorf(&s->reply, "%s %s", err == ERR_STALE ? "ERR" : "NOREPLICAS", detail);
     return false;
 }
 

@@ -538,14 +538,15 @@ static void test_full_disk_refuses_admissions_but_rejects_and_reads(void **state
     assert_result(ask(5, MINUTE_MS, 0), true, 2, MINUTE_MS);
 }
 
-static void test_wrong_clock_refuses_only_what_needs_a_ttl(void **state)
+static void test_node_without_the_time_answers_no_limit(void **state)
 {
     (void)state;
     assert_true(ask(5, MINUTE_MS, 1).is_allowed);
     keyspace_refuse_ttls(fixture.service.keyspace, true);
-    assert_true(ask(5, MINUTE_MS, 1).is_allowed);
-    set_clock(START_MS + MINUTE_MS);
-    assert_err(try_limit("k", 5, MINUTE_MS, 1), ERR_SKEWED);
+    for (int64_t cost = -1; cost <= 5; cost++) {
+        struct limit_batch batch = { .is_forced = cost < 0, .count = 1, .items = { item("k", 5, MINUTE_MS, cost) } };
+        assert_err(try_batch(&batch), ERR_SKEWED);
+    }
     assert_int_equal(hash().value, 1);
 }
 
@@ -655,7 +656,7 @@ int main(void)
         TEST(test_any_stored_count_gives_a_reply_in_range),
         TEST(test_memory_limit_refuses_only_new_keys),
         TEST(test_full_disk_refuses_admissions_but_rejects_and_reads),
-        TEST(test_wrong_clock_refuses_only_what_needs_a_ttl),
+        TEST(test_node_without_the_time_answers_no_limit),
         TEST(test_reader_may_only_read),
         TEST(test_valid_arguments_are_parsed),
         TEST(test_error_names_the_bad_argument),

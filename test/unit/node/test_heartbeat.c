@@ -144,7 +144,7 @@ static void exchange_for_ms(struct peer_fixture *s, struct remote peer, uint64_t
 {
     for (uint64_t end = s->w.now_ms + ms; s->w.now_ms < end;) {
         const uint64_t time_ms = WALL_S * UINT64_C(1000) + s->w.now_ms - peer.delay_ms + (uint64_t)peer.ahead_ms;
-        reply(s, s->good, peer.delay_ms, &(struct clock_report){ time_ms, time_ms, true });
+        reply(s, s->good, peer.delay_ms, &(struct clock_report){ time_ms, time_ms, .is_confirmed = true });
         assert_ok(mock_run_ms(&s->w, 500));
     }
 }
@@ -154,7 +154,7 @@ static void report_for_ms(struct peer_fixture *s, const struct mock_link *other,
 {
     for (uint64_t end = s->w.now_ms + ms; s->w.now_ms < end;) {
         const uint64_t time_ms = WALL_S * UINT64_C(1000) + s->w.now_ms + (uint64_t)ahead_ms;
-        reply(s, other, 0, &(struct clock_report){ time_ms, time_ms, true });
+        reply(s, other, 0, &(struct clock_report){ time_ms, time_ms, .is_confirmed = true });
         exchange_for_ms(s, (struct remote){ .ahead_ms = ahead_ms }, 500);
     }
 }

@@ -703,6 +703,7 @@ static void test_single_node_follows_a_clock_change_that_lasts(void **state)
 {
     (void)state;
     struct sim *s = cluster(1);
+    sim_run_ms(s, CLOCK_STARTUP_MS);
     assert_ok(sim_add(s, 0, "quota", 3));
     change(s, 0, "quota", &(struct change){ .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = AN_HOUR_MS });
     sim_run_ms(s, 2010);
