@@ -426,11 +426,13 @@ static void execute(struct budget_clients *c, uint32_t node, struct budget_clien
     struct sim_session *session = &client->session;
     const struct budget_step_sent *step = &client->step;
     const int64_t now_ms = (int64_t)sim_expiry_clock_ms(c->sim, node);
-    const bool has_time = wrong_clocks_check(c->clocks, node, step->level == CONSISTENCY_STRICT);
+    const bool has_time = wrong_clocks_has_time(c->clocks, node);
     if ((has_time && now_ms < c->latest_ms) || gate_is_closed(keyspace_merge_gate(session->service.keyspace))) return;
-    const bool gives_up = !has_time || !is_defined(c, step, now_ms);
+    const bool gives_up = wrong_clocks_is_cut_off(c->clocks, node, step->level == CONSISTENCY_STRICT) ||
+                          (has_time && !is_defined(c, step, now_ms));
     char *reply = NULL;
     const enum step_outcome outcome = gives_up ? STEP_REFUSED : run_here(c, client, &reply);
+    if (outcome == STEP_REPLIED) wrong_clocks_check(c->clocks, node);
     client->stage = CLIENT_HELD;
     if (gives_up)
         end_step(c, client);
@@ -475,15 +477,16 @@ static bool run_copy(void *context, struct bytes copy, uint64_t until_ms, struct
     const int64_t now_ms = (int64_t)sim_expiry_clock_ms(c->sim, node);
     if (attempt->copy > 0) oracle_fail(c->sim, node, "FORWARDED", "the copy of attempt %u runs twice", number);
     if (sim_node_ms(c->sim, node) > until_ms || occurs(c->sim, c->habits.return_one_in)) return false;
-    if (!wrong_clocks_check(c->clocks, node, true) || now_ms < c->latest_ms || !is_defined(c, &attempt->sent, now_ms))
-        return false;
+    const bool has_time = wrong_clocks_has_time(c->clocks, node);
+    if (has_time && (now_ms < c->latest_ms || !is_defined(c, &attempt->sent, now_ms))) return false;
     struct sim_session session = { 0 };
     budget_session_open(&session, c->sim, node);
     session.service.waits = NULL;
     session.service.budget_id_retention_ms = c->retention_ms;
-    c->latest_ms = now_ms;
+    if (has_time) c->latest_ms = now_ms;
     char *reply = budget_step_run_copy(&session.context, &attempt->sent, encoded, result);
     if (!reply) return false;
+    wrong_clocks_check(c->clocks, node);
     attempt->copy = log_step(c, &session, number, reply, now_ms);
     return true;
 }

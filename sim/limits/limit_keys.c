@@ -41,15 +41,18 @@ static struct limit_view view_of(const struct limit_key *key, struct command_con
     return v;
 }
 
-/* The client's reply does not wait for these reads. */
+/* These reads are the oracle's: the client's reply does not wait for them, and the node does not refuse them. */
 static void read_used(const struct limit_key *key, struct command_context *context, struct limit_view *v)
 {
     const uint64_t wait_commit = context->wait_commit;
+    const bool lacks_time = keyspace_ttls_refused(context->service->keyspace);
+    keyspace_refuse_ttls(context->service->keyspace, false);
     for (uint32_t i = 0; i < key->logs_count; i++) {
         struct limit_batch read = { .count = 1, .items = { item_of(&key->logs[i], 0) } };
         REQUIRE(command_limit(context, &read) == ERR_OK);
         v->used[i] = read.items[0].result.used;
     }
+    keyspace_refuse_ttls(context->service->keyspace, lacks_time);
     context->wait_commit = wait_commit;
 }
 

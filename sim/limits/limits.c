@@ -8,6 +8,7 @@
 #include "sim/limits/limit_keys.h"
 #include "sim/strict/strict_clients.h"
 #include "sim/world/bad_link.h"
+#include "sim/world/clock_corrections.h"
 #include "sim/world/faults.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/rollouts.h"
@@ -216,8 +217,9 @@ static void execute(struct limits *l, uint32_t node, struct limit_client *c)
     const uint64_t skipped = context->skipped_commit;
     struct limit_call call = begin_call(l, node);
     call.is_ordered = !key->is_concurrent || (key->level == CONSISTENCY_EXACT && !context->waits.fell_back);
-    c->is_logged = wrong_clocks_check(&l->clocks, node, c->level == CONSISTENCY_STRICT) &&
+    c->is_logged = !wrong_clocks_is_cut_off(&l->clocks, node, c->level == CONSISTENCY_STRICT) &&
                    limit_parts_run(&c->parts, context, call);
+    if (c->is_logged) wrong_clocks_check(&l->clocks, node);
     check_wait(l->run.sim, c, skipped);
     c->ran_ms = l->run.sim->now_ms;
     c->stage = CLIENT_HELD;
@@ -325,6 +327,7 @@ static bool has_replicated_all(struct sim *s)
 {
     for (uint32_t node = 0; node < s->options.nodes; node++) {
         if (!sim_is_up(s, node) || !sim_admits_others(s, node)) return false;
+        if (keyspace_ttls_refused(node_keyspace(sim_node(s, node)))) return false;
     }
     return sim_is_converged(s);
 }
@@ -475,6 +478,7 @@ void scenario_limits(uint64_t seed, struct tally *tally)
     free(l.unsynced);
     cluster_expect_memory_freed(s);
     run_converge(&l.run, "the limits have expired");
+    if (l.clocks.kind != JUMPS_NONE) clock_corrections_run(s);
     sim_free(s);
 }
 
@@ -499,6 +503,7 @@ static void finish_on_one_node(struct limits *l)
         for (uint32_t i = 0; i < key->logs_count; i++) limit_log_conclude(&key->logs[i]);
     }
     free(l->unsynced);
+    clock_corrections_run(l->run.sim);
     sim_free(l->run.sim);
 }
 

@@ -179,6 +179,8 @@ void scenario_long_partition(uint64_t seed, struct tally *tally);
 void scenario_return_without_seeds(uint64_t seed, struct tally *tally);
 void scenario_wild_clocks(uint64_t seed, struct tally *tally);
 void scenario_true_time(uint64_t seed, struct tally *tally);
+void scenario_corrected_clocks(uint64_t seed, struct tally *tally);
+void scenario_unnoticed_pause(uint64_t seed, struct tally *tally);
 /* Puts the node's time ahead, as release 0.7.0 allows: its current links no longer tell it the peers' clocks. */
 void scenario_run_ahead(struct sim *s, uint32_t node, uint32_t ms);
 void scenario_long_absence(uint64_t seed, struct tally *tally);

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* SIM-14b: the time that clients see is compared with the true time, while clocks are wrong. */
+/* SIM-14b to SIM-14d: the time that clients see is compared with the true time, while clocks are wrong. */
 #include "keyspace/change.h"
 #include "node/context.h"
 #include "sim/scenarios/scenario_common.h"
+#include "sim/strict/availability.h"
+#include "sim/world/clock_corrections.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 
@@ -28,7 +30,9 @@ void scenario_run_ahead(struct sim *s, uint32_t node, uint32_t ms)
 static struct sim *start(uint64_t seed, struct tally *tally, uint32_t nodes)
 {
     struct sim *s = scenario_begin(
-        &(struct sim_options){ .seed = seed, .nodes = nodes, .backoff_ms_max = 1000, .unchecked = true }, tally);
+        &(struct sim_options){
+            .seed = seed, .nodes = nodes, .backoff_ms_max = 1000, .unchecked = true, .has_gc = seed % 2 == 1 },
+        tally);
     sim_run_ms(s, CONNECT_MS);
     return s;
 }
@@ -74,6 +78,7 @@ static void restart(struct sim *s, uint32_t node)
 static void run_all_clocks(struct sim *s)
 {
     const int64_t offset_ms = draw_offset_ms(s);
+    if (s->options.nodes == 1) sim_run_ms(s, CLOCK_STARTUP_MS);
     set_clocks(s, offset_ms);
     expect_time(s, 0, 1000, "a jump is held back at once");
     if (s->options.nodes > 1) restart(s, 0);
@@ -130,6 +135,121 @@ static void run_dispute(struct sim *s)
     sim_run_ms(s, CONNECT_MS);
     expect_time(s, 0, 1000, "a jump to the peer's time is not held back");
     sim_free(s);
+}
+
+static void store_time(struct sim *s)
+{
+    REQUIRE(sim_add(s, 0, "count", 1) == ERR_OK);
+    sim_run_ms(s, CONNECT_MS);
+}
+
+static void run_implausible_step(struct sim *s)
+{
+    store_time(s);
+    restart(s, 0);
+    for (int64_t sign = -1; sign <= 1; sign += 2) {
+        set_clocks(s, sign > 0 ? CLOCK_DOWNTIME_MS_MAX + 1000 : -3 * (int64_t)CONNECT_MS);
+        expect_time(s, 0, CONNECT_MS, "an implausible step in the first minute is held back");
+    }
+    sim_free(s);
+}
+
+/* The step comes late in the first minute, and ends after it. */
+static void run_wrong_step_at_startup(struct sim *s)
+{
+    struct keyspace *k = node_keyspace(sim_node(s, 0));
+    const struct bytes name = bytes_of_text("count");
+    const struct change an_hour = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 3600000 };
+    store_time(s);
+    REQUIRE(keyspace_change(k, keyspace_hash(k, name), name, &an_hour, &(struct changed){ 0 }) == ERR_OK);
+    sim_run_ms(s, CLOCK_STARTUP_MS - 3 * CONNECT_MS);
+    set_clocks(s, 86400000);
+    sim_run_ms(s, 2 * CLOCK_STARTUP_MS);
+    set_clocks(s, 0);
+    sim_run_ms(s, 1000);
+    expect_time(s, 0, 1000, "the end of a wrong step is not held back");
+    scenario_expect(s, sim_value(s, 0, "count") == 1, "a brief wrong step in the first minute frees no key");
+    sim_free(s);
+}
+
+static void run_start_without_peers(struct sim *s)
+{
+    store_time(s);
+    sim_isolate(s, 0);
+    sim_wall_offset(s, 0, -10 * CLOCK_ERROR_MS_MAX);
+    restart(s, 0);
+    scenario_expect(s, keyspace_ttls_refused(node_keyspace(sim_node(s, 0))), "a time before the data is not used");
+    sim_wall_offset(s, 0, 0);
+    sim_run_ms(s, 1000);
+    expect_time(s, 0, 1000, "a node that is cut off serves once its clock is plausible");
+    sim_free(s);
+}
+
+/* Two clocks that differ by seconds. */
+static void run_small_dispute(struct sim *s)
+{
+    for (uint32_t i = 0; i < 2; i++) sim_kill(s, i);
+    sim_wall_offset(s, 0, 2 * CLOCK_SPREAD_MS);
+    sim_start_all(s);
+    sim_run_ms(s, CONNECT_MS);
+    for (uint32_t i = 0; i < 2; i++)
+        scenario_expect(s, !timekeeper_is_agreed(sim_node(s, i)), "no strict command runs at a disputed time");
+    sim_free(s);
+}
+
+/* A node with a wrong clock restarts while its peers answer. */
+static void run_restart_among_peers(struct sim *s)
+{
+    store_time(s);
+    sim_kill(s, 0);
+    sim_wall_offset(s, 0, draw_offset_ms(s));
+    sim_start(s, 0);
+    for (uint32_t ms = 0; keyspace_ttls_refused(node_keyspace(sim_node(s, 0))); ms++) {
+        scenario_expect(s, ms < CONNECT_MS, "a restarted node gets the time");
+        sim_run_ms(s, 1);
+    }
+    expect_time(s, 0, 1000, "a restarted node serves only by the time of its peers");
+    sim_free(s);
+}
+
+void scenario_corrected_clocks(uint64_t seed, struct tally *tally)
+{
+    for (uint32_t nodes = 1; nodes <= 4; nodes++) {
+        struct sim *s = start(seed, tally, nodes);
+        clock_corrections_run(s);
+        sim_free(s);
+    }
+    run_implausible_step(start(seed, tally, 1));
+    run_wrong_step_at_startup(start(seed, tally, 1));
+    run_start_without_peers(start(seed, tally, 3));
+    run_small_dispute(start(seed, tally, 2));
+    run_restart_among_peers(start(seed, tally, 2 + (uint32_t)(seed % 3)));
+}
+
+/* The machine stops while one of its clients has a turn, and wakes up believing that no time has passed. */
+void scenario_unnoticed_pause(uint64_t seed, struct tally *tally)
+{
+    struct random random;
+    random_init(&random, seed);
+    const struct sim_options options = {
+        .seed = seed, .nodes = 3, .unchecked = true, .has_gc = true, .seeds = 2, .backoff_ms_max = 1000
+    };
+    struct sim *s = sim_new(&options);
+    s->tally = tally;
+    struct availability a;
+    availability_begin(&a, s, &random);
+    const uint32_t node = sim_random(s, 2), pause_ms = 300u << sim_random(s, 5);
+    availability_serve(&a, 200);
+    while (a.clients.clients[2 * node].stage != CLIENT_RUNNING) availability_serve(&a, 1);
+    availability_excuse(&a, node, pause_ms + RECONNECT_MS, true);
+    sim_pause(s, node);
+    sim_clock_rate(s, node, 1);
+    availability_serve(&a, pause_ms);
+    sim_clock_rate(s, node, 1000);
+    sim_wall_offset(s, node, -(int64_t)pause_ms);
+    sim_resume(s, node);
+    availability_serve(&a, RECONNECT_MS);
+    availability_finish(&a);
 }
 
 void scenario_true_time(uint64_t seed, struct tally *tally)

@@ -83,6 +83,8 @@ static const struct scenario scenarios[] = {
     { "SIM-13b", "a member that has shut down is still dialled", scenario_return_without_seeds },
     { "SIM-14", "clocks are years off and jump", scenario_wild_clocks },
     { "SIM-14b", "nodes keep the true time through wrong clocks", scenario_true_time },
+    { "SIM-14c", "... and believe a clock that has been corrected", scenario_corrected_clocks },
+    { "SIM-14d", "strict holds through a pause that none of the machine's clocks notice", scenario_unnoticed_pause },
     { "SIM-15", "a sync fails, the cache still shows the data, then the power fails", scenario_failed_sync },
     { "SIM-15b", "... or the sync of a full segment fails", scenario_failed_sync_of_full_segment },
     { "SIM-16", "a bit or a sector of the journal is corrupted: full recovery, or a new replica id",

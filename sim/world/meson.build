@@ -3,6 +3,7 @@ sim_sources += files(
   'bad_link.c',
   'by_name.c',
   'clients.c',
+  'clock_corrections.c',
   'commands.c',
   'costs.c',
   'disk.c',

@@ -17,6 +17,7 @@ void wrong_clocks_init(struct wrong_clocks *w, struct run *r)
     random_init(&w->random, r->options.seed * 15485863 + 29);
     if (random_below(&w->random, 2) == 0) return;
     w->kind = random_below(&w->random, 2) == 0 ? JUMPS_BRIEF : JUMPS_LASTING;
+    if (r->sim->options.nodes == 1) w->kind = JUMPS_BRIEF;
     w->node = (uint32_t)random_below(&w->random, r->sim->options.nodes);
     r->every_ms[FAULT_CLOCK_DRIFT] = r->every_ms[FAULT_CLOCK_JUMP] = 0;
 }
@@ -28,12 +29,24 @@ static int64_t draw_jump_ms(struct random *random)
     return random_below(random, 2) == 0 ? ms : -ms;
 }
 
+/* Rule (1). An empty node finds every time plausible. */
+static int64_t make_implausible(struct sim *s, int64_t jump_ms)
+{
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        const struct node *n = sim_is_up(s, i) ? sim_node(s, i) : NULL;
+        if (!n || membership_has_members(&n->members) || n->now_ms - n->started_ms >= CLOCK_STARTUP_MS) continue;
+        if (keyspace_count(n->keyspace) == 0) return 0;
+        return jump_ms + (jump_ms > 0 ? CLOCK_DOWNTIME_MS_MAX : -CLOCK_DOWNTIME_MS_MAX);
+    }
+    return jump_ms;
+}
+
 static void jump(struct wrong_clocks *w)
 {
     struct sim *s = w->run->sim;
     const bool lasts = w->kind == JUMPS_LASTING, is_of_all = !lasts && random_below(&w->random, 2) == 0;
     const uint64_t length_ms_max = random_below(&w->random, 8) == 0 ? CLOCK_JUMP_HOLD_MS / 2 : 8000;
-    struct wall_error error = { .ms = draw_jump_ms(&w->random), .outlives_process = lasts };
+    struct wall_error error = { .ms = make_implausible(s, draw_jump_ms(&w->random)), .outlives_process = lasts };
     error.until_ms = s->now_ms + 1 + random_below(&w->random, length_ms_max);
     if (lasts && random_below(&w->random, 3) == 0) error.until_ms = UINT32_MAX;
     if (!lasts) w->node = (uint32_t)random_below(&w->random, s->options.nodes);
@@ -66,6 +79,14 @@ static void correct_without_majority(struct wrong_clocks *w)
     if (healed < 3 || s->is_bridged) sim_machine(s, w->node)->clock.error.until_ms = w->due_ms = 0;
 }
 
+static bool has_met_confirmed_time(const struct node *n)
+{
+    FOR_EACH_PEER (n, l) {
+        if (l->clock.is_confirmed) return true;
+    }
+    return false;
+}
+
 void wrong_clocks_step(struct wrong_clocks *w, bool has_faults)
 {
     struct sim *s = w->run->sim;
@@ -73,7 +94,7 @@ void wrong_clocks_step(struct wrong_clocks *w, bool has_faults)
     if (w->kind != JUMPS_LASTING) return;
     if (!has_faults) correct_without_majority(w);
     const struct machine *m = sim_machine(s, w->node);
-    if (m->up && time_error_ms(s, w->node) < TIME_ERROR_MS_MAX / 2)
+    if (m->up && has_met_confirmed_time(m->node))
         w->informed_incarnation = m->incarnation;
     else if (m->is_excluded && s->now_ms + SIM_PEER_TIMEOUT_MS >= w->jumped_ms + CLOCK_JUMP_HOLD_MS)
         w->informed_incarnation = 0;
@@ -84,26 +105,28 @@ uint32_t wrong_clocks_tolerance_ms(const struct wrong_clocks *w)
     return w->kind == JUMPS_LASTING ? TIME_ERROR_MS_MAX : 0;
 }
 
-/* Whether a strict turn on the node may set TTLs, and proves that the node has a peer. */
-static bool serves_with_peer(struct node *n)
+bool wrong_clocks_is_cut_off(const struct wrong_clocks *w, uint32_t node, bool is_strict)
 {
-    return electorate_configuration(n, 0)->count > 1 && !keyspace_ttls_refused(node_keyspace(n));
+    if (w->kind != JUMPS_LASTING || node != w->node) return false;
+    const struct machine *m = sim_machine(w->run->sim, node);
+    if (w->informed_incarnation == m->incarnation || keyspace_ttls_refused(node_keyspace(m->node))) return false;
+    return !is_strict || electorate_configuration(m->node, 0)->count == 1;
 }
 
-bool wrong_clocks_check(const struct wrong_clocks *w, uint32_t node, bool is_strict)
+bool wrong_clocks_has_time(const struct wrong_clocks *w, uint32_t node)
 {
-    if (!w->run) return true;
+    if (!w->run || w->run->every_ms[FAULT_CLOCK_DRIFT] > 0 || w->run->every_ms[FAULT_CLOCK_JUMP] > 0) return true;
+    return time_error_ms(w->run->sim, node) <= wrong_clocks_tolerance_ms(w);
+}
+
+void wrong_clocks_check(const struct wrong_clocks *w, uint32_t node)
+{
+    if (!w->run) return;
     struct sim *s = w->run->sim;
-    if (w->run->every_ms[FAULT_CLOCK_DRIFT] > 0 || w->run->every_ms[FAULT_CLOCK_JUMP] > 0) return true;
-    const struct machine *m = sim_machine(s, node);
-    const uint64_t error_ms = time_error_ms(s, node);
-    s->tally->checks[CHECK_TRUE_TIME] += s->now_ms < m->clock.error.until_ms;
-    if (error_ms <= wrong_clocks_tolerance_ms(w)) return true;
-    const bool cannot_know = w->kind == JUMPS_LASTING && node == w->node && w->informed_incarnation != m->incarnation;
-    if (!cannot_know || (is_strict && error_ms > CLOCK_ERROR_MS_MAX + TIME_ERROR_MS_MAX && serves_with_peer(m->node)))
-        oracle_fail(s, node, "TRUE_TIME", "it runs a command while its time is %s off by %llu ms",
-                    cannot_know ? "still" : "newly", (unsigned long long)error_ms);
-    return false;
+    s->tally->checks[CHECK_TRUE_TIME] += s->now_ms < sim_machine(s, node)->clock.error.until_ms;
+    if (!wrong_clocks_has_time(w, node))
+        oracle_fail(s, node, "TRUE_TIME", "it runs a command while its time is off by %llu ms",
+                    (unsigned long long)time_error_ms(s, node));
 }
 
 void wrong_clocks_expect_recovery(struct wrong_clocks *w)
@@ -111,7 +134,7 @@ void wrong_clocks_expect_recovery(struct wrong_clocks *w)
     struct sim *s = w->run->sim;
     const uint64_t deadline_ms = s->now_ms + RECOVERY_MS;
     for (uint32_t i = 0; i < s->options.nodes && w->kind != JUMPS_NONE; i++) {
-        while (!wrong_clocks_check(w, i, false) || keyspace_ttls_refused(node_keyspace(sim_node(s, i)))) {
+        while (!wrong_clocks_has_time(w, i) || keyspace_ttls_refused(node_keyspace(sim_node(s, i)))) {
             if (s->now_ms > deadline_ms) oracle_fail(s, i, "TRUE_TIME", "it is healed, but does not find the time");
             wrong_clocks_step(w, false);
             sim_run_ms(s, 50);

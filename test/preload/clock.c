@@ -7,6 +7,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#define NS_PER_S 1000000000
+
 static void add_offset(clockid_t clock, struct timespec *now)
 {
     char text[48] = { 0 }, *end;
@@ -16,8 +18,11 @@ static void add_offset(clockid_t clock, struct timespec *now)
     ssize_t got = read(fd, text, sizeof text - 1);
     (void)close(fd);
     if (got <= 0) return;
-    const long ahead_s = strtol(text, &end, 10), slept_s = strtol(end, NULL, 10);
-    now->tv_sec += slept_s + (clock == CLOCK_REALTIME ? ahead_s : 0);
+    const double ahead_s = strtod(text, &end);
+    const long long ns = now->tv_nsec + (clock == CLOCK_REALTIME ? (long long)(ahead_s * 1000) * 1000000 : 0);
+    const long long fraction_ns = (ns % NS_PER_S + NS_PER_S) % NS_PER_S;
+    now->tv_sec += strtol(end, NULL, 10) + (ns - fraction_ns) / NS_PER_S;
+    now->tv_nsec = fraction_ns;
 }
 
 int clock_gettime(clockid_t clock, struct timespec *now)
