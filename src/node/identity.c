@@ -65,6 +65,13 @@ static enum err recover_incarnation(struct node *n, struct bytes record)
     return ERR_OK;
 }
 
+/* Whether the item is no member, but state that another part keeps in the members record. */
+static bool recover_marker(struct node *n, const struct member_item *item)
+{
+    return voters_record_is_item(item) || removal_sync_is_item(item) || boot_marker_recover(n, item) ||
+           bootstrap_recover(n, item) || recovered_vote_recover_marker(n, item);
+}
+
 static enum err recover_members(struct node *n, struct bytes record)
 {
     struct member_item item;
@@ -80,9 +87,7 @@ static enum err recover_members(struct node *n, struct bytes record)
         uint32_t member;
         enum membership_change change;
         struct membership_status status = { item.epoch, item.left };
-        if (voters_record_is_item(&item) || boot_marker_recover(n, &item) || bootstrap_recover(n, &item)) continue;
-        if (removal_sync_is_item(&item)) continue;
-        if (recovered_vote_recover_marker(n, &item)) continue;
+        if (recover_marker(n, &item)) continue;
         if (bytes_equal(item.node, bytes_of_text(n->name))) { /* may be a peer's item, if this node was renamed */
             if (item.epoch > n->epoch) n->epoch = item.epoch;
             continue;

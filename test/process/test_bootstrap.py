@@ -88,9 +88,11 @@ def test_new_nodes_wait_for_a_peer_that_is_down_also_after_a_restart(cluster):
             send(node, range(1))
         event = {"amount": 1, "id": "e0", "at": TODAY - 60 * DAY}
         assert node.http.post("/v1/meters/m/record", event).status == 503
-        with pytest.raises(redis.RedisError, match="does not know its cluster"):
-            node.redis().eval("return redis.call('QUIPU.RECORD', KEYS[1], 1, 'AT', ARGV[1], 'ID', 'e0')", 1, "m",
-                              event["at"])
+        script = "return redis.call('QUIPU.RECORD', KEYS[1], 1, 'AT', ARGV[1], 'ID', 'e0')"
+        with pytest.raises(redis.BusyLoadingError, match="does not know its cluster"):
+            node.redis().eval(script, 1, "m", event["at"])
+        with pytest.raises(redis.ResponseError, match="earlier writes remain"):  # which no client retries by itself
+            node.redis().eval("redis.call('INCR', KEYS[2]) " + script, 2, "m", "calls", event["at"])
         eventually(lambda: node.log_lines(f"waiting for {old.id}.*quipu forget"), 10)
         assert f"waiting for {old.id}" in run_at(node, "status").stderr
     old.start()

@@ -68,7 +68,9 @@ static const char *refusal(const struct script_run *run, const struct request *q
         return "ERR Script attempted to access a non local key in a cluster node; give its keys one {hash tag}";
     if (c->flags & COMMAND_WRITE && run->is_read_only)
         return "ERR Write commands are not allowed from read-only scripts.";
-    if (request_may_be_replay(q, c) && status_lacks_cluster(s->service)) return "LOADING " NO_CLUSTER_TEXT;
+    if (request_may_be_replay(q, c) && status_lacks_cluster(s->service)) /* clients retry LOADING by themselves */
+        return run->has_written || transaction_is_running(s) ? "ERR " NO_CLUSTER_TEXT "; earlier writes remain"
+                                                             : "LOADING " NO_CLUSTER_TEXT;
     /* The key is not in KEYS. Clients retry after LOADING, which would repeat the writes so far. */
     if (request_has_undecided_key(s, q, c))
         return run->has_written || transaction_is_running(s) ? "ERR " UNDECIDED_DETAIL : "LOADING " UNDECIDED_DETAIL;

@@ -35,8 +35,8 @@ static int set_up(void **state)
     (void)state;
     memset(&w, 0, sizeof w);
     cursor_fixture_init(&w.f);
-    wait_queue_init(
-        &w.waits, &(struct wait_queue_options){ { &w.reads, &w.catch_up, &w.lock, &w.bulk }, &w.strict, now_ms, NULL });
+    wait_queue_init(&w.waits, &(struct wait_queue_options){
+                                  { &w.reads, &w.catch_up, &w.lock, &w.bulk, NULL }, &w.strict, now_ms, NULL });
     w.catch_up.current_until_ms = UINT64_MAX;
     w.f.serving.service.waits = &w.waits;
     w.s = resp_session_new(&w.f.serving.service, &w.f.serving.peer);
