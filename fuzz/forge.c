@@ -465,7 +465,8 @@ static void forge_status(struct random *r, struct buffer *out)
                                     random_below(r, 2),
                                     true,
                                     (enum consistency)random_below(r, 4),
-                                    "" };
+                                    "",
+                                    { 0, false } };
     if (one_in(r, 4)) status.region[0] = (char)random_u64(r);
     struct buffer replacements = { 0 };
     while (one_in(r, 2)) {
