@@ -101,6 +101,21 @@ static bool has_recent_steps(const struct receipts *r)
     return false;
 }
 
+/* Rule (4). Rounds would achieve nothing then, and would keep an idle cluster writing to its disks for a week. */
+static bool all_are_dormant(const struct receipts *r, uint64_t clock_ms)
+{
+    const uint64_t window_start_ms = clock_ms - lesser(clock_ms, r->window_ms);
+    if (r->removals.count == 0 || r->suspects.len > 0) return false;
+    if (removals_limit_horizon(r, window_start_ms) > r->horizon_ms) return false;
+    for (uint32_t i = 0; i < r->logs_count; i++) {
+        const struct receipt_log *log = r->logs[i];
+        const uint32_t chunks = log_chunk_count(log);
+        const uint64_t newest_ms = chunks > 0 ? log_chunk(r, log, chunks - 1)->newest_ms : 0;
+        if (greater(newest_ms, log->steps.newest_ms) > receipts_settled_ms(r)) return false;
+    }
+    return true;
+}
+
 static void start_round(struct node *n)
 {
     struct corrector *c = n->corrector;
@@ -113,13 +128,15 @@ static void start_round(struct node *n)
     /* Dormant receipts keep void buckets too, which must not exhaust the meters' reserve. */
     if (void_buckets_use_reserve(n->keyspace)) receipts_raise_horizon(r, r->removals.dormant_ms);
     const bool has_receipts = r->by_id.count > 0 || r->trailers > 0 || has_recent_steps(r);
+    const bool has_work = has_receipts && !all_are_dormant(r, clock_ms);
     spinlock_give(&r->lock);
     c->round_at_ms = n->now_ms + ROUND_MS + (uint64_t)ROUND_MS_PER_LINK * n->links_count;
-    c->is_active = c->is_expiring = has_receipts;
+    c->is_expiring = has_receipts;
+    c->is_active = has_work;
     FOR_EACH_PEER (n, l) {
-        if (!(has_receipts || l->receipts.wants_report)) continue;
+        if (!(has_work || l->receipts.wants_report)) continue;
         c->is_active = true;
-        if (node_may_answer(l)) receipt_sync_report(n, l);
+        if (node_may_answer(l)) receipt_sync_report(n, l, has_work ? REPORT_WITH_LOGS : REPORT_WITHOUT_LOGS);
     }
     if (c->is_passing || n->now_ms < c->pass_at_ms) return;
     const bool may_poll = c->is_active && !c->is_polling;

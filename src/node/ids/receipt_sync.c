@@ -129,7 +129,7 @@ bool receipt_sync_needs_append(const struct node *n)
 
 /* Sending */
 
-void receipt_sync_report(struct node *n, struct peer_link *l)
+void receipt_sync_report(struct node *n, struct peer_link *l, enum report_kind kind)
 {
     struct receipts *r = n->receipts;
     struct buffer body = { 0 };
@@ -139,7 +139,7 @@ void receipt_sync_report(struct node *n, struct peer_link *l)
     removal_sync_write_report(n, &body);
     spinlock_take(&r->lock);
     buffer_u64(&body, r->horizon_ms);
-    for (uint32_t i = 0; i < r->logs_count; i++) {
+    for (uint32_t i = 0; kind == REPORT_WITH_LOGS && i < r->logs_count; i++) {
         if (r->logs[i]->kind != LOG_ORDINARY || log_chunk_count(r->logs[i]) == 0) continue;
         buffer_id(&body, &r->logs[i]->writer);
         buffer_u64(&body, r->logs[i]->incarnation_id);
@@ -156,14 +156,14 @@ void receipt_sync_greet(struct node *n, struct peer_link *l)
     spinlock_take(&r->lock);
     const bool has_removals = r->removals.count > 0;
     spinlock_give(&r->lock);
-    if (r->logs_count > 0 || has_removals) receipt_sync_report(n, l);
+    if (r->logs_count > 0 || has_removals) receipt_sync_report(n, l, REPORT_WITH_LOGS);
     step_sync_send(n, l);
 }
 
 void receipt_sync_note_forgotten(struct node *n, const struct member *m)
 {
     if (!removal_sync_note_forgotten(n, m)) return;
-    FOR_EACH_PEER (n, l) receipt_sync_report(n, l);
+    FOR_EACH_PEER (n, l) receipt_sync_report(n, l, REPORT_WITH_LOGS);
 }
 
 static bool is_linked(const struct node *n, uint64_t incarnation_id)
@@ -211,6 +211,7 @@ static enum err receive_report(struct node *n, struct receipt_link *link, struct
     if (in->failed || elects > 1) return ERR_CORRUPT;
     link->wants_report = reader_left(in) > 0;
     link->elects_this_node = elects;
+    link->wants_report |= removal_sync_is_outdated(n, removals);
     removal_sync_receive(n, removals);
     enum err err = ERR_OK;
     spinlock_take(&r->lock);

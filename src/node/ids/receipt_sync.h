@@ -51,7 +51,9 @@ bool receipt_sync_needs_append(const struct node *n);
 void receipt_sync_greet(struct node *n, struct peer_link *l); /* before the link's first digest */
 /* Call before a member is forgotten. */
 void receipt_sync_note_forgotten(struct node *n, const struct member *m);
-void receipt_sync_report(struct node *n, struct peer_link *l);
+/* The peer answers a report that lists logs. */
+enum report_kind { REPORT_WITH_LOGS, REPORT_WITHOUT_LOGS };
+void receipt_sync_report(struct node *n, struct peer_link *l, enum report_kind kind);
 /* Call before sending entries. False if receipts remain, so that the entries have to wait. `needed`: an incarnation
  * whose log is sent in any case, as for a proposal (strict/vote_link.h); 0: none. */
 bool receipt_sync_send(struct node *n, struct peer_link *l, uint64_t needed);

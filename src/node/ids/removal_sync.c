@@ -106,6 +106,13 @@ void removal_sync_receive(struct node *n, struct bytes list)
     if (list_merge(&received, n->receipts)) staging_request(n, RECORD_MEMBERS);
 }
 
+bool removal_sync_is_outdated(const struct node *n, struct bytes list)
+{
+    if (!bytes_starts_with(list, TAG)) return false;
+    struct reader in = reader_of(bytes_after(list, TAG_BYTES));
+    return reader_u64(&in) < n->receipts->removals.dormant_ms;
+}
+
 /* The journal */
 
 void removal_sync_put_items(const struct node *n, struct buffer *members)

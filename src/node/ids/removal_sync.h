@@ -21,6 +21,8 @@ void removal_sync_raise_horizon(struct node *n, uint64_t horizon_ms);
 /* The list in a receipt report, with its length. */
 void removal_sync_write_report(const struct node *n, struct buffer *out);
 void removal_sync_receive(struct node *n, struct bytes list);
+/* Whether the peer that sent this list has yet to learn which receipts are dormant. */
+bool removal_sync_is_outdated(const struct node *n, struct bytes list);
 
 void removal_sync_put_items(const struct node *n, struct buffer *members);
 bool removal_sync_is_item(const struct member_item *item);

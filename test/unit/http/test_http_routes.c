@@ -368,7 +368,7 @@ static void test_cluster_lists_members_with_their_state(void **state)
         "\"version\":\"0.1.0\",\"counters\":0,"
         "\"memory_bytes\":4096,\"keys\":0,\"disk_full\":false,\"memory_high\":false,"
         "\"id_memory_high\":false,\"connections_high\":false,"
-        "\"initial_sync\":{\"state\":\"idle\",\"percent\":0},\"clock_skew_ms\":0,\"waits\":[],"
+        "\"initial_sync\":{\"state\":\"idle\",\"percent\":0},\"knows_cluster\":false,\"clock_skew_ms\":0,\"waits\":[],"
         "\"strict\":{\"available\":true,\"voters_chosen\":false,\"used\":false,\"voters\":0,\"reachable\":0,"
         "\"failures_tolerated\":0},\"memory\":{\"limit_bytes\":0,\"ended_requests_bytes\":0,\"meter_minutes_bytes\":0,"
         "\"meter_hours_bytes\":0,\"meter_days_bytes\":0,\"meter_ids_bytes\":0,\"tombstones_bytes\":0,"
