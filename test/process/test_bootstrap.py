@@ -70,6 +70,7 @@ def test_new_nodes_serve_no_reads_while_a_peer_loads(cluster, has_secret):
             with pytest.raises(redis.BusyLoadingError):
                 node.redis().get("default")
             assert node.increment(1) >= 1
+            assert run_at(node, "forget", old.id).returncode == 1
     check_grown(nodes)
     wait_counts(nodes, 9)
 

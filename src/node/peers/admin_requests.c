@@ -138,6 +138,7 @@ static enum admin_result forget_objection(const struct node *n, struct bytes nam
     if (bytes_equal(name, bytes_of_text(n->name))) return ADMIN_RESULT_SELF;
     uint32_t index = membership_find(&n->members, name);
     if (index == MEMBER_NONE && !is_unanswered_peer(n, name)) return ADMIN_RESULT_UNKNOWN;
+    if (index == MEMBER_NONE && membership_find_contact(&n->members, name)->is_loading) return ADMIN_RESULT_REACHABLE;
     /* A member that others can reach would only reconnect and rejoin. */
     const enum member_state state = index == MEMBER_NONE ? MEMBER_JOINING : n->members.members[index].state;
     if (state == MEMBER_ALIVE || state == MEMBER_INDIRECT) return ADMIN_RESULT_REACHABLE;
