@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/budgets/long_outage.h"
-#include "sim/world/regions.h"
 
 #include "node/context.h"
 #include "sim/application/cluster.h"
 #include "sim/budgets/footprint.h"
 #include "sim/budgets/paid_traffic.h"
 #include "sim/scenarios/scenario_common.h"
+#include "sim/world/regions.h"
 #include "sim/world/world.h"
 
 #include <stdio.h>

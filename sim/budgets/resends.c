@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/budgets/resends.h"
-#include "sim/world/regions.h"
 
 #include "keyspace/receipts/receipts.h"
 #include "sim/application/cluster.h"
 #include "sim/budgets/resend_client.h"
 #include "sim/scenarios/scenario_ids.h"
 #include "sim/world/lifecycle.h"
+#include "sim/world/regions.h"
 #include "sim/world/world.h"
 
 #define WINDOW_MS 8000u

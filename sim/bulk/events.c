@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/bulk/events.h"
-#include "sim/world/regions.h"
 
 #include "keyspace/ops/tombstones.h"
 #include "node/context.h"
@@ -8,6 +7,7 @@
 #include "sim/exact/exact_run.h"
 #include "sim/strict/availability.h"
 #include "sim/world/lifecycle.h"
+#include "sim/world/regions.h"
 #include "sim/world/world.h"
 
 #include <stdio.h>

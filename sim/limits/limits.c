@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/limits/limits.h"
-#include "sim/world/regions.h"
 
 #include "node/context.h"
 #include "sim/application/cluster.h"
@@ -11,6 +10,7 @@
 #include "sim/world/clock_corrections.h"
 #include "sim/world/faults.h"
 #include "sim/world/lifecycle.h"
+#include "sim/world/regions.h"
 #include "sim/world/rollouts.h"
 #include "sim/world/world.h"
 #include "sim/world/wrong_clocks.h"

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/strict/strict.h"
-#include "sim/world/regions.h"
 
 #include "node/context.h"
 #include "node/strict/electorate.h"
@@ -8,6 +7,7 @@
 #include "sim/run.h"
 #include "sim/strict/strict_clients.h"
 #include "sim/world/lifecycle.h"
+#include "sim/world/regions.h"
 #include "sim/world/rollouts.h"
 #include "sim/world/world.h"
 

@@ -115,7 +115,7 @@ static void rejoin_former_region(struct node *n, const struct voter_report *peer
     if (!e->is_founding || electorate_is_moving(n) || peer->region == e->current.region) return;
     const struct configuration *c = find_known(n, peer->region);
     const uint32_t seat = c ? configuration_find(c, e->own.name_hash) : SEAT_NONE;
-    const bool was_member = seat != SEAT_NONE ? !(c->forced_out >> seat & 1) : peer->flags & REPORT_SAME_REGION;
+    const bool was_member = seat != SEAT_NONE ? !(c->forced_out >> seat & 1) : (peer->flags & REPORT_SAME_REGION) != 0;
     if (was_member && !acceptor_is_reserved(n)) change_region(n, peer->region);
 }
 
