@@ -29,7 +29,7 @@
     X(commit_queue) X(staging) X(snapshots) X(recovery) X(boot_marker) X(rotation) X(salvage) /* the journal */ \
     X(disk_health) /* ... and its disk */ \
     X(link_table) X(tunnels) X(roster) X(merge_guard) X(admin_requests) X(queries) X(readiness) /* peers */ \
-    X(bootstrap) /* whether it knows its cluster */ \
+    X(bootstrap) X(bootstrap_review) /* whether it knows its cluster */ \
     X(timekeeper) /* the clock */ \
     X(frame_cache) X(pull) X(initial_sync) X(merge_queue) X(history) X(divergences) /* replication */ \
     X(gc) X(stability) X(outage) X(checkpoints) X(resync) X(reconcile) X(retire) /* garbage collection */ \

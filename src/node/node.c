@@ -22,6 +22,7 @@
 #include "node/peers/admin_requests.h"
 #include "node/peers/alias_probe.h"
 #include "node/peers/bootstrap.h"
+#include "node/peers/bootstrap_review.h"
 #include "node/peers/query.h"
 #include "node/peers/removal.h"
 #include "node/peers/roster.h"
@@ -183,7 +184,8 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     corrector_start(n);
     acceptor_reset_floor(n);
     initial_sync_start(n);
-    bootstrap_start(n);
+    bootstrap_start(n, initial_sync_is_unfinished(n));
+    bootstrap_review_step(n, false);
     begin_append(n, COMMIT_NOW);
     catch_up_start(n);
     keyspace_set_catching_up(n->keyspace, !membership_is_alone(&n->members));
@@ -354,7 +356,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     enum commit_demand demand = keyspace_is_proposing(n->keyspace) ? COMMIT_IF_NEEDED : maintain(n);
     reconcile_step(n);
     initial_sync_step(n, timed, bootstrap_knows_cluster(n));
-    bootstrap_step(n, timed);
+    bootstrap_review_step(n, timed);
     const struct configuration *voters = electorate_configuration(n, 0);
     founding_step(n, voters, voters->count == 1 && pull_is_behind(n), timed);
     electorate_step(n, timed);

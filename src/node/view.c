@@ -175,7 +175,7 @@ enum err node_view(const struct node *n, uint64_t now_ms, const struct view **re
     memcpy(v->cluster, n->cluster, cluster_id_name(bytes_of_text(n->cluster)).len);
     v->replica = *replicas_id(n->replicas, n->own);
     readiness_show(n, v);
-    bootstrap_show(n, v);
+    v->bootstrap = *bootstrap_status(n);
     v->sync_state = initial_sync_state(n);
     v->sync_percent = initial_sync_percent(n);
     v->stopping = n->stopping;

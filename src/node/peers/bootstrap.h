@@ -23,10 +23,13 @@
 #include "node/part.h"
 #include "node/view.h"
 
-/* Call after initial_sync_start, and bootstrap_step after initial_sync_step. */
-void bootstrap_start(struct node *n);
-void bootstrap_step(struct node *n, bool timed);
+void bootstrap_start(struct node *n, bool has_unfinished_sync);
+/* For bootstrap_review.h, which applies the rules: its result, and two of its inputs. */
+void bootstrap_update(struct node *n, const struct view_bootstrap *status);
+bool bootstrap_awaits_pod(const struct node *n);
+bool bootstrap_has_data(const struct node *n);
 
+const struct view_bootstrap *bootstrap_status(const struct node *n);
 enum bootstrap_state bootstrap_state(const struct node *n);
 static inline bool bootstrap_knows_cluster(const struct node *n)
 {
@@ -41,7 +44,6 @@ bool bootstrap_is_unanimous(const struct node *n);
 bool bootstrap_may_be_dialled(const struct node *n);
 /* False if the node has evidence that its cluster exists, and so must not serve without it. */
 bool bootstrap_allows_ready(const struct node *n);
-void bootstrap_show(const struct node *n, struct view *v);
 
 /* The OPTION_* bits that tell the peers this node's state. */
 uint64_t bootstrap_options(const struct node *n);

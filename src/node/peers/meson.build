@@ -2,6 +2,7 @@
 node_sources += files(
   'alias_probe.c',
   'bootstrap.c',
+  'bootstrap_review.c',
   'heartbeat.c',
   'initial_sync.c',
   'link_monitor.c',

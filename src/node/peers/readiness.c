@@ -27,11 +27,6 @@ static bool readiness_serves(const struct node *n)
            !n->readiness->is_refused && !n->readiness->is_forced_unready && !n->status.disk.is_stuck;
 }
 
-bool readiness_has_report(const struct member *m)
-{
-    return member_is_connected(m) && m->status_link != 0;
-}
-
 void readiness_link_up(struct node *n, const struct peer_link *l)
 {
     struct member *m = &n->members.members[l->member];

@@ -24,7 +24,10 @@ struct readiness_link {
 bool readiness_has_majority(const struct node *n);
 void readiness_show(const struct node *n, struct view *v);
 /* Whether the member's last report still holds (4). */
-bool readiness_has_report(const struct member *m);
+static inline bool readiness_has_report(const struct member *m)
+{
+    return member_is_connected(m) && m->status_link != 0;
+}
 /* A bit for each enum shared_setting in which that report differs from this node. */
 uint32_t readiness_differing_settings(const struct node *n, const struct member *m);
 /* The member's last report, neither ready nor ranked if that has ended (4). */
