@@ -114,7 +114,7 @@ LONG_OUTAGE = tuple(Mutant(*fields, scenario="SIM-90m") for fields in (
     ("outage_keeps_deletions", "deletions after the grace period are collected", "src/crdt/gc/rules.c",
      "time > 0 && time / 1000 < marks->contact_ms + marks->grace_ms;", "time > 0;"),
     ("outage_keeps_expired_requests", "keys that are created during an outage are freed when they expire",
-     "src/crdt/gc/rules.c", "!predates_outage(g->marks, generation_born(generation));", "g->marks->contact_ms == 0;"),
+     "src/crdt/gc/rules.c", "!spans_outage(g->marks, generation, end_ms);", "g->marks->contact_ms == 0;"),
     ("outage_keeps_hours", "a sweeper that has restarted frees hours without the absent member",
      "src/node/meters/sweeper.c", "|| is_long_absent(n, m);", "&& !is_long_absent(n, m);"),
     ("budget_keeps_marks", "the mark of an abandoned hold is deleted", "src/command/budget/carried_holds.c",

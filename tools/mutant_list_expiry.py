@@ -106,14 +106,14 @@ EXPIRY_MUTANTS = (
         "collected_in_outage",
         "a generation that an excused member may have seen is not discarded",
         "src/crdt/gc/rules.c",
-        "!predates_outage(g->marks, generation_born(generation));",
+        "!spans_outage(g->marks, generation, end_ms);",
         "generation != 0;",
         scenario="SIM-50b"),
     Mutant(
         "protected_by_its_end",
         "a generation that ends during the outage may have been extended again and again",
         "src/crdt/gc/rules.c",
-        "!predates_outage(g->marks, generation_born(generation));",
+        "!spans_outage(g->marks, generation, end_ms);",
         "!predates_outage(g->marks, end_ms * 1000);",
         scenario="SIM-50g"),
     Mutant(

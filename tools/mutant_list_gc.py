@@ -133,8 +133,8 @@ GC_MUTANTS = (
         "retired_before_extension",
         "retirement waits until no TTL extension can arrive",
         "src/crdt/gc/retirement.c",
-        "if (!gc_is_final(g, h.generation)) return",
-        "if (lifetime_is_live(g->lifetime, h.generation)) return",
+        "if (!gc_is_final(g, h.generation)) return false",
+        "if (lifetime_is_live(g->lifetime, h.generation)) return false",
         scenario="SIM-70b"),
     Mutant(
         "deletion_not_retained",
@@ -456,11 +456,11 @@ GC_MUTANTS = (
         "receipt_log_per_commit",
         "idle reports list a receipt log for each writer, however much it has written",
         "src/node/ids/receipt_sync.c",
-        "    for (uint32_t i = 0; i < r->logs_count; i++) {\n"
+        "    for (uint32_t i = 0; kind == REPORT_WITH_LOGS && i < r->logs_count; i++) {\n"
         "        if (r->logs[i]->kind != LOG_ORDINARY || log_chunk_count(r->logs[i]) == 0) continue;\n",
         "    struct receipt_log *log;\n"
         "    node_fail(n, receipts_log(r, &r->own_writer, n->incarnation_id + n->own_seq, LOG_ORDINARY, &log));\n"
-        "    for (uint32_t i = 0; i < r->logs_count; i++) {\n"
+        "    for (uint32_t i = 0; kind == REPORT_WITH_LOGS && i < r->logs_count; i++) {\n"
         "        if (log_chunk_count(r->logs[i]) == 0 && r->by_id.count == 0) continue;\n",
         scenario="SIM-43b"),
     Mutant(

@@ -2,14 +2,14 @@
 """Mutants of how a node comes to know its cluster (src/node/peers/bootstrap.h). mutant_list.py describes the fields."""
 from mutant_list import Mutant
 
-BOOTSTRAP = "src/node/peers/bootstrap.c"
+BOOTSTRAP = "src/node/peers/bootstrap_review.c"
 
 # name, rule, file, old text, new text
 OPERATOR_MUTANTS = tuple(Mutant(*fields, scenario="SIM-95") for fields in (
     ("empty_nodes_trust_each_other", "a node learns its cluster only from a peer that knows it", BOOTSTRAP,
      "has_source |= peer_knows_cluster(n, l);", "has_source |= has_reported(n, l);"),
     ("stale_address_delays_joining", "... and then waits for no other address", BOOTSTRAP,
-     "status = has_source ? ", "status = has_source && has_all_answers(n) ? "),
+     "status = has_source ? ", "status = has_source && !membership_find_unanswered(&n->members, n->now_ms) ? "),
     ("loading_peer_is_not_awaited", "an empty node is not ready while its peer loads", BOOTSTRAP,
      "initial_sync_hold(n, status.state == BOOTSTRAP_AWAITS_LOAD);", "initial_sync_hold(n, false);"),
     ("named_region_beside_unnamed", "new machines found no named region beside an unnamed one", BOOTSTRAP,

@@ -58,7 +58,7 @@ PROPOSALS = tuple(Mutant(*fields, scenario="SIM-43m") for fields in (
     ("strict_not_reserved", "an acceptor takes no other value during its node's turn", PROPOSER,
      "    acceptor_reserve(n, n->proposer->request.id.number);\n", ""),
     ("strict_never_completes", "undecided writes are completed without clients", TURNS,
-     "if (!has_accepted_value(n)) return false;", "if (!n->failed) return false;"),
+     "if (!has_accepted_value(n)) return recovered_vote_is_undecided(n);", "if (!n->failed) return false;"),
     ("strict_waits_for_votes", "the wait for votes ends within a second", TURNS,
      "is_overdue(n, TIMEOUT_VOTE)", "is_overdue(n, TIMEOUT_VOTE + TIMEOUT_ADMISSION)"),
 ))
@@ -90,7 +90,7 @@ LOST_COPY = tuple(Mutant(*fields, scenario="SIM-43d") for fields in (
     ("strict_backup_keeps_token", "a restored directory gets a new token", ELECTORATE,
      "        e->own.token = n->incarnation_id;\n", ""),
     ("strict_forgets_token", "a restarted node keeps its token", ELECTORATE,
-     "directory != DIRECTORY_INTACT", "!n->failed"),
+     "directory == DIRECTORY_MAY_BE_OUTDATED", "!n->failed"),
 ))
 
 TAKEOVERS = tuple(Mutant(*fields, scenario="SIM-43o") for fields in (
@@ -201,11 +201,11 @@ VOTERS = tuple(Mutant(*fields, scenario="SIM-43u") for fields in (
 
 IDENTITY = tuple(Mutant(*fields, scenario="SIM-43v") for fields in (
     ("strict_moves_at_once", "a node with a new --region keeps voting in its former one", ELECTORATE,
-     "acceptor_is_used(n) && directory != DIRECTORY_RESTORED;", "n->failed;"),
+     "is_shared && directory != DIRECTORY_RESTORED", "is_shared && n->failed"),
     ("strict_mover_is_foreign", "... whose members still include it", "src/node/peers/region.c",
      " && l->votes.report.region != voting_region", " && voting_region != 0"),
-    ("strict_empty_mover_founds", "... also if it has lost its disk and its seat", ANNOUNCER,
-     "report.flags & REPORT_SAME_REGION", "false"),
+    ("strict_empty_mover_founds", "... also if it has lost its disk and its seat", ELECTORATE,
+     "(peer->flags & REPORT_SAME_REGION) != 0", "false"),
     ("strict_renames_early", "a region is renamed once all members have the new name", CHANGE,
      " || strcmp(m->status.region, n->status.region) != 0", ""),
     ("strict_renames_into_voters", "... unless that name has voters", CHANGE,

@@ -171,7 +171,7 @@ TYPE_MUTANTS = (
         "parked_counters_stay",
         "GC resumes for the counters that waited for an excused member",
         "src/keyspace/gc/collect.c",
-        "queue->parked_ms != pass->marks.contact_ms || ",
+        "queue->parked_ms != watermarks_outage_id(&pass->marks) || ",
         "",
         scenario="SIM-82b"),
 )
