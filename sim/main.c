@@ -119,6 +119,7 @@ static uint64_t run_once(const struct sim_arguments *a, uint64_t seed, const str
     if (resends_have_seed(seed)) scenario_resends_in_one_region(seed, tally);
     if (resends_have_seed(seed)) scenario_resends_in_two_regions(seed, tally);
     if (resends_have_seed(seed)) scenario_resends_of_forgotten_members(seed, tally);
+    if (resends_have_seed(seed)) scenario_resends_during_catch_up(seed, tally);
     if (transfers_has_seed(seed)) scenario_transfers(seed, tally);
     if (stuck_disks_have_seed(seed)) scenario_stuck_disks(seed, tally);
     if (boards_has_seed(seed)) scenario_boards(seed, tally);

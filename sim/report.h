@@ -178,7 +178,7 @@ enum check { CHECK_LIST(X) CHECK_COUNT };
 enum fault { FAULT_LIST(X) FAULT_COUNT };
 #undef X
 
-#define SCENARIOS_MAX 256u
+#define SCENARIOS_MAX 288u
 
 /* A ring of the latest trace events, printed after a failure. */
 #define TRACE_RING_RECORDS 64u

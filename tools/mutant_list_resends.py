@@ -4,6 +4,8 @@ from mutant_list import Mutant
 
 CORRECTOR = "src/node/ids/corrector.c"
 EFFECT = "src/keyspace/receipts/effect.c"
+LATE_RETURN = "src/keyspace/receipts/late_return.c"
+RECEIPT_SYNC = "src/node/ids/receipt_sync.c"
 RECEIPTS = "src/keyspace/receipts/receipts.c"
 REMOVALS = "src/keyspace/receipts/removals.c"
 REMOVAL_SYNC = "src/node/ids/removal_sync.c"
@@ -25,7 +27,7 @@ ONE_REGION = tuple(Mutant(*fields, scenario="SIM-90r") for fields in (
     ("earlier_weak_copy_wins", "a copy below strict loses to a strict one", RECEIPTS,
      "if (a_is_weak != b_is_weak) return", "if (a_is_weak != b_is_weak && false) return"),
     ("late_audit_is_trusted", "steps are unverified if their records expire before the audit", UNVERIFIED,
-     "    if (is_late) mark_unverified(steps, steps->unaudited, now_ms);\n", ""),
+     "    if (is_late) unverified_mark(steps, steps->unaudited, now_ms);\n", ""),
     ("audited_steps_are_unverified", "... and not otherwise", UNVERIFIED,
      "if (can_audit)", "if (can_audit && false)"),
     ("acceptance_is_not_journaled", "a change of the unverified range is journaled at once", UNVERIFIED,
@@ -52,7 +54,7 @@ FORGOTTEN_MEMBERS = (
            "receipts_raise_horizon(r, removals_limit_horizon(r, horizon_ms));",
            "receipts_raise_horizon(r, horizon_ms);", scenario="SIM-25l"),
     Mutant("removal_is_not_stored", "... also after restarts", REMOVAL_SYNC,
-           "    (void)list_merge(&list, n->receipts);\n", "    (void)n;\n", scenario="SIM-25l"),
+           "    (void)list_merge(&list, n->receipts);\n", "", scenario="SIM-25l"),
     Mutant("dormant_receipt_replays", "an id can be used again while its receipt is dormant", EFFECT,
            "        if (receipt_has_lapsed(r, ref, keyspace_clock_ms(k))) continue;\n", "", scenario="SIM-25l"),
     Mutant("late_copy_is_reuse", "... but not by the member that has missed it", REMOVALS,
@@ -63,6 +65,42 @@ FORGOTTEN_MEMBERS = (
            "        if (removals_cover(&r->removals, chunk->newest_ms)) break;\n", "", scenario="SIM-90z"),
     Mutant("return_needs_no_audit", "an audit follows its return", "src/node/ids/step_round.c",
            "set_return_audit(n, RETURN_AUDIT_DUE);", "set_return_audit(n, RETURN_AUDIT_DONE);", scenario="SIM-90z"),
+    Mutant("abandoned_cargo_is_trusted", "steps whose receipts it has abandoned are unverified", LATE_RETURN,
+           "if (abandoned.to_ms > 0) lost", "if (abandoned.to_ms > 0 && false) lost", scenario="SIM-90z"),
+    Mutant("dormant_receipts_use_reserve", "void buckets of dormant receipts stop no event", CORRECTOR,
+           "if (void_buckets_use_reserve(n->keyspace))", "if (void_buckets_use_reserve(n->keyspace) && false)",
+           scenario="SIM-90o"),
+    Mutant("dormant_receipts_look_full", "dormant receipts cause no warning", "src/keyspace/receipts/ids.c",
+           " + receipts_dormant_bytes(r);", ";", scenario="SIM-25m"),
 )
 
-RESEND_MUTANTS = ONE_REGION + TWO_REGIONS + FORGOTTEN_MEMBERS
+CATCH_UP = tuple(Mutant(*fields, scenario="SIM-90y") for fields in (
+    ("catch_up_step_is_strict", "a step that may lack another region's record is audited", UNVERIFIED,
+     "    return is_audited;", "    return false;"),
+    ("catch_up_without_room", "... or else unverified", UNVERIFIED,
+     "else if (may_be_copy && ", "else if (may_be_copy && false && "),
+    ("relayed_report_hides_step", "... also if a peer that has the step relays the report", UNVERIFIED,
+     "if (chunk->newest_ms + RELAYED_MS <= now_ms) break;", "if (chunk->newest_ms <= now_ms) break;"),
+))
+
+LATE_RETURNS = tuple(Mutant(*fields, scenario="SIM-25n") for fields in (
+    ("return_after_week_is_trusted", "events are unverified if the horizon has passed their member's absence",
+     LATE_RETURN, "if (horizon_ms > before_absence_ms)", "if (horizon_ms > before_absence_ms && false)"),
+    ("drop_is_not_recorded", "... or if the cluster has dropped receipts near them", RETENTION,
+     "if (has_events_or_steps(r, chunk))", "if (has_events_or_steps(r, chunk) && false)"),
+    ("remembered_event_has_window", "... or any later one, for a remembered event", LATE_RETURN,
+     "is_remembered ? RECEIPT_TIME_MAX : date_ms", "date_ms"),
+    ("drop_during_return_is_missed", "... also during the return", LATE_RETURN,
+     "    if (is_lost) unverified_mark(&r->steps, state->writes.range, now_ms);\n", ""),
+    ("replicated_event_is_unverified", "events that the cluster has are not", LATE_RETURN,
+     "seq <= known || ", "(seq <= known && false) || "),
+    ("unverified_range_needs_steps", "the range is shared in a cluster without budgets", REMOVAL_SYNC,
+     "!steps->is_used && steps->unverified_stamp > 0;", "false;"),
+))
+
+FULL_MEMORY = (
+    Mutant("abandonment_passes_outage", "an abandoned correction raises the horizon only to its own date", RETENTION,
+           "if (chunk->items[i].is_correction) latest_ms", "latest_ms", scenario="SIM-25o"),
+)
+
+RESEND_MUTANTS = ONE_REGION + TWO_REGIONS + FORGOTTEN_MEMBERS + CATCH_UP + LATE_RETURNS + FULL_MEMORY

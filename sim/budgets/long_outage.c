@@ -6,6 +6,7 @@
 #include "sim/budgets/footprint.h"
 #include "sim/budgets/paid_traffic.h"
 #include "sim/scenarios/scenario_common.h"
+#include "sim/world/lifecycle.h"
 #include "sim/world/regions.h"
 #include "sim/world/world.h"
 
@@ -220,4 +221,24 @@ void scenario_long_outage_with_events(uint64_t seed, struct tally *tally)
     restart_sweeper(&r);
     (void)run_with_events(&r, 2);
     end_run(&r);
+}
+
+/* The ids that wait for a forgotten member keep their void buckets too, but must give way to new events. */
+void scenario_events_after_removal(uint64_t seed, struct tally *tally)
+{
+    struct outage_run r = begin_run(seed, true, tally);
+    r.id_memory = ID_MEMORY_DEFAULT;
+    for (uint32_t node = 0; node < r.sim->options.nodes; node++)
+        keyspace_limit_ids(node_keyspace(sim_node(r.sim, node)), ID_WINDOW_MS, r.id_memory);
+    r.max_memory = run_with_events(&r, 6).peaks[GAUGE_KEY_BYTES] + SPARE_BYTES;
+    for (uint32_t node = 0; node < r.sim->options.nodes; node++)
+        keyspace_limit_bytes(node_keyspace(sim_node(r.sim, node)), r.max_memory);
+    begin_outage(&r);
+    sim_forget(r.sim, sweeper_of(&r), sim_machine(r.sim, r.absent)->name);
+    sim_run_ms(r.sim, RECONNECT_MS);
+    const struct footprint after = run_with_events(&r, EVENT_ROUNDS);
+    scenario_expect(r.sim, after.peaks[GAUGE_KEY_BYTES] < r.max_memory + SPARE_BYTES / 2,
+                    "void buckets leave the reserve to new events");
+    scenario_expect(r.sim, r.refused_events == 0, "a forgotten member stops no event");
+    sim_free(r.sim);
 }

@@ -14,5 +14,6 @@ static inline bool long_outage_has_seed(uint64_t seed)
 void scenario_long_outage(uint64_t seed, struct tally *tally);
 /* Other clients record events with ids, until the buckets that those keep would fill the memory. */
 void scenario_long_outage_with_events(uint64_t seed, struct tally *tally);
+void scenario_events_after_removal(uint64_t seed, struct tally *tally);
 
 #endif

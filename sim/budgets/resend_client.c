@@ -131,7 +131,7 @@ static void check_sum(const struct resend_client *c, uint32_t node, uint64_t sum
     }
 }
 
-static bool confirm(struct sim *s, uint32_t node)
+bool resend_client_confirm(struct sim *s, uint32_t node)
 {
     const struct machine *m = sim_machine(s, node);
     const uint32_t replies = m->admin_replies;
@@ -145,7 +145,7 @@ static bool confirm(struct sim *s, uint32_t node)
 
 bool resend_client_check_meters(struct resend_client *c, uint32_t node)
 {
-    if (!confirm(c->sim, node)) return false;
+    if (!resend_client_confirm(c->sim, node)) return false;
     bool are_complete = true;
     for (uint32_t budget = 0; budget <= DELETED_BUDGET; budget++) {
         const struct usage usage = budget_meter_verify(c->sim, node, budget);

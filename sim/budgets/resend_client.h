@@ -40,6 +40,8 @@ void resend_client_add_load(struct resend_client *c, uint32_t node);
 /* Runs a step on one node, waits, deletes its budget, and resends it to the other. It must count again. */
 void resend_client_delete_and_resend(struct resend_client *c, uint32_t node, uint32_t other, uint32_t wait_ms);
 
+/* Whether the node confirms that it has the writes of all members, as before a complete answer. */
+bool resend_client_confirm(struct sim *s, uint32_t node);
 /* Reads the meters after a confirmation. Returns whether only the unverified range could make that incomplete. */
 bool resend_client_check_meters(struct resend_client *c, uint32_t node);
 void resend_client_check_budgets(struct resend_client *c, uint32_t node);

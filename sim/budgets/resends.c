@@ -36,8 +36,9 @@ struct outage_plan {
     unsigned resends;
     enum ending ending;
     bool has_no_id_memory;
-    bool forgets_early; /* the absent member is forgotten at the start of the outage */
-    bool is_unverified; /* the expected result */
+    bool limits_only_absent; /* that member has no memory for ids, and the others have plenty */
+    bool forgets_early;      /* the absent member is forgotten at the start of the outage */
+    bool is_unverified;      /* the expected result */
 };
 
 struct outage {
@@ -79,6 +80,8 @@ static void start_node(const struct outage *o, uint32_t node)
 {
     const struct member_usage usage = { .settings[SHARED_BUDGET_IDS] = RESEND_RETENTION_MS };
     sim_start(o->sim, node);
+    if (o->plan.limits_only_absent)
+        keyspace_limit_ids(keyspace_of(o, node), WINDOW_MS, node == o->absent ? 1 : ID_MEMORY_DEFAULT);
     ids_keep_for_removed(o->sim, node, 3 * RESEND_RETENTION_MS);
     node_report_usage(sim_node(o->sim, node), &usage);
 }
@@ -190,9 +193,9 @@ static void delete_and_resend(struct outage *o)
     resend_client_delete_and_resend(&o->client, node, other, sim_random(o->sim, WINDOW_MS));
 }
 
-static bool has_abandoned_steps(const struct outage *o)
+static bool knows_abandoned_steps(const struct outage *o, uint32_t node)
 {
-    const struct receipts *r = keyspace_receipts(keyspace_of(o, draw_survivor(o)));
+    const struct receipts *r = keyspace_receipts(keyspace_of(o, node));
     for (uint32_t i = 0; i < r->logs_count; i++) {
         if (r->logs[i]->steps.abandoned_end > 0) return true;
     }
@@ -211,7 +214,8 @@ static void run_outage(struct outage *o)
         sim_run_ms(o->sim, RECONNECT_MS);
     }
     run_load(o, o->plan.has_no_id_memory ? 8 : FILLING_STEPS);
-    scenario_expect(o->sim, o->plan.forgets_early || has_abandoned_steps(o), "the outage outlasts the receipts");
+    scenario_expect(o->sim, o->plan.forgets_early || knows_abandoned_steps(o, draw_survivor(o)),
+                    "the outage outlasts the receipts");
     if (resends & AFTER_ABANDONMENT) resend_across(o, AFTER_ABANDONMENT);
     delete_and_resend(o);
     run_load(o, 6);
@@ -312,6 +316,18 @@ static void resend_all(struct outage *o)
     }
 }
 
+static void check_results(struct outage *o)
+{
+    check_sums(o);
+    FOR_EACH_RUNNING(o, node) ids_keep_for_removed(o->sim, node, 0);
+    sim_run_ms(o->sim, 2 * (uint64_t)WINDOW_MS);
+    FOR_EACH_RUNNING(o, node)
+    scenario_expect(o->sim, keyspace_id_stats(keyspace_of(o, node)).count == 0, "all receipts are dropped");
+    resend_all(o);
+    check_sums(o);
+    check_unverified_range(o);
+}
+
 static void run_plans(const struct outage_plan *plans, uint32_t count, uint64_t seed, struct tally *tally)
 {
     struct random random;
@@ -323,14 +339,7 @@ static void run_plans(const struct outage_plan *plans, uint32_t count, uint64_t 
         delete_and_resend(&o);
         run_outage(&o);
         end_outage(&o);
-        check_sums(&o);
-        FOR_EACH_RUNNING(&o, node) ids_keep_for_removed(o.sim, node, 0);
-        sim_run_ms(o.sim, 2 * (uint64_t)WINDOW_MS);
-        FOR_EACH_RUNNING(&o, node)
-        scenario_expect(o.sim, keyspace_id_stats(keyspace_of(&o, node)).count == 0, "all receipts are dropped");
-        resend_all(&o);
-        check_sums(&o);
-        check_unverified_range(&o);
+        check_results(&o);
         sim_free(o.sim);
     }
 }
@@ -367,6 +376,62 @@ void scenario_resends_of_forgotten_members(uint64_t seed, struct tally *tally)
         { ONE_REGION, AT_FAILOVER | AFTER_ABANDONMENT | JUST_BEFORE_RETURN, RETURNS, .forgets_early = true },
         { ONE_REGION, AT_FAILOVER, RETURNS_LATE, .forgets_early = true },
         { ABSENT_REGION, AT_FAILOVER, RETURNS_LATE, .forgets_early = true },
+        { ABSENT_REGION, AT_FAILOVER | AFTER_ABANDONMENT, RETURNS, .forgets_early = true, .is_unverified = true },
+        { ABSENT_REGION, AFTER_ABANDONMENT, RETURNS, .limits_only_absent = true, .forgets_early = true,
+          .is_unverified = true },
     };
     run_plans(plans, sizeof plans / sizeof *plans, seed, tally);
+}
+
+/* --- Resends while a region catches up --- */
+
+enum catch_up { AT_INFORMED_NODE, AT_ITS_PEER, WITHOUT_ROOM, CATCH_UP_KINDS };
+
+/* The link lasts until this node learns that receipts were abandoned, which is before it gets the records. */
+static void connect_briefly(const struct outage *o, uint32_t node)
+{
+    const uint64_t deadline_ms = o->sim->now_ms + RECONNECT_MS;
+    sim_heal(o->sim, o->foreign, node);
+    sim_heal(o->sim, node, o->foreign);
+    for (; !knows_abandoned_steps(o, node); sim_run_ms(o->sim, 1))
+        scenario_expect(o->sim, o->sim->now_ms < deadline_ms, "the regions reconnect");
+    sim_isolate(o->sim, o->foreign);
+}
+
+static void resend_during_catch_up(struct outage *o, enum catch_up kind)
+{
+    const uint32_t informed = draw_survivor(o), request = resend_client_track(&o->client);
+    uint32_t node = informed;
+    while (kind == AT_ITS_PEER && node == informed) node = draw_survivor(o);
+    settle_on_survivor(o, resend_client_track(&o->client));
+    sim_run_ms(o->sim, 2 * (uint64_t)WINDOW_MS);
+    sim_isolate(o->sim, o->foreign);
+    sim_run_ms(o->sim, RECONNECT_MS);
+    keyspace_limit_ids(keyspace_of(o, o->foreign), WINDOW_MS, 1);
+    if (kind == WITHOUT_ROOM) keyspace_limit_ids(keyspace_of(o, node), WINDOW_MS, 1);
+    settle_on_absent(o, request);
+    sim_run_ms(o->sim, ABANDONED_MS);
+    connect_briefly(o, informed);
+    o->client.tracked[request].may_be_unverified = kind != AT_INFORMED_NODE;
+    resend_client_settle(&o->client, request, node, CONSISTENCY_STRICT);
+    resend_client_settle(&o->client, resend_client_track(&o->client), node, CONSISTENCY_STRICT);
+    sim_run_ms(o->sim, sim_random(o->sim, 2 * WINDOW_MS));
+    sim_heal_all(o->sim);
+    check_sums(o);
+    /* The peer may have been informed in time, and the sums have shown whether it was. */
+    const bool is_marked = keyspace_unverified_range(keyspace_of(o, node)).to_ms > 0;
+    o->plan.is_unverified = kind == WITHOUT_ROOM || (kind == AT_ITS_PEER && is_marked);
+}
+
+void scenario_resends_during_catch_up(uint64_t seed, struct tally *tally)
+{
+    struct random random;
+    random_init(&random, seed);
+    for (enum catch_up kind = 0; kind < CATCH_UP_KINDS; kind++) {
+        struct outage o = { .plan.layout = ABSENT_REGION };
+        start_cluster(&o, seed, &random, tally);
+        resend_during_catch_up(&o, kind);
+        check_results(&o);
+        sim_free(o.sim);
+    }
 }

@@ -15,5 +15,6 @@ static inline bool resends_have_seed(uint64_t seed)
 void scenario_resends_in_one_region(uint64_t seed, struct tally *tally);
 void scenario_resends_in_two_regions(uint64_t seed, struct tally *tally);
 void scenario_resends_of_forgotten_members(uint64_t seed, struct tally *tally);
+void scenario_resends_during_catch_up(uint64_t seed, struct tally *tally);
 
 #endif

@@ -15,6 +15,8 @@ void scenario_ids_of_lost_nodes(uint64_t seed, struct tally *tally);
 void scenario_ids_through_a_relay(uint64_t seed, struct tally *tally);
 void scenario_ids_of_forgotten_members(uint64_t seed, struct tally *tally);
 void scenario_ids_after_replacements(uint64_t seed, struct tally *tally);
+void scenario_ids_after_late_returns(uint64_t seed, struct tally *tally);
+void scenario_events_beside_full_memory(uint64_t seed, struct tally *tally);
 
 /* A running cluster with GC on. The general oracle is off, since it knows nothing of corrections. */
 struct sim *ids_begin(struct sim_options options, struct tally *tally);

@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Clients resend increments and events across a partition whose minority is forgotten. Each request has its own key. */
+/* Clients resend increments and events across a partition, whose minority is usually forgotten. Each request has its
+ * own key. */
 #include "sim/scenarios/scenario_ids.h"
 
 #include "keyspace/meter/meter.h"
+#include "keyspace/receipts/unverified.h"
+#include "sim/budgets/resend_client.h"
 #include "sim/shorthands.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
@@ -127,11 +130,10 @@ static void run_load(struct partition *p, uint32_t duration_ms)
     }
 }
 
-static int64_t read_count(struct partition *p, uint32_t node, uint32_t number)
+static struct usage read_usage(struct partition *p, uint32_t node, uint32_t number)
 {
     char name[16];
     snprintf(name, sizeof name, "r%u", number);
-    if (p->requests[number].kind == INCREMENT) return sim_value(p->s, node, name);
     struct keyspace *k = ids_keyspace(p->s, node);
     const struct key_ref key = key_in_db(bytes_of_text(name), keyspace_hash_key(k, bytes_of_text(name)), 0);
     const uint64_t today_ms = floor_round_down(RESOLUTION_DAY, sim_true_ms(p->s));
@@ -140,7 +142,17 @@ static int64_t read_count(struct partition *p, uint32_t node, uint32_t number)
     struct usage usage;
     const enum err err =
         keyspace_meter_usage(k, &key, &retention, &(struct usage_query){ bounds_ms, &sum, 1, true }, &usage);
-    scenario_expect(p->s, err == ERR_OK && !usage.has_duplicates, "a meter has no duplicates left");
+    scenario_expect(p->s, err == ERR_OK, "a meter can be read");
+    return usage;
+}
+
+static int64_t read_count(struct partition *p, uint32_t node, uint32_t number)
+{
+    char name[16];
+    snprintf(name, sizeof name, "r%u", number);
+    if (p->requests[number].kind == INCREMENT) return sim_value(p->s, node, name);
+    const struct usage usage = read_usage(p, node, number);
+    scenario_expect(p->s, !usage.has_duplicates, "a meter has no duplicates left");
     return decimal_whole(usage.total);
 }
 
@@ -198,6 +210,19 @@ static void forget_absent(struct partition *p)
     sim_run_ms(p->s, 1000);
 }
 
+static struct time_range unverified_at(struct partition *p, uint32_t node)
+{
+    return keyspace_unverified_range(ids_keyspace(p->s, node));
+}
+
+static void expect_unverified(struct partition *p, struct time_range expected, const char *what)
+{
+    for (uint32_t node = 0; node < p->s->options.nodes; node++) {
+        const struct time_range range = sim_is_up(p->s, node) ? unverified_at(p, node) : expected;
+        scenario_expect(p->s, range.from_ms == expected.from_ms && range.to_ms == expected.to_ms, what);
+    }
+}
+
 static void return_and_check(struct partition *p)
 {
     sim_heal_all(p->s);
@@ -238,6 +263,7 @@ void scenario_ids_of_forgotten_members(uint64_t seed, struct tally *tally)
     }
     send(&p, p.absent, replayed + TIMED_EVENT);
     return_and_check(&p);
+    expect_unverified(&p, (struct time_range){ 0 }, "nothing is unverified while the cluster has all receipts");
     replay_timed_events(&p);
     scenario_end(p.s);
 }
@@ -276,6 +302,141 @@ void scenario_ids_after_replacements(uint64_t seed, struct tally *tally)
     run_load(&p, 7 * IDS_WINDOW_MS);
     expect_bounded_memory(&p);
     for (uint32_t i = 0; i < REQUEST_KINDS; i++) send(&p, p.absent, stalled + i); /* they waited in its sockets */
+    return_and_check(&p);
+    scenario_end(p.s);
+}
+
+/* --- Returns after the receipts are gone --- */
+
+enum loss { AFTER_THE_WEEK, FOR_MEMORY, DURING_THE_RETURN, LOSSES };
+
+/* The first is an event that the cluster has, and the second is no event. */
+enum cargo { REPLICATED_EVENT, EARLY_INCREMENT, EARLY_EVENT, EARLY_TIMED_EVENT, LATE_EVENT, CARGOES };
+
+static uint32_t add_request_of(struct partition *p, enum request_kind kind)
+{
+    const uint32_t number = add_request(p);
+    p->requests[number].kind = kind;
+    if (kind == TIMED_EVENT) p->requests[number].at_ms -= HOUR_MS;
+    return number;
+}
+
+/* Returns the request's number. */
+static uint32_t stay_away(struct partition *p, enum loss loss, enum cargo cargo)
+{
+    const enum request_kind kind = cargo == EARLY_INCREMENT                                  ? INCREMENT
+                                   : cargo == EARLY_TIMED_EVENT || cargo == REPLICATED_EVENT ? TIMED_EVENT
+                                                                                             : EVENT;
+    const uint32_t number = add_request_of(p, kind);
+    if (cargo == REPLICATED_EVENT) send(p, p->absent, number);
+    sim_run_ms(p->s, 1000);
+    sim_isolate(p->s, p->absent);
+    if (cargo != LATE_EVENT && cargo != REPLICATED_EVENT) send(p, p->absent, number);
+    if (cargo == EARLY_EVENT) send(p, draw_survivor(p), number);
+    run_load(p, DOWN_MS);
+    forget_absent(p);
+    run_load(p, 3 * IDS_WINDOW_MS);
+    if (cargo == LATE_EVENT) p->requests[number].at_ms = sim_true_ms(p->s);
+    if (cargo == LATE_EVENT) send(p, p->absent, number);
+    if (cargo == LATE_EVENT || cargo == EARLY_TIMED_EVENT) send(p, draw_survivor(p), number);
+    for (uint32_t node = 0; node < p->s->options.nodes && loss == AFTER_THE_WEEK; node++)
+        ids_keep_for_removed(p->s, node, IDS_WINDOW_MS);
+    run_load(p, 3 * IDS_WINDOW_MS);
+    return number;
+}
+
+static void limit_ids(struct partition *p, uint64_t bytes)
+{
+    for (uint32_t node = 0; node < p->s->options.nodes; node++)
+        keyspace_limit_ids(ids_keyspace(p->s, node), IDS_WINDOW_MS, bytes);
+}
+
+/* With one link missing, the corrector cannot poll. Meanwhile the nodes run out of memory. */
+static void return_partly(struct partition *p)
+{
+    const uint32_t peer = draw_survivor(p);
+    sim_heal(p->s, peer, p->absent);
+    sim_heal(p->s, p->absent, peer);
+    sim_run_ms(p->s, DOWN_MS);
+    limit_ids(p, ID_MEMORY_BYTES / 4);
+    run_load(p, 1000);
+}
+
+static void check_report(struct partition *p, uint64_t at_ms)
+{
+    const struct time_range range = unverified_at(p, p->absent), none = { 0 };
+    scenario_expect(p->s, range.from_ms <= at_ms && at_ms <= range.to_ms, "an event that may count twice is reported");
+    scenario_expect(p->s, range.to_ms - range.from_ms <= 2 * MINUTE_MS, "no other time is unverified");
+    expect_unverified(p, range, "all nodes have the unverified range");
+    restart_some(p, 1);
+    expect_unverified(p, range, "the unverified range survives restarts");
+    (void)keyspace_accept_unverified(ids_keyspace(p->s, draw_survivor(p)));
+    sim_run_ms(p->s, SIM_HEARTBEAT_MS + 1000);
+    expect_unverified(p, none, "an operator clears the range on all nodes");
+    restart_some(p, 1);
+    expect_unverified(p, none, "the range stays cleared after restarts");
+}
+
+static void return_late(struct partition *p, enum loss loss, enum cargo cargo)
+{
+    limit_ids(p, loss == FOR_MEMORY ? ID_MEMORY_BYTES / 2 : ID_MEMORY_DEFAULT);
+    const uint32_t number = stay_away(p, loss, cargo), reader = draw_survivor(p);
+    const bool is_reported = cargo > EARLY_EVENT || (cargo == EARLY_EVENT && loss == AFTER_THE_WEEK);
+    if (loss == DURING_THE_RETURN) return_partly(p);
+    sim_heal_all(p->s);
+    for (uint32_t ms = 0; ms < 15000 && loss != DURING_THE_RETURN; ms += 50) {
+        sim_run_ms(p->s, 50);
+        if (p->requests[number].kind == INCREMENT || !resend_client_confirm(p->s, reader)) continue;
+        const struct usage usage = read_usage(p, reader, number);
+        const bool is_complete = !usage.has_duplicates && unverified_at(p, reader).to_ms == 0;
+        scenario_expect(p->s, !is_complete || usage.total == DECIMAL_ONE, "a complete answer counts an event once");
+    }
+    sim_run_ms(p->s, DOWN_MS);
+    if (is_reported) check_report(p, p->requests[number].at_ms);
+    if (!is_reported) check_counts(p);
+    expect_unverified(p, (struct time_range){ 0 }, "no time is unverified without need");
+}
+
+void scenario_ids_after_late_returns(uint64_t seed, struct tally *tally)
+{
+    for (enum loss loss = 0; loss < LOSSES; loss++) {
+        for (enum cargo cargo = loss == DURING_THE_RETURN ? LATE_EVENT : 0; cargo < CARGOES; cargo++) {
+            struct partition p = begin(seed, 0, tally);
+            sim_trace(p.s, p.absent, "late return: loss, cargo", loss, cargo);
+            return_late(&p, loss, cargo);
+            scenario_end(p.s);
+        }
+    }
+}
+
+/* --- A partition without a removal --- */
+
+/* The majority has no events, so it abandons all its old receipts, and among them that of a recent correction. */
+void scenario_events_beside_full_memory(uint64_t seed, struct tally *tally)
+{
+    struct partition p = begin(seed, 0, tally);
+    p.absent = 1 + sim_random(p.s, 1); /* the first node is the corrector */
+    const uint32_t corrected = add_request_of(&p, INCREMENT);
+    sim_isolate(p.s, p.absent);
+    send(&p, 0, corrected);
+    send(&p, p.absent, corrected);
+    sim_run_ms(p.s, IDS_WINDOW_MS / 2);
+    sim_heal_all(p.s);
+    for (uint32_t ms = 0; keyspace_id_stats(ids_keyspace(p.s, 0)).corrected == 0; ms += 100) {
+        scenario_expect(p.s, ms < 15000, "the duplicate is corrected");
+        sim_run_ms(p.s, 100);
+    }
+    sim_run_ms(p.s, 300);
+    sim_isolate(p.s, p.absent);
+    const uint32_t event = add_request_of(&p, TIMED_EVENT);
+    send(&p, p.absent, event);
+    send(&p, 0, add_request_of(&p, INCREMENT));
+    sim_run_ms(p.s, 2 * IDS_WINDOW_MS);
+    keyspace_limit_ids(ids_keyspace(p.s, 0), IDS_WINDOW_MS, 1024);
+    send(&p, 0, add_request_of(&p, INCREMENT));
+    scenario_expect(p.s, keyspace_id_stats(ids_keyspace(p.s, 0)).abandoned > 0, "the memory is full");
+    limit_ids(&p, ID_MEMORY_BYTES);
+    send(&p, 0, event);
     return_and_check(&p);
     scenario_end(p.s);
 }

@@ -360,10 +360,11 @@ static bool warn_of_unverified_usage(const struct output *out, const json_t *clu
     const json_t *range = json_object_get(cluster, "unverified_usage");
     const char *from = ask_text(range, "from"), *to = ask_text(range, "to");
     if (!from || !to) return false;
-    output_error(out,
-                 "budget steps that were resent from %s to %s may count twice, so that usage is not complete; "
-                 "check the sums, then run quipu accept-usage",
-                 from, to);
+    output_error(
+        out,
+        "budget steps or events that were resent from %s to %s may count twice, so that usage is not complete; "
+        "check the sums, then run quipu accept-usage",
+        from, to);
     return true;
 }
 

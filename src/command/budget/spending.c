@@ -184,6 +184,7 @@ static void prepare_cost_ids(struct spending *s)
     s->ids.skips_known &= !keyspace_awaits_id(k, key.hash, s->step.spent, s->ids.request);
     if (!r->packs || r->err != ERR_OK) return;
     keyspace_use_packed_steps(k);
+    if (s->step.is_strict && keyspace_submit_step_to_audit(k)) s->step.is_strict = false;
     s->ids.step = &s->step;
 }
 
@@ -193,7 +194,7 @@ static void add_cost(struct spending *s)
     FOR_EACH_LEDGER (s, l) (void)run_note(s->run, l->cost > cost_max - cost ? ERR_RANGE : ERR_OK);
     prepare_cost_ids(s);
     /* A copy below strict can only be a duplicate of this step if the step counts everything under the same id. */
-    struct ended_step ended = { RECORDED_SETTLE, cost, .is_strict_cost = s->ids.skips_known };
+    struct ended_step ended = { RECORDED_SETTLE, cost, .is_strict_cost = s->step.is_strict && s->ids.skips_known };
     FOR_EACH_LEDGER (s, l) ended.is_strict_cost &= ledger_add_cost(l, &s->ids, cost);
     record_end(&s->record, ended);
 }

@@ -177,7 +177,7 @@ void incompleteness_describe(const struct command_context *c, enum completeness 
             "two nodes accepted the same id, and the duplicate has not been corrected yet",
         [INCOMPLETE_REPAIR_PENDING] = "an event reached only some of its buckets, which have not been repaired yet",
         [INCOMPLETE_STEPS_UNVERIFIED] =
-            "a resent budget step may count twice; check the sums, then run quipu accept-usage",
+            "a resent step or event may count twice; check the sums, then run quipu accept-usage",
     };
     REQUIRE(why != COMPLETE);
     snprintf(ret_detail, METER_DETAIL_BYTES, "%s", details[why]);

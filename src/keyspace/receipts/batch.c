@@ -198,6 +198,7 @@ static enum err merge_receipts(struct keyspace *k, struct reader *in, enum log_k
     if (now_ms == 0) {
         if (data.time_ms > r->recovered_ms) r->recovered_ms = data.time_ms;
         now_ms = r->recovered_ms;
+        receipts_note_recovery(r, now_ms);
         while (receipts_expire(r, now_ms)) continue;
     }
     (void)receipts_make_room(r, now_ms); /* peers' receipts are kept even without room */

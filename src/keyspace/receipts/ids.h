@@ -41,6 +41,9 @@ struct budget_step_ref {
  * write either calls keyspace_use_packed_steps first. */
 bool keyspace_may_pack_steps(const struct keyspace *k);
 void keyspace_use_packed_steps(struct keyspace *k);
+/* Call before a strict step counts a cost. True if rule (7) of step_log.h leaves the step to the audit. A node without
+ * room for such receipts marks the time as unverified instead. */
+bool keyspace_submit_step_to_audit(struct keyspace *k);
 
 /* If the counter has had duplicates, replaces *value by the number that it will hold once they are corrected. `stored`
  * is its stored name. Takes time in proportion to those that wait. */

@@ -4,6 +4,7 @@ keyspace_sources += files(
   'duplicates.c',
   'effect.c',
   'ids.c',
+  'late_return.c',
   'receipts.c',
   'removals.c',
   'request_id.c',

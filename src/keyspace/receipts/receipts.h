@@ -20,6 +20,7 @@
 #include "base/lock.h"
 #include "crdt/decimal.h"
 #include "keyspace/receipts/ids.h"
+#include "keyspace/receipts/late_return.h"
 #include "keyspace/receipts/removals.h"
 #include "keyspace/receipts/step_log.h"
 #include "keyspace/receipts/tables.h"
@@ -149,6 +150,7 @@ struct receipts {
     uint32_t first_free_slot;
     struct step_state steps;
     struct removals removals;
+    struct late_return late_return;
 
     /* Only the node writes this group, so the node reads it without the lock. */
     struct receipt_log **logs;

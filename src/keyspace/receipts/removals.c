@@ -46,13 +46,30 @@ static bool precedes(struct removal a, struct removal b)
     return a.floor_ms != b.floor_ms ? a.floor_ms < b.floor_ms : a.writer < b.writer;
 }
 
+/* Returns whether the date has changed. */
+static bool lower_date(uint64_t *date_ms, uint64_t other_ms)
+{
+    if (other_ms == 0 || (*date_ms > 0 && *date_ms <= other_ms)) return false;
+    *date_ms = other_ms;
+    return true;
+}
+
+static bool merge_drops(struct removal *own, const struct removal *other)
+{
+    bool has_changed = false;
+    for (enum log_kind kind = 0; kind < LOG_KINDS; kind++)
+        has_changed |= lower_date(&own->dropped_ms[kind], other->dropped_ms[kind]);
+    return has_changed;
+}
+
 bool removals_add(struct receipts *r, struct removal removal)
 {
     struct removals *removals = &r->removals;
     if (removal.floor_ms >= RECEIPT_TIME_MAX || is_behind_horizon(r, removal)) return false;
     uint32_t at = 0;
     while (at < removals->count && precedes(removals->items[at], removal)) at++;
-    if (at < removals->count && !precedes(removal, removals->items[at])) return false;
+    if (at < removals->count && !precedes(removal, removals->items[at]))
+        return merge_drops(&removals->items[at], &removal);
     if (removals->count == REMOVALS_MAX) {
         if (at == 0) return false;
         drop_oldest(removals);
@@ -69,6 +86,22 @@ bool removals_raise_dormant(struct receipts *r, uint64_t dormant_ms)
     if (dormant_ms <= r->removals.dormant_ms || dormant_ms >= RECEIPT_TIME_MAX) return false;
     r->removals.dormant_ms = dormant_ms;
     return true;
+}
+
+void removals_note_drop(struct removals *removals, enum log_kind kind, struct time_range dates)
+{
+    for (uint32_t i = 0; i < removals->count && removals->items[i].floor_ms < dates.to_ms; i++) {
+        struct removal *removal = &removals->items[i];
+        (void)lower_date(&removal->dropped_ms[kind], greater(dates.from_ms, removal->floor_ms + 1));
+    }
+}
+
+const struct removal *removals_find(const struct removals *removals, uint64_t name_hash)
+{
+    for (uint32_t i = removals->count; i-- > 0;) {
+        if (removals->items[i].name_hash == name_hash) return &removals->items[i];
+    }
+    return NULL;
 }
 
 void removals_prune(struct receipts *r)

@@ -5,15 +5,18 @@
  *
  *  (1) The horizon stays at the lowest floor until that is a week old. The corrector raises dormant_ms instead, and the
  *      receipts up to that date are dormant. No step receipt above a floor becomes obsolete.
- *  (2) A dormant receipt has lapsed: its id may be used again, and that use is no duplicate. The exception is a use by
- * a forgotten member that has missed the receipt. (3) What only (1) keeps never causes a refusal. It is dropped as soon
- * as all receipts together reach the limit. (4) A correction is still dropped only at or below the horizon.
+ *  (2) A dormant receipt has lapsed: its id may be used again, and that use is no duplicate. The exception is a use
+ *      by a forgotten member that has missed the receipt.
+ *  (3) What only (1) keeps never causes a refusal. It is dropped as soon as all receipts together reach the limit. The
+ *      removals record that, so that a member can tell when it returns (late_return.h).
+ *  (4) A correction is still dropped only at or below the horizon.
  *
- * The members merge this state by union and maximum. The functions need the store's lock. */
+ * The members merge this state by union, with the latest dormant_ms and the earliest drops. The functions need the
+ * store's lock. */
 #ifndef QUIPU_KEYSPACE_RECEIPTS_REMOVALS_H
 #define QUIPU_KEYSPACE_RECEIPTS_REMOVALS_H
 
-#include "base/bytes.h"
+#include "keyspace/receipts/step_log.h"
 
 #define REMOVALS_MAX 128u /* a further one displaces the oldest */
 #define REMOVAL_KEPT_MS (7 * UINT64_C(86400000))
@@ -23,7 +26,10 @@ struct receipts;
 
 struct removal {
     uint64_t floor_ms;
-    uint64_t writer; /* removal_writer of the member's last known replica ID */
+    uint64_t writer;    /* removal_writer of the member's last known replica ID */
+    uint64_t name_hash; /* by which the member finds its removal, since it may have changed that ID */
+    /* The earliest date above the floor of an event's or a step's receipt that a node has dropped; 0: none. */
+    uint64_t dropped_ms[LOG_KINDS];
 };
 
 struct removals {
@@ -42,6 +48,10 @@ uint64_t removals_choose_floor(const struct receipts *r, uint64_t contact_ms);
 /* These two return whether the state has changed. */
 bool removals_add(struct receipts *r, struct removal removal);
 bool removals_raise_dormant(struct receipts *r, uint64_t dormant_ms);
+/* Rule (3), for receipts of these dates. */
+void removals_note_drop(struct removals *removals, enum log_kind kind, struct time_range dates);
+/* The member's latest removal, or NULL. */
+const struct removal *removals_find(const struct removals *removals, uint64_t name_hash);
 /* Call after the horizon has risen. */
 void removals_prune(struct receipts *r);
 /* Rule (1), for the horizon that the corrector would choose without removals. */

@@ -85,13 +85,26 @@ static uint32_t count_old_chunks(const struct receipts *r, const struct receipt_
     return count;
 }
 
+static bool has_events_or_steps(const struct receipts *r, const struct receipt_chunk *chunk)
+{
+    bool has_any = chunk->log->kind == LOG_STEPS || chunk->records;
+    for (uint32_t i = 0; i < chunk->count && !has_any; i++) {
+        const struct receipt_counter *counter = handle_item(&r->counters, chunk->items[i].counter);
+        has_any = counter->scope != chunk->items[i].counter;
+    }
+    return has_any;
+}
+
 static void drop_spare_chunks(struct receipts *r, uint64_t depth_ms_min)
 {
     uint32_t left = SPARE_CHUNKS_PER_SEARCH;
     for (uint32_t i = 0; i < r->logs_count && left > 0; i++) {
         struct receipt_log *log = r->logs[i];
         for (uint32_t at = count_old_chunks(r, log); at-- > 0 && left > 0;) {
-            if (spare_depth_ms(r, log_chunk(r, log, at)) < depth_ms_min) continue;
+            const struct receipt_chunk *chunk = log_chunk(r, log, at);
+            if (spare_depth_ms(r, chunk) < depth_ms_min) continue;
+            if (has_events_or_steps(r, chunk))
+                removals_note_drop(&r->removals, log->kind, (struct time_range){ chunk->time_ms, chunk->newest_ms });
             log_drop_chunk(r, log, at);
             left--;
         }
@@ -161,11 +174,23 @@ static uint32_t skip_kept(const struct receipts *r, const struct receipt_log *lo
     return left;
 }
 
+/* Corrections precede an outage. The chunk's other receipts may not, and a horizon at their date would close the
+ * duplicates of meters on the other side of a partition. */
+static uint64_t latest_correction_ms(const struct receipts *r, const struct receipt_chunk *chunk)
+{
+    const uint32_t first = log_find(r, chunk->log, chunk->position);
+    uint64_t latest_ms = 0;
+    for (uint32_t i = 0; i < chunk->count; i++) {
+        if (chunk->items[i].is_correction) latest_ms = greater(latest_ms, receipt_read(r, first + i).time_ms);
+    }
+    return latest_ms;
+}
+
 static void abandon_or_keep(struct receipts *r, struct receipt_log *log, uint32_t index, uint64_t now_ms)
 {
     struct receipt_chunk *chunk = log_chunk(r, log, index);
     if (!is_misdated(chunk, now_ms) && receipts_keep_chunk(r, chunk)) return;
-    if (chunk->has_corrections) receipts_raise_horizon(r, chunk->newest_ms);
+    if (chunk->has_corrections) receipts_raise_horizon(r, latest_correction_ms(r, chunk));
     if (log->kind == LOG_STEPS) {
         const struct time_range dates = { lesser(chunk->time_ms, now_ms), lesser(chunk->newest_ms, now_ms) };
         log->steps.abandoned = time_range_union(log_abandoned_range(r, log), dates);
@@ -209,6 +234,11 @@ static bool abandon_youngest(struct receipts *r, uint64_t now_ms)
 void receipts_note_arrival(struct receipts *r, uint64_t time_ms, uint64_t now_ms)
 {
     if (time_ms + STEP_AGE_MS_MIN <= now_ms) r->steps.backlog_until_ms = now_ms + BACKLOG_MS;
+}
+
+void receipts_note_recovery(struct receipts *r, uint64_t now_ms)
+{
+    if (r->removals.count > 0) r->steps.backlog_until_ms = now_ms + BACKLOG_MS;
 }
 
 /* When a partition heals, each side may have filled the limit, and the node needs room to compare them. */

@@ -20,6 +20,8 @@ bool receipts_make_room(struct receipts *r, uint64_t now_ms);
 bool receipts_abandon_late_steps(struct receipts *r, uint64_t now_ms);
 /* Call when a peer's step receipts or dormant receipts of this date have arrived. */
 void receipts_note_arrival(struct receipts *r, uint64_t time_ms, uint64_t now_ms);
+/* Call during recovery and after it. The node may have stopped while it compared a forgotten member's receipts. */
+void receipts_note_recovery(struct receipts *r, uint64_t now_ms);
 
 /* Whether a receipt of this date could have a copy that is still to be corrected. */
 static inline bool receipts_may_have_copies(const struct receipts *r, uint64_t time_ms)

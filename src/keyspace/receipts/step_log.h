@@ -5,13 +5,16 @@
  *
  *  (1) A receipt is obsolete once every member has its step, and has all copies that ran before then. It is then
  *      ignored and dropped, unless a forgotten member may have missed it (removals.h). A node tells its peers and its
- * journal about that before it sends any later receipt. (2) A receipt that has a copy is contested. It becomes neither
- * obsolete nor abandoned, and expires like any other. (3) Any other may be abandoned within the window, the youngest
- * first. All members learn the range of those. (4) The receipts of a step below strict are in the ordinary log, and
- * refer to the step's record. They lose to a strict copy, so the audit (ops/step_audit.h) can find them to be
- * duplicates without that copy's receipts. (5) A copy that may have escaped both (2) and (4) makes its time unverified
- * (unverified.h). (6) Two strict steps of one region are never copies. The later one ran because the record was deleted
- * or had expired, and its node may have abandoned a receipt that a peer or the journal still has. */
+ *      journal about that before it sends any later receipt.
+ *  (2) A receipt that has a copy is contested. It becomes neither obsolete nor abandoned, and expires like any other.
+ *  (3) Any other may be abandoned within the window, the youngest first. All members learn the range of those.
+ *  (4) The receipts of a step below strict are in the ordinary log, and refer to the step's record. They lose to a
+ *      strict copy, so the audit (ops/step_audit.h) can find them to be duplicates without that copy's receipts.
+ *  (5) A copy that may have escaped both (2) and (4) makes its time unverified (unverified.h).
+ *  (6) Two strict steps of one region are never copies. The later one ran because the record was deleted or had
+ *      expired, and its node may have abandoned a receipt that a peer or the journal still has.
+ *  (7) A node that has missed another region's abandoned steps may lack their records until they are obsolete. Within
+ *      a window of them, its strict steps write the receipts and records of rule (4). */
 #ifndef QUIPU_KEYSPACE_RECEIPTS_STEP_LOG_H
 #define QUIPU_KEYSPACE_RECEIPTS_STEP_LOG_H
 
@@ -36,6 +39,7 @@ struct step_log {
     uint64_t candidate_end;      /* becomes obsolete_end after the running polls (node/ids/step_round.h) */
     uint64_t audited_end;        /* the value of abandoned_end that this node's last audit has covered */
     uint64_t peer_abandoned_end; /* its value in the latest report */
+    uint64_t missed_end;         /* its value when it last covered receipts that this node never got */
 };
 
 /* Rule (4). */
@@ -57,6 +61,7 @@ struct step_state {
     uint64_t bytes;            /* of the logs' chunks that are not kept */
     uint64_t record_refs;      /* how many receipts have one */
     uint64_t backlog_until_ms; /* a peer's old receipts are arriving, and must meet their copies before either goes */
+    uint64_t missed_ms;        /* the latest date of another region's steps whose receipts this node never got */
     struct time_range unverified;
     uint64_t unverified_stamp, accepted_stamp; /* the range applies while the first is greater */
     struct time_range unaudited;               /* becomes unverified unless the audit comes before its records expire */

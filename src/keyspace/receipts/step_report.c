@@ -51,10 +51,15 @@ static struct time_range read_range(struct reader *in)
     return range;
 }
 
-static void note_missed(const struct receipt_log *log, const struct step_log *reported, struct missed_steps *missed)
+static void note_missed(struct receipts *r, struct receipt_log *log, const struct step_log *reported,
+                        struct missed_steps *missed)
 {
     const uint64_t known_end = greater(log->end, greater(log->steps.abandoned_end, log->steps.obsolete_end));
     if (reported->abandoned.to_ms == 0 || reported->abandoned_end <= known_end) return;
+    if (reported->region != r->steps.own_region) {
+        log->steps.missed_end = reported->abandoned_end;
+        r->steps.missed_ms = greater(r->steps.missed_ms, reported->abandoned.to_ms);
+    }
     missed->has_several_regions |= missed->range.to_ms > 0 && missed->region != reported->region;
     missed->region = reported->region;
     /* If another member is down, the range may begin long before this node's own absence. */
@@ -96,7 +101,7 @@ enum err step_report_merge(struct receipts *r, struct reader *in, struct peer_cu
         enum err err = in->failed ? ERR_CORRUPT : receipts_log(r, &writer, incarnation_id, LOG_STEPS, &log);
         if (err == ERR_OK && cursors) err = peer_cursors_raise(cursors, log, end);
         if (err != ERR_OK) return err == ERR_TOO_LONG ? ERR_CORRUPT : err;
-        note_missed(log, &reported, missed);
+        note_missed(r, log, &reported, missed);
         merge_log(r, log, &reported);
     }
     return ERR_OK;

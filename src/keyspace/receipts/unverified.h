@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* unverified: the time in which a budget step may count twice without the cluster being able to tell. Any thread.
+/* unverified: the time in which a budget step or an event may count twice without the cluster being able to tell. Any
+ * thread.
  *
- * A node sets the range when it finds that it and a peer have each missed steps of the other, and that the receipts to
- * compare them were abandoned (step_log.h). All members store it. Meters' answers that overlap it are incomplete until
- * an operator accepts the sums. */
+ * A node sets the range when it finds that it and a peer have each missed writes of the other, and that the receipts to
+ * compare them are gone (step_log.h, late_return.h). All members store it. Meters' answers that overlap it are
+ * incomplete until an operator accepts the sums. */
 #ifndef QUIPU_KEYSPACE_RECEIPTS_UNVERIFIED_H
 #define QUIPU_KEYSPACE_RECEIPTS_UNVERIFIED_H
 

@@ -10,6 +10,7 @@
 #include "node/ids/handover_round.h"
 #include "node/ids/id_lease.h"
 #include "node/ids/removal_sync.h"
+#include "node/meters/full_poll.h"
 #include "node/replication/salvage.h"
 
 #define ROUND_MS 250u
@@ -36,6 +37,8 @@ void corrector_start(struct node *n)
     receipt_sync_set_writer(n);
     receipt_sync_locate(n);
     spinlock_take(&r->lock);
+    r->late_return = (struct late_return){ n->epoch, .name_hash = member_name_hash(n->name) };
+    receipts_note_recovery(r, n->clock_ms);
     /* Corruption may have destroyed the receipt of a correction, which must not be made again. */
     if (salvage_is_corrupt(n) && r->logs_count > 0) receipts_raise_horizon(r, n->clock_ms);
     spinlock_give(&r->lock);
@@ -105,7 +108,7 @@ static bool has_recent_steps(const struct receipts *r)
 static bool all_are_dormant(const struct receipts *r, uint64_t clock_ms)
 {
     const uint64_t window_start_ms = clock_ms - lesser(clock_ms, r->window_ms);
-    if (r->removals.count == 0 || r->suspects.len > 0) return false;
+    if (r->removals.count == 0 || r->suspects.len > 0 || r->late_return.writes.range.to_ms > 0) return false;
     if (removals_limit_horizon(r, window_start_ms) > r->horizon_ms) return false;
     for (uint32_t i = 0; i < r->logs_count; i++) {
         const struct receipt_log *log = r->logs[i];
@@ -127,6 +130,7 @@ static void start_round(struct node *n)
     if (r->removals.dormant_ms > clock_ms + CLOCK_ERROR_MS_MAX) r->removals.dormant_ms = clock_ms;
     /* Dormant receipts keep void buckets too, which must not exhaust the meters' reserve. */
     if (void_buckets_use_reserve(n->keyspace)) receipts_raise_horizon(r, r->removals.dormant_ms);
+    late_return_watch(r, full_poll_obstacle(n) == ADMIN_RESULT_DONE, clock_ms);
     const bool has_receipts = r->by_id.count > 0 || r->trailers > 0 || has_recent_steps(r);
     const bool has_work = has_receipts && !all_are_dormant(r, clock_ms);
     spinlock_give(&r->lock);
@@ -155,6 +159,7 @@ void corrector_step(struct node *n)
     struct corrector *c = n->corrector;
     struct receipts *r = n->receipts;
     id_lease_step(n, &c->lease);
+    receipt_sync_spread_unverified(n);
     if (r->logs_count == 0) return;
     receipt_sync_locate(n);
     if (n->now_ms >= c->round_at_ms) start_round(n);

@@ -154,9 +154,9 @@ void receipt_sync_greet(struct node *n, struct peer_link *l)
 {
     struct receipts *r = n->receipts;
     spinlock_take(&r->lock);
-    const bool has_removals = r->removals.count > 0;
+    const bool has_state = r->removals.count > 0 || r->horizon_ms > 0 || r->steps.unverified_stamp > 0;
     spinlock_give(&r->lock);
-    if (r->logs_count > 0 || has_removals) receipt_sync_report(n, l, REPORT_WITH_LOGS);
+    if (r->logs_count > 0 || has_state) receipt_sync_report(n, l, REPORT_WITH_LOGS);
     step_sync_send(n, l);
 }
 
@@ -199,10 +199,47 @@ bool receipt_sync_send(struct node *n, struct peer_link *l, uint64_t needed)
     return true;
 }
 
+void receipt_sync_spread_unverified(struct node *n)
+{
+    struct step_state *steps = &n->receipts->steps;
+    if (steps->is_used || !steps->needs_append) return;
+    steps->needs_append = false;
+    staging_request(n, RECORD_MEMBERS);
+    FOR_EACH_PEER (n, l) receipt_sync_report(n, l, REPORT_WITH_LOGS);
+}
+
 /* Receiving */
 
-static enum err receive_report(struct node *n, struct receipt_link *link, struct reader *in)
+/* A peer's member list, which has this node's new epoch, precedes its report. */
+static bool has_returned(const struct node *n)
 {
+    return n->epoch != n->receipts->late_return.epoch;
+}
+
+static uint64_t known_seq(const void *digest, uint32_t replica)
+{
+    return digest_lookup(digest, replica).known;
+}
+
+/* Rule (5). */
+void receipt_sync_meet_peer(struct node *n, const struct peer_link *l)
+{
+    struct receipts *r = n->receipts;
+    const struct return_peer peer = { l->receipts.horizon_ms, &l->receipts.cursors, known_seq, &l->digest };
+    if (has_returned(n)) {
+        receipt_sync_locate(n);
+        spinlock_take(&r->lock);
+        r->late_return.epoch = n->epoch;
+        late_return_examine(r, &peer, n->clock_ms, n->status.usage.settings[SHARED_BUDGET_IDS]);
+        spinlock_give(&r->lock);
+        receipt_sync_spread_unverified(n);
+    }
+    removal_sync_adopt_dates(n, l->receipts.horizon_ms, l->receipts.dormant_ms);
+}
+
+static enum err receive_report(struct node *n, struct peer_link *l, struct reader *in)
+{
+    struct receipt_link *link = &l->receipts;
     struct receipts *r = n->receipts;
     const uint8_t elects = reader_u8(in);
     link->clock_ms = reader_u64(in);
@@ -212,11 +249,12 @@ static enum err receive_report(struct node *n, struct receipt_link *link, struct
     link->wants_report = reader_left(in) > 0;
     link->elects_this_node = elects;
     link->wants_report |= removal_sync_is_outdated(n, removals);
-    removal_sync_receive(n, removals);
+    link->dormant_ms = removal_sync_receive(n, removals);
+    link->horizon_ms = horizon_ms;
+    if (l->digest.received_full || !has_returned(n)) removal_sync_adopt_dates(n, horizon_ms, link->dormant_ms);
     enum err err = ERR_OK;
     spinlock_take(&r->lock);
     link->wants_report |= r->steps.is_used && horizon_ms < r->horizon_ms; /* its step logs are not listed */
-    receipts_raise_horizon(r, horizon_ms);
     while (err == ERR_OK && reader_left(in) > 0) {
         const struct id128 writer = reader_id(in);
         const uint64_t incarnation_id = reader_u64(in);
@@ -241,7 +279,7 @@ void receipt_sync_receive(struct node *n, struct peer_link *l, struct bytes body
     const uint8_t message = reader_u8(&in);
     enum err err = ERR_CORRUPT;
     if (message == RECEIPTS_BATCH) err = receive_batch(n, &l->receipts, reader_bytes(&in, reader_left(&in)));
-    if (message == RECEIPTS_REPORT) err = receive_report(n, &l->receipts, &in);
+    if (message == RECEIPTS_REPORT) err = receive_report(n, l, &in);
     if (message == RECEIPTS_STEP_REPORT) err = step_sync_receive(n, l, &in);
     if (err == ERR_NOMEM)
         n->failed = true;

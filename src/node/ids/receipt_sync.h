@@ -7,7 +7,9 @@
  *  (3) A report says how much of each log its sender has. It is sent before a link's first digest, and then
  *      periodically while either side holds receipts.
  *  (4) No append grows with a backlog of receipts. One without peer blocks takes a slice of them, and the node reads no
- *      link, and so accepts no block, while RECEIPTS_UNJOURNALED_MAX wait for an append. */
+ *      link, and so accepts no block, while RECEIPTS_UNJOURNALED_MAX wait for an append.
+ *  (5) A node that was forgotten adopts the dates of a report only after the peer's first digest. That shows which of
+ *      its writes it has to examine before their receipts expire (keyspace/receipts/late_return.h). */
 #ifndef QUIPU_NODE_IDS_RECEIPT_SYNC_H
 #define QUIPU_NODE_IDS_RECEIPT_SYNC_H
 
@@ -24,7 +26,7 @@ struct receipt_link {
     /* From the peer's latest report. */
     bool wants_report;
     bool elects_this_node; /* as the corrector */
-    uint64_t clock_ms;
+    uint64_t clock_ms, horizon_ms, dormant_ms;
 };
 
 static inline void receipt_link_release(struct receipt_link *link)
@@ -48,7 +50,10 @@ void receipt_sync_journal(struct node *n, bool has_peer_blocks, struct record_li
 uint64_t receipt_sync_unjournaled(const struct node *n);
 bool receipt_sync_needs_append(const struct node *n);
 
-void receipt_sync_greet(struct node *n, struct peer_link *l); /* before the link's first digest */
+void receipt_sync_greet(struct node *n, struct peer_link *l);           /* before the link's first digest */
+void receipt_sync_meet_peer(struct node *n, const struct peer_link *l); /* when the peer's has arrived */
+/* Journals and reports a change of the unverified range, unless step reports do that (step_sync.h). */
+void receipt_sync_spread_unverified(struct node *n);
 /* Call before a member is forgotten. */
 void receipt_sync_note_forgotten(struct node *n, const struct member *m);
 /* The peer answers a report that lists logs. */

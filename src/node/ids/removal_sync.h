@@ -20,7 +20,9 @@ void removal_sync_raise_horizon(struct node *n, uint64_t horizon_ms);
 
 /* The list in a receipt report, with its length. */
 void removal_sync_write_report(const struct node *n, struct buffer *out);
-void removal_sync_receive(struct node *n, struct bytes list);
+/* Returns the peer's dormant_ms, which only the next function adopts. */
+uint64_t removal_sync_receive(struct node *n, struct bytes list);
+void removal_sync_adopt_dates(struct node *n, uint64_t horizon_ms, uint64_t dormant_ms);
 /* Whether the peer that sent this list has yet to learn which receipts are dormant. */
 bool removal_sync_is_outdated(const struct node *n, struct bytes list);
 

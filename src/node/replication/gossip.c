@@ -280,6 +280,7 @@ void gossip_digest(struct node *n, struct peer_link *l, struct bytes body)
     if (err == ERR_TOO_LONG) link_broken(n, l, "too many replicas");
     if (err != ERR_OK) return;
     struct member *member = &n->members.members[l->member];
+    if (first) receipt_sync_meet_peer(n, l);
     const bool matches = check_digest(n, l, body);
     if (first) initial_sync_peer_met(n, l);
     if (first) checkpoint_send(n, l, REPLICA_NONE);
