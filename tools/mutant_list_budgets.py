@@ -90,6 +90,8 @@ PERIOD_ENDS = tuple(Mutant(*fields, scenario="SIM-90c") for fields in (
 ))
 
 REVERSALS = tuple(Mutant(*fields, scenario="SIM-90g") for fields in (
+    ("budget_released_credit_pays", "carried credit pays only for its own holds", "src/command/budget/terms.c",
+     "held != held) carried_list_apply(", "held != held && false) carried_list_apply("),
     ("budget_refund_never_lapses", "the refund of what ended credit has paid lapses", CREDITS,
      "t->covered += take(&amount, paid_earlier);", "t->covered += take(&amount, paid_earlier + amount);"),
     ("budget_refunds_beyond_cost", "a request's refund does not exceed its cost", SPENDING,

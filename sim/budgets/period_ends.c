@@ -283,10 +283,31 @@ static void reuse_id_after_deletion(struct round *r)
     }
 }
 
+/* The credit that the hold has kept must not pay for the next request, which is not a strict step either. */
+static void release_below_strict(struct round *r)
+{
+    struct budget_step_sent hold = step_of(BUDGET_RESERVE, ++r->requests, 60);
+    hold.ttl_ms = HOUR_MS;
+    grant(r, true);
+    check(r, hold);
+    pass_end(r);
+    check_request(r, BUDGET_TOPUP, 1);
+    struct budget_step_sent steps[] = { step_of(BUDGET_RELEASE, hold.request, 0),
+                                        step_of(BUDGET_SETTLE, ++r->requests, 1 + sim_random(r->sim, 49)) };
+    for (uint32_t i = 0; i < sizeof steps / sizeof *steps; i++) {
+        sim_run_ms(r->sim, 1000); /* every node gets the earlier steps */
+        steps[i].level = CONSISTENCY_LOCAL;
+        free(run_on(r, 0, &steps[i]));
+        free(budget_model_apply(&r->model, &steps[i], r->ran_ms));
+    }
+    sim_run_ms(r->sim, 1000);
+}
+
 void scenario_budget_reversals(uint64_t seed, struct tally *tally)
 {
-    static void (*const cases[])(struct round *) = { revoke_spent_topup, refund_more_than_cost, refund_after_end,
-                                                     postpone_plan, reuse_id_after_deletion };
+    static void (*const cases[])(
+        struct round *) = { revoke_spent_topup, refund_more_than_cost,   refund_after_end,
+                            postpone_plan,      reuse_id_after_deletion, release_below_strict };
     for (uint32_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct round *r = round_new(seed, seed, tally);
         cases[i](r);
