@@ -15,20 +15,6 @@ uint64_t removal_writer(const struct id128 *replica)
            little_endian_load(replica->bytes + sizeof(uint64_t), sizeof(uint64_t));
 }
 
-/* The member's absence has stopped the horizon, unless the cluster had no receipts to raise it for. */
-uint64_t removals_choose_floor(const struct receipts *r, uint64_t contact_ms)
-{
-    const uint64_t stopped_ms = receipts_settled_ms(r);
-    uint64_t earliest_ms = contact_ms - lesser(contact_ms, r->window_ms);
-    for (uint32_t i = 0; i < r->logs_count; i++) {
-        const struct receipt_log *log = r->logs[i];
-        uint32_t at = log_chunk_count(log);
-        while (at > 0 && log_chunk(r, log, at - 1)->newest_ms > stopped_ms) at--;
-        if (at < log_chunk_count(log)) earliest_ms = lesser(earliest_ms, log_chunk(r, log, at)->time_ms);
-    }
-    return greater(stopped_ms, earliest_ms - lesser(earliest_ms, r->window_ms));
-}
-
 /* The horizon can be a little above a floor that another member chose, and the member's duplicates are later still. */
 static bool is_behind_horizon(const struct receipts *r, struct removal removal)
 {

@@ -43,8 +43,6 @@ struct removals {
 uint64_t receipts_settled_ms(const struct receipts *r);
 
 uint64_t removal_writer(const struct id128 *replica);
-/* The floor for a member that was last heard at about this time. */
-uint64_t removals_choose_floor(const struct receipts *r, uint64_t contact_ms);
 /* These two return whether the state has changed. */
 bool removals_add(struct receipts *r, struct removal removal);
 bool removals_raise_dormant(struct receipts *r, uint64_t dormant_ms);

@@ -6,6 +6,8 @@
 #include "keyspace/receipts/receipts.h"
 
 void receipts_raise_horizon(struct receipts *r, uint64_t horizon_ms);
+/* The floor of the removal of a member that was last heard at about this time (removals.h). */
+uint64_t receipts_choose_floor(const struct receipts *r, uint64_t contact_ms);
 bool receipts_have_expired(const struct receipts *r, uint64_t time_ms, uint64_t now_ms);
 /* Drops one chunk of expired or obsolete receipts. False if there is none. */
 bool receipts_expire(struct receipts *r, uint64_t now_ms);

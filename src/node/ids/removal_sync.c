@@ -95,7 +95,7 @@ bool removal_sync_note_forgotten(struct node *n, const struct member *m)
     struct receipts *r = n->receipts;
     if (!member_is_active(m) || runs_under_another_name(n, m)) return false;
     spinlock_take(&r->lock);
-    const struct removal removal = { removals_choose_floor(r, last_contact_ms(n, m)),
+    const struct removal removal = { receipts_choose_floor(r, last_contact_ms(n, m)),
                                      .writer = removal_writer(&m->replica), .name_hash = m->name_hash };
     const bool is_new = removals_add(r, removal);
     spinlock_give(&r->lock);
