@@ -325,23 +325,35 @@ static bool warn_of_disk(const struct output *out, const char *node, const json_
     return is_stuck;
 }
 
-bool status_warn(const struct output *out, const json_t *cluster)
+/* Each peer gets one line. The text of `waiting_for` starts with the peer's address and a comma. */
+static bool warn_of_missing_peers(const struct output *out, const json_t *cluster)
 {
-    const json_t *sync = json_object_get(cluster, "initial_sync"), *contacts = json_object_get(cluster, "contacts");
-    const char *state = ask_text(sync, "state");
-    int64_t percent = 0;
-    bool warned = state && strcmp(state, "idle") != 0 && ask_integer(sync, "percent", &percent);
-    if (warned) output_error(out, "initial sync is %s: %" PRId64 " %% received", state, percent);
+    const json_t *contacts = json_object_get(cluster, "contacts");
     const char *awaited = ask_text(cluster, "waiting_for");
-    if (awaited) output_error(out, "the node does not know its cluster yet, and is waiting for %s", awaited);
-    warned |= awaited != NULL;
+    bool warned = awaited != NULL;
     for (size_t i = 0; i < json_array_size(contacts); i++) {
         const json_t *contact = json_array_get(contacts, i);
         const char *address = ask_text(contact, "address"), *error = ask_text(contact, "error");
         if (!address || !error || !json_is_true(json_object_get(contact, "unreached"))) continue;
-        output_error(out, "configured peer %s has not been reached: %s", address, error[0] ? error : "connecting");
+        const bool is_awaited =
+            awaited && bytes_starts_with(bytes_of_text(awaited), address) && awaited[strlen(address)] == ',';
+        output_error(out, "configured peer %s has not been reached: %s%s%s", address, error[0] ? error : "connecting",
+                     is_awaited ? "; the node is waiting for " : "", is_awaited ? awaited : "");
+        if (is_awaited) awaited = NULL;
         warned = true;
     }
+    if (awaited) output_error(out, "the node does not know its cluster yet, and is waiting for %s", awaited);
+    return warned;
+}
+
+bool status_warn(const struct output *out, const json_t *cluster)
+{
+    const json_t *sync = json_object_get(cluster, "initial_sync");
+    const char *state = ask_text(sync, "state");
+    int64_t percent = 0;
+    bool warned = state && strcmp(state, "idle") != 0 && ask_integer(sync, "percent", &percent);
+    if (warned) output_error(out, "initial sync is %s: %" PRId64 " %% received", state, percent);
+    warned |= warn_of_missing_peers(out, cluster);
     const json_t *members = json_object_get(cluster, "members");
     for (size_t i = 0; i < json_array_size(members); i++) {
         const json_t *member = json_array_get(members, i);
