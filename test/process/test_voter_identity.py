@@ -152,10 +152,13 @@ def test_a_region_that_is_named_during_the_upgrade_serves_or_says_what_to_do(clu
 def test_a_region_is_renamed_beside_one_of_release_0_7(cluster):
     nodes = new_nodes(cluster, 5)
     renamed, old = nodes[:3], nodes[3:]
-    for node in old:
+    for node in nodes:  # only an earlier release founds an unnamed region beside a named one
         node.program = release("0.7.0")
-        node.flags += WEST
+        node.flags += WEST if node in old else ()
     start_together(nodes)
+    for node in wait_voters(renamed):
+        node.program = QUIPU
+        restart(node, renamed)
     fund(wait_voters(renamed)[0])
     with Counting(wait_voters(old), key="west"):
         for node in renamed:
