@@ -230,6 +230,7 @@ void deployment_leave(struct deployment *d, uint32_t node)
     do sim_leave(d->sim, node);
     while (!await_command(d, node, since_ms));
     while (sim_is_up(d->sim, node)) keep_waiting(d, since_ms, node, "it does not exit after leave");
+    deployment_run_ms(d, PROBE_EVERY_MS); /* the machine outlives the process, and sends its last frames */
 }
 
 void deployment_forget(struct deployment *d, const char *name)
