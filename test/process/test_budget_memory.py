@@ -37,7 +37,8 @@ def test_a_request_is_remembered_for_the_retention_and_a_credit_for_ever(cluster
 
 
 def test_an_ended_request_takes_at_most_35_bytes_which_are_freed_without_traffic(cluster, clock):  # noqa: F811
-    node, count = start_one(cluster, clock, "--budget-id-retention", "1h"), 10_000
+    count = 30_000  # the node keeps up to 75 KB of spare capacity, whatever the count
+    node = start_one(cluster, clock, "--budget-id-retention", "1h")
 
     def bytes_per_request():
         return (node.metric("quipu_counters_memory_bytes") - before) / count

@@ -447,6 +447,7 @@ def test_full_disk_is_said(cluster, browser):
     powered.fail_nth("ENOSPC+", "write", 1)
     add_one(browser, "hits")
     browser.sees("is refusing writes: its disk is full", "#trouble")
+    browser("page.locator('#notice').waitFor()")  # or the first click's timeout could replace the next notice
     add_one(browser, "hits")
     browser.sees("Nothing was changed: the disk of this node is full", "#notice")
     powered.mend()
