@@ -854,9 +854,9 @@ MUTANTS = (
     Mutant(
         "corrected_below_horizon",
         "a duplicate below the horizon may have been corrected already",
-        "src/node/ids/receipt_sync.c",
-        "removal_sync_adopt_dates(n, horizon_ms, link->dormant_ms);",
-        "removal_sync_adopt_dates(n, elects ? 0 : horizon_ms, link->dormant_ms);",
+        "src/node/ids/removal_sync.c",
+        "receipts_raise_horizon(r, horizon_ms);",
+        "receipts_raise_horizon(r, receipt_sync_corrector(n) == n->name ? 0 : horizon_ms);",
         scenario="SIM-25c"),
     Mutant(
         "horizon_passes_duplicates",

@@ -63,7 +63,7 @@ BULK_MUTANTS = tuple(Mutant(*fields[:5], scenario=fields[5]) for fields in (
     ("lock_awaits_slow_return", "the lock does not wait for a restarted peer's first syncs", LOCK,
      "returns_slowly(n, m, l) ?", "returns_slowly(n, m, l) && n->failed ?", "SIM-43c"),
     ("repeated_probe_has_no_time", "a probe that has waited long for the lock still awaits its votes",
-     "src/node/strict/turns.c", "(!is_late || is_recent)", "(!is_late || (is_recent && n->failed))", "SIM-44s"),
+     "src/node/strict/turns.c", "(!is_late || is_recent)", "(!is_late || (is_recent && n->failed))", "SIM-43p"),
     ("restart_needs_a_scan", "a restarted node sends its last entries without a scan", "src/node/node.c",
      "if (boot_marker_was_found(n) &&", "if (n->failed &&", "SIM-44m"),
     ("held_grant_is_silent", "a peer is told that a new link waits for a sync", LOCK,

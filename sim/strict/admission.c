@@ -2,6 +2,7 @@
 /* What the clients of a node see of its worker's decisions (command/admission.h) while that node is in trouble. */
 #include "sim/strict/strict.h"
 
+#include "node/strict/turns.h"
 #include "sim/scenarios/scenario_common.h"
 #include "sim/strict/increments.h"
 #include "sim/world/lifecycle.h"
@@ -80,10 +81,45 @@ static void run_stall(uint64_t seed, struct tally *tally)
     increments_finish(&c);
 }
 
+/* Returns earlier if the client's request is admitted or refused. */
+static void await_cause(struct strict_clients *c, const struct strict_client *client, enum wait_cause cause)
+{
+    const uint64_t deadline_ms = c->sim->now_ms + RECOVERY_MS;
+    while (client->stage == CLIENT_WAITING && turns_wait_cause(sim_node(c->sim, PROPOSER)) != cause) {
+        scenario_expect(c->sim, c->sim->now_ms < deadline_ms, "a request is admitted or refused");
+        increments_step(c);
+    }
+}
+
+/* A member is down, so each turn begins with a probe. The network delays the node's probe, and n0's turn supersedes
+ * it. The node then stalls while it waits for the lock, until the deadline of its admission has passed. */
+static void run_late_probe(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients c;
+    increments_start(&c, (struct sim_options){ .seed = seed, .nodes = 5 }, tally);
+    struct sim *s = c.sim;
+    sim_kill(s, 4);
+    increments_add(&c, PROPOSER);
+    strict_clients_serve(&c, STALL_LENGTH_MS);
+    const struct strict_client *client = increments_send(&c, PROPOSER);
+    await_cause(&c, client, CAUSE_VOTES);
+    sim_isolate(s, PROPOSER);
+    increments_add(&c, 0);
+    sim_heal_all(s);
+    await_cause(&c, client, CAUSE_LOCK);
+    sim_pause(s, PROPOSER);
+    strict_clients_serve(&c, STALL_LENGTH_MS);
+    sim_resume(s, PROPOSER);
+    scenario_expect(s, increments_await_reply(&c, client) != REQUEST_REFUSED, "a late probe awaits its votes");
+    sim_start(s, 4);
+    increments_finish(&c);
+}
+
 void scenario_strict_admission(uint64_t seed, struct tally *tally)
 {
     for (enum consistency level = CONSISTENCY_LOCAL; level < CONSISTENCY_STRICT; level++)
         run_failed_turn(seed, tally, level);
     run_refused_turn(seed, tally);
     run_stall(seed, tally);
+    run_late_probe(seed, tally);
 }
