@@ -179,12 +179,14 @@ static void check_verdict(const struct history *h)
     const int64_t used = at_least_zero(c->used_before + (c->is_admitted ? c->cost : 0));
     const bool may_return_less = c->cost < 0 && h->has_legacy; /* part of a legacy cost may have lapsed */
     const bool may_offset_refund = c->cost > 0 && h->has_refund && h->has_concurrent;
+    const bool shows_others = c->is_admitted && c->cost > 0 && !c->is_ordered && h->has_unknown &&
+                              c->used_after > used && c->used_after <= used_max(h);
     expect(log, c, CHECK_LIMIT_EFFECT,
            c->used_after >= (may_offset_refund ? c->used_before : used) &&
-               c->used_after <= (may_return_less ? c->used_before : used),
+               (shows_others || c->used_after <= (may_return_less ? c->used_before : used)),
            "the amount in use does not change by the admitted cost");
     expect(log, c, CHECK_LIMIT_EFFECT,
-           (c->result.used == c->used_after || (may_offset_refund && c->result.used == used)) &&
+           (c->result.used == c->used_after || ((may_offset_refund || shows_others) && c->result.used == used)) &&
                c->result.remaining == at_least_zero(log->limit - c->result.used),
            "the reply differs from the next read");
     expect(log, c, CHECK_LIMIT_RESET,

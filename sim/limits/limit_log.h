@@ -7,7 +7,8 @@
  * ordered request, and after healing all. A cost that skipped the sync is exempt if its node ended before the sync.
  *
  *  (1) A reply's verdict and `remaining` follow from the amount in use. A call changes that amount by its cost if all
- *      its limits allow it, and otherwise not at all. Concurrent refunds add up, so one may offset a later cost.
+ *      its limits allow it, and otherwise not at all. Concurrent refunds add up, so one may offset a later cost. A call
+ *      that is not ordered may also bring in other nodes' costs, within (2), if they have arrived before their TTL.
  *  (2) At most the costs of the last window are in use, less the refunds of those costs that the node must have. So a
  *      client within its limit is never refused.
  *  (3) Of the costs that the node must have, less refunds, at least those of the last half window are in use, and those
