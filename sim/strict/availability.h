@@ -10,7 +10,7 @@
 #include "sim/world/bad_link.h"
 
 #define WAIT_MS_MAX 1000u
-#define SLOW_RETURN_WAIT_MS_MAX 240u /* while another node returns on a slow disk; less than any sync of that disk */
+#define SLOW_RETURN_WAIT_MS_MAX 400u /* while another node returns on a slow disk: one timeout, and a few turns */
 #define RECONNECT_MS 6000u           /* a dial that hangs, and a backoff */
 #define CATCH_UP_MS_MAX 5000u
 
