@@ -45,7 +45,7 @@ BULK_MUTANTS = tuple(Mutant(*fields[:5], scenario=fields[5]) for fields in (
      "if (c.role == ROLE_BEHIND)", "if (n->failed)", "SIM-44e"),
     ("merging_node_blames_peer", "a peer is not silent while the node is too busy to read",
      "src/node/peers/peer_wait.c",
-     "is_unread = merge_queue_is_merging(n) ||", "is_unread =", "SIM-44o"),
+     "is_unread = merge_queue_is_merging(n) ||", "is_unread = n->failed &&", "SIM-44o"),
     ("withdrawals_cross", "a node that has withdrawn ignores its peer's withdrawal", BARRIER,
      "        if (lock->withdrawal != WITHDRAWAL_NONE) return;\n", "", "SIM-41r"),
     ("withdrawal_outlasts_stall", "a stall ends a permission that has no time limit", LOCK,

@@ -35,6 +35,21 @@ static void replace_disk(struct sim *s, uint32_t node)
 
 /* --- Founding --- */
 
+/* n0 has no configured peers, so both nodes know their cluster. But n2 could have founded the region. */
+static void run_unanswered_peer(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients *c = scripted_prepare((struct sim_options){ .seed = seed, .nodes = 3, .seeds = 3 }, tally);
+    struct sim *s = c->sim;
+    sim_set_peers(s, 0, 0);
+    sim_start(s, 0);
+    sim_start(s, 1);
+    sim_run_ms(s, 3000);
+    scripted_expect_service(c, 1, false, "the first configuration needs all configured peers");
+    sim_start(s, 2);
+    scripted_expect_service(c, 1, true, "it is chosen once they have answered");
+    scripted_finish(c);
+}
+
 static void run_founding(uint64_t seed, struct tally *tally)
 {
     struct strict_clients *c = scripted_prepare((struct sim_options){ .seed = seed, .nodes = 3, .seeds = 3 }, tally);
@@ -389,6 +404,7 @@ void scenario_strict_voters(uint64_t seed, struct tally *tally)
 {
     static void (*const runs[])(uint64_t, struct tally *) = {
         run_founding,
+        run_unanswered_peer,
         run_unused,
         run_early_command,
         run_slow_region,
