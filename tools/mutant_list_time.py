@@ -34,15 +34,19 @@ TIME_MUTANTS = tuple(Mutant(*fields, scenario="SIM-14b") for fields in (
 TIME_MUTANTS += tuple(Mutant(*fields, scenario="SIM-14c") for fields in (
     ("time_ignores_witness", "a jump to a confirmed clock that has never jumped applies at once", KEEPER,
      "l->clock.is_witness && agree(", "n->failed && agree("),
-    ("time_holds_boot_correction", "so does a single node's plausible jump in its first minute", KEEPER,
+    ("time_holds_boot_correction", "so does a node's plausible jump in its first minute", KEEPER,
      "t->started_ms < CLOCK_STARTUP_MS", "t->started_ms < 1"),
     ("time_precedes_data", "... but not one that leads before the stored time", KEEPER,
      "past_ms >= -margin_ms", "margin_ms > 0"),
     ("time_skips_months", "... or over a month past it", KEEPER, " && past_ms <= CLOCK_DOWNTIME_MS_MAX", ""),
-    ("time_collects_at_boot", "a single node collects by its stored time in its first minute", KEEPER,
-     "collects_at_ms = n->now_ms + CLOCK_STARTUP_MS", "collects_at_ms = 0"),
+    ("time_collects_at_boot", "a node collects by its stored time in its first minute", KEEPER,
+     "provisional_until_ms = n->now_ms + CLOCK_STARTUP_MS", "provisional_until_ms = 0"),
     ("time_collects_after_step", "... and until a jump in that minute has lasted", KEEPER,
-     "collects_at_ms = n->now_ms + CLOCK_JUMP_HOLD_MS", "collects_at_ms += 0"),
+     "provisional_until_ms = n->now_ms + CLOCK_JUMP_HOLD_MS", "provisional_until_ms += 0"),
+    ("time_counts_boot_clocks", "nodes that have just started do not outvote an established clock", KEEPER,
+     "all_vote = !has_established_witness(n);", "all_vote = !has_established_witness(n) || !n->failed;"),
+    ("time_establishes_together", "nodes that start together do not vouch for each other's clocks", KEEPER,
+     "ends |= has_established_clock(l) &&", "ends |= l->clock.is_known &&"),
     ("time_drops_ids_at_boot", "... which also keeps its ids", "src/node/ids/corrector.c",
      "timekeeper_collection_limit_ms(n)", "UINT64_MAX"),
     ("time_leaves_keys_expired", "keys count again after a step back", KEEPER,
@@ -56,8 +60,6 @@ TIME_MUTANTS += tuple(Mutant(*fields, scenario="SIM-14c") for fields in (
 ))
 
 TIME_MUTANTS += tuple(Mutant(*fields, scenario="SIM-91") for fields in (
-    ("time_counts_former_name", "the clock of a renamed peer counts once", KEEPER,
-     "other->id > l->id", "other->id > l->id && n->failed"),
     ("time_keeps_boot_error", "a small correction moves an unconfirmed time back", KEEPER,
      "CLOCK_SPREAD_MS : CLOCK_TOLERANCE_MS", "CLOCK_SPREAD_MS : CLOCK_SPREAD_MS + 1"),
     ("time_limits_without_time", "a node that does not know the time answers no rate limit", "src/command/limit.c",

@@ -57,27 +57,6 @@ static bool place_hold(struct sim *s)
     return changed.is_replay;
 }
 
-/* Rule (1). */
-static void boot_with_wrong_clock(struct corrections *c)
-{
-    struct sim *s = c->sim;
-    sim_run_ms(s, CLOCK_STARTUP_MS);
-    REQUIRE(!place_hold(s));
-    const uint64_t keys = keyspace_count_keys(node_keyspace(sim_node(s, 0)), ALL_DATABASES).with_ttl;
-    const int64_t error_ms = draw(c, 5000, INT64_C(8192) << draw(c, 0, 25));
-    sim_kill(s, 0);
-    sim_run_ms(s, (uint32_t)draw(c, 1, 10000));
-    set_error(s, 0, draw(c, 0, 3) == 0 ? -error_ms : error_ms);
-    sim_start(s, 0);
-    sim_run_ms(s, (uint32_t)draw(c, 1, CLOCK_STARTUP_MS - 1000));
-    set_error(s, 0, 0);
-    sim_run_ms(s, 1000);
-    expect_true_time(s);
-    if (keyspace_count_keys(node_keyspace(sim_node(s, 0)), ALL_DATABASES).with_ttl != keys)
-        oracle_fail(s, 0, "TRUE_TIME", "a key that had expired only by the wrong clock is missing");
-    if (!place_hold(s)) oracle_fail(s, 0, "TRUE_TIME", "it has dropped an id by the wrong clock");
-}
-
 static bool are_all_linked(struct sim *s)
 {
     uint32_t links = 0;
@@ -85,6 +64,37 @@ static bool are_all_linked(struct sim *s)
         FOR_EACH_PEER (sim_node(s, i), l) links += l->clock.is_known;
     }
     return links == s->options.nodes * (s->options.nodes - 1);
+}
+
+/* Rule (1). */
+static void boot_with_wrong_clock(struct corrections *c)
+{
+    struct sim *s = c->sim;
+    const uint32_t nodes = s->options.nodes, first = (uint32_t)draw(c, 0, nodes);
+    const uint32_t count = (uint32_t)draw(c, 1, nodes + 1);
+    sim_run_ms(s, CLOCK_STARTUP_MS);
+    REQUIRE(!place_hold(s));
+    const uint64_t keys = keyspace_count_keys(node_keyspace(sim_node(s, 0)), ALL_DATABASES).with_ttl;
+    const int64_t least_ms = count == nodes && nodes > 1 ? 2 * CLOCK_ERROR_MS_MAX : 5000;
+    const int64_t error_ms = (least_ms + draw(c, 0, INT64_C(8192) << draw(c, 0, 25))) * (draw(c, 0, 3) == 0 ? -1 : 1);
+    for (uint32_t i = 0; i < count; i++) sim_kill(s, (first + i) % nodes);
+    sim_run_ms(s, (uint32_t)draw(c, 1, 10000));
+    for (uint32_t i = 0; i < count; i++) {
+        set_error(s, (first + i) % nodes, error_ms);
+        sim_start(s, (first + i) % nodes);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        sim_run_ms(s, (uint32_t)draw(c, 1, (CLOCK_STARTUP_MS - 1000) / count));
+        set_error(s, (first + i) % nodes, 0);
+    }
+    (void)sim_run_until(s, are_all_linked, RECONNECT_MS);
+    sim_run_ms(s, nodes == 1 ? 1000 : SETTLE_MS);
+    expect_true_time(s);
+    for (uint32_t i = 0; i < nodes; i++) {
+        if (keyspace_count_keys(node_keyspace(sim_node(s, i)), ALL_DATABASES).with_ttl != keys)
+            oracle_fail(s, i, "TRUE_TIME", "a key that had expired only by the wrong clock is missing");
+    }
+    if (!place_hold(s)) oracle_fail(s, 0, "TRUE_TIME", "it has dropped an id by the wrong clock");
 }
 
 /* Rule (2). */
@@ -149,6 +159,6 @@ void clock_corrections_run(struct sim *s)
         if (s->now_ms < sim_machine(s, i)->clock.error.until_ms) set_error(s, i, 0);
     }
     sim_run_ms(s, SETTLE_MS);
-    (s->options.nodes == 1 ? boot_with_wrong_clock : pause_machines)(&c);
+    (s->options.nodes == 1 || draw(&c, 0, 2) == 0 ? boot_with_wrong_clock : pause_machines)(&c);
     step_all_clocks(&c);
 }

@@ -2,7 +2,8 @@
 /* clock_corrections: faults after which the wall clocks are right and the nodes' time is not. No node can know the time
  * until NTP steps its clock, so the run's own clients rest meanwhile. Random runs therefore end with these faults.
  *
- *  (1) A single node boots with a wrong clock, which is corrected within its first minute.
+ *  (1) Some or all nodes boot with the same wrong clock, which is corrected within their first minute.
+ *      If that is a whole cluster, the error is at least two minutes.
  *  (2) Some machines, but not all, pause together with their clocks, which are corrected afterwards.
  *  (3) All wall clocks step ahead, and a client records an event with that time.
  *

@@ -19,7 +19,7 @@
 
 /* A jump without a witness applies after this long. NTP usually undoes a wrong one sooner. */
 #define CLOCK_JUMP_HOLD_MS 300000
-/* For this long after a start, a single node expects NTP to correct the clock with which the machine has booted. */
+/* For this long after a start, a node expects NTP to correct the clock with which the machine has booted. */
 #define CLOCK_STARTUP_MS 60000
 /* A time that is further past the last stored one is more likely wrong than the end of an outage: 31 days. */
 #define CLOCK_DOWNTIME_MS_MAX 2678400000

@@ -79,21 +79,22 @@ bool range_request_next(struct reader *items, struct range_request *ret_request)
 
 /* A range request for the zero replica ID carries the sender's options. */
 #define OPTION_GC 1u
-#define OPTION_LEAVING 2u               /* it is leaving the cluster, so no data may be handed to it */
-#define OPTION_DISKLESS 8u              /* its `durable` entries are only in memory */
-#define OPTION_SCRIPTS 64u              /* it takes FRAME_SCRIPTS */
-#define OPTION_PROBATION 1024u          /* it sends the receiver no entries yet (node/gc/outage.h) */
-#define OPTION_STRICT 2048u             /* it takes FRAME_VOTE */
-#define OPTION_UNSYNCED 4096u           /* it takes FRAME_UNSYNCED, and the entries that this announces */
-#define OPTION_PAXOS 16384u             /* it takes types 5 to 9 of FRAME_VOTE */
-#define OPTION_VOTERS 32768u            /* it takes announcements and stops */
-#define OPTION_CLOCK 65536u             /* it takes and sends clock reports */
-#define OPTION_FORWARD 131072u          /* it takes FRAME_FORWARD */
-#define OPTION_STEP_LOGS 262144u        /* it reads format version 7 */
-#define OPTION_ALIAS_PROBE (1u << 24)   /* it understands a HELLO with is_probe */
-#define OPTION_BOOTSTRAPPING (1u << 25) /* it does not know its cluster (node/peers/bootstrap.h) */
-#define OPTION_UNANSWERED (1u << 26)    /* ... and one of its configured peers has not answered */
-#define OPTION_PEER_LOADING (1u << 27)  /* ... or is loading its data directory */
+#define OPTION_LEAVING 2u                   /* it is leaving the cluster, so no data may be handed to it */
+#define OPTION_DISKLESS 8u                  /* its `durable` entries are only in memory */
+#define OPTION_SCRIPTS 64u                  /* it takes FRAME_SCRIPTS */
+#define OPTION_PROBATION 1024u              /* it sends the receiver no entries yet (node/gc/outage.h) */
+#define OPTION_STRICT 2048u                 /* it takes FRAME_VOTE */
+#define OPTION_UNSYNCED 4096u               /* it takes FRAME_UNSYNCED, and the entries that this announces */
+#define OPTION_PAXOS 16384u                 /* it takes types 5 to 9 of FRAME_VOTE */
+#define OPTION_VOTERS 32768u                /* it takes announcements and stops */
+#define OPTION_CLOCK 65536u                 /* it takes and sends clock reports */
+#define OPTION_FORWARD 131072u              /* it takes FRAME_FORWARD */
+#define OPTION_STEP_LOGS 262144u            /* it reads format version 7 */
+#define OPTION_ALIAS_PROBE (1u << 24)       /* it understands a HELLO with is_probe */
+#define OPTION_BOOTSTRAPPING (1u << 25)     /* it does not know its cluster (node/peers/bootstrap.h) */
+#define OPTION_UNANSWERED (1u << 26)        /* ... and one of its configured peers has not answered */
+#define OPTION_PEER_LOADING (1u << 27)      /* ... or is loading its data directory */
+#define OPTION_CLOCK_PROVISIONAL (1u << 28) /* it has just restarted (node/peers/timekeeper.h) */
 /* Every release since 0.6.0 sends these bits in every state. Earlier ones lack 8192. */
 #define OPTIONS_REQUIRED (256u | 512u | 8192u)
 void options_put(struct buffer *out, uint64_t options);

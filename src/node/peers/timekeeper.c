@@ -5,6 +5,7 @@
 #include "keyspace/change.h"
 #include "keyspace/replica.h"
 #include "node/context.h"
+#include "node/replication/replica_sync.h"
 
 #include <stdlib.h>
 
@@ -13,10 +14,11 @@ struct timekeeper {
     int64_t previous_lead_ms;                      /* of the time, when it last differed from the wall clock */
     uint64_t followed_ms;   /* when the steady clock last followed the wall clock, or that jumped far */
     int64_t stored_lead_ms; /* rule (2) */
-    uint64_t started_ms, collects_at_ms, steady_since_ms, paused_ms;
+    uint64_t started_ms, provisional_until_ms, steady_since_ms, paused_ms;
     bool has_started, has_stored, is_outvoted;
-    bool is_confirmed; /* a majority has had this time */
-    bool is_witness;   /* a majority has had the time of the steady clock, which has not jumped since */
+    bool is_provisional; /* rule (2) */
+    bool is_confirmed;   /* a majority has had this time */
+    bool is_witness;     /* a majority has had the time of the steady clock, which has not jumped since */
     struct view_clock status;
     struct buffer leads; /* room for sorting */
 };
@@ -51,8 +53,8 @@ static void start(struct node *n, int64_t wall_lead_ms)
     t->has_stored = keyspace_recovered_ms(n->keyspace) > 0;
     t->stored_lead_ms = t->has_stored ? (int64_t)(keyspace_recovered_ms(n->keyspace) - n->now_ms) : wall_lead_ms;
     t->started_ms = t->steady_since_ms = n->now_ms;
-    t->collects_at_ms = n->now_ms + CLOCK_STARTUP_MS;
-    t->has_started = true;
+    t->provisional_until_ms = n->now_ms + CLOCK_STARTUP_MS;
+    t->has_started = t->is_provisional = true;
 }
 
 void timekeeper_advance(struct node *n, uint64_t wall_ms)
@@ -80,6 +82,28 @@ static bool is_plausible(const struct timekeeper *t, int64_t lead_ms, int64_t ma
     return !t->has_stored || (past_ms >= -margin_ms && past_ms <= CLOCK_DOWNTIME_MS_MAX);
 }
 
+static bool has_established_clock(const struct peer_link *l)
+{
+    return l->clock.is_known && !(l->options & OPTION_CLOCK_PROVISIONAL);
+}
+
+uint64_t timekeeper_options(const struct node *n)
+{
+    return n->timekeeper->is_provisional && keyspace_recovered_ms(n->keyspace) > 0 ? OPTION_CLOCK_PROVISIONAL : 0;
+}
+
+/* Rule (2). A node that has started empty has nothing to protect once it has members. */
+static void review_provisional(struct node *n)
+{
+    struct timekeeper *t = n->timekeeper;
+    const bool was_announced = timekeeper_options(n) != 0;
+    bool ends = n->now_ms >= t->provisional_until_ms || (!was_announced && membership_has_members(&n->members));
+    FOR_EACH_PEER (n, l) ends |= has_established_clock(l) && agree(l->clock.steady_lead_ms, t->steady_lead_ms);
+    t->is_provisional = !ends;
+    if (!ends || !was_announced) return;
+    FOR_EACH_PEER (n, l) sync_send_options(n, l);
+}
+
 /* A peer that has started during a jump of all clocks has the same wrong clock, but no majority has confirmed that. */
 static bool has_peer_as_witness(const struct node *n)
 {
@@ -91,11 +115,14 @@ static bool has_peer_as_witness(const struct node *n)
     return false;
 }
 
-/* Whether the node has nothing better to check a jump against. */
+/* Rule (2): whether a plausible jump applies at once. */
 static bool trusts_stored_time(const struct node *n)
 {
     const struct timekeeper *t = n->timekeeper;
-    if (!membership_has_members(&n->members)) return n->now_ms - t->started_ms < CLOCK_STARTUP_MS;
+    const bool is_starting = t->is_provisional && n->now_ms - t->started_ms < CLOCK_STARTUP_MS;
+    const bool is_suspect = !is_plausible(t, t->steady_lead_ms, CLOCK_ERROR_MS_MAX) ||
+                            t->steady_lead_ms - t->wall_lead_ms > CLOCK_ERROR_MS_MAX;
+    if (is_starting && (is_suspect || !membership_has_members(&n->members))) return true;
     return t->status.source == TIME_DISPUTED && !is_plausible(t, t->lead_ms, CLOCK_ERROR_MS_MAX);
 }
 
@@ -106,7 +133,7 @@ static void review_jump(struct node *n)
     if (agree(t->wall_lead_ms, t->previous_lead_ms) || has_peer_as_witness(n))
         t->previous_lead_ms = t->wall_lead_ms;
     else if (trusts_stored_time(n) && is_plausible(t, t->wall_lead_ms, CLOCK_SPREAD_MS))
-        t->collects_at_ms = n->now_ms + CLOCK_JUMP_HOLD_MS;
+        t->provisional_until_ms = n->now_ms + CLOCK_JUMP_HOLD_MS;
     else if (n->now_ms - t->followed_ms >= CLOCK_JUMP_HOLD_MS)
         t->previous_lead_ms = t->steady_lead_ms;
     else
@@ -115,21 +142,15 @@ static void review_jump(struct node *n)
     t->is_witness = false;
 }
 
-/* A peer that has restarted under another name still has a link under its former one, until that times out. */
-static bool has_later_link(const struct node *n, const struct peer_link *l)
+/* Rule (3): whether some node has an established clock that is a witness, and goes by it. */
+static bool has_established_witness(const struct node *n)
 {
-    const struct id128 *replica = &n->members.members[l->member].replica;
-    FOR_EACH_PEER (n, other) {
-        const bool is_same = memcmp(&n->members.members[other->member].replica, replica, sizeof *replica) == 0;
-        if (is_same && other->clock.is_known && other->id > l->id) return true;
+    const struct timekeeper *t = n->timekeeper;
+    FOR_EACH_PEER (n, l) {
+        const struct peer_clock *c = &l->clock;
+        if (has_established_clock(l) && c->is_witness && agree(c->steady_lead_ms, c->lead_ms)) return true;
     }
-    return false;
-}
-
-/* The search is skipped for a clock that agrees, since that cannot move this node's time. */
-static bool has_vote(const struct node *n, const struct peer_link *l)
-{
-    return l->clock.is_known && (agree(l->clock.steady_lead_ms, n->timekeeper->lead_ms) || !has_later_link(n, l));
+    return !t->is_provisional && t->is_witness && !t->is_outvoted;
 }
 
 static int compare_leads(const void *a, const void *b)
@@ -156,11 +177,14 @@ static struct median find_median(struct node *n)
 {
     struct timekeeper *t = n->timekeeper;
     int64_t latest_ms = t->lead_ms;
-    bool is_confirmed = t->is_confirmed;
+    bool is_confirmed = t->is_confirmed, has_peers = false;
+    const bool all_vote = !has_established_witness(n);
     buffer_clear(&t->leads);
-    buffer_bytes(&t->leads, bytes_of(&t->steady_lead_ms, sizeof(int64_t)));
+    if (all_vote || !t->is_provisional) buffer_bytes(&t->leads, bytes_of(&t->steady_lead_ms, sizeof(int64_t)));
     FOR_EACH_PEER (n, l) {
-        if (has_vote(n, l)) buffer_bytes(&t->leads, bytes_of(&l->clock.steady_lead_ms, sizeof(int64_t)));
+        if (all_vote ? l->clock.is_known : has_established_clock(l))
+            buffer_bytes(&t->leads, bytes_of(&l->clock.steady_lead_ms, sizeof(int64_t)));
+        has_peers |= l->clock.is_known;
         if (l->clock.is_confirmed && (!is_confirmed || l->clock.lead_ms > latest_ms)) latest_ms = l->clock.lead_ms;
         is_confirmed |= l->clock.is_confirmed;
     }
@@ -168,7 +192,8 @@ static struct median find_median(struct node *n)
     int64_t *leads = (int64_t *)(void *)t->leads.ptr;
     const size_t count = t->leads.len / sizeof *leads;
     if (n->failed) return (struct median){ t->lead_ms, t->lead_ms };
-    if (count == 1 && membership_has_members(&n->members)) return keep_time(n);
+    if (!has_peers && membership_has_members(&n->members)) return keep_time(n);
+    REQUIRE(count > 0);
     qsort(leads, count, sizeof *leads, compare_leads);
     const int64_t low_ms = leads[(count - 1) / 2], high_ms = leads[count / 2];
     const int64_t nearer_ms = latest_ms - low_ms < high_ms - latest_ms ? low_ms : high_ms;
@@ -215,6 +240,7 @@ static void choose_time(struct node *n)
     if (!t->has_stored) t->stored_lead_ms = t->lead_ms;
     t->has_stored = t->has_stored || keyspace_count(n->keyspace) > 0;
     if (t->steady_lead_ms != t->wall_lead_ms) review_jump(n);
+    if (t->is_provisional) review_provisional(n);
     const struct median median = find_median(n);
     const int64_t tolerance_ms = t->is_outvoted ? CLOCK_TOLERANCE_MS / 2 : CLOCK_TOLERANCE_MS; /* against flapping */
     t->is_outvoted = llabs(t->steady_lead_ms - median.lead_ms) > tolerance_ms;
@@ -294,8 +320,7 @@ void timekeeper_paused(struct node *n)
 uint64_t timekeeper_collection_limit_ms(const struct node *n)
 {
     const struct timekeeper *t = n->timekeeper;
-    if (n->now_ms >= t->collects_at_ms || membership_has_members(&n->members)) return UINT64_MAX;
-    return n->now_ms + (uint64_t)t->stored_lead_ms;
+    return t->is_provisional ? n->now_ms + (uint64_t)t->stored_lead_ms : UINT64_MAX;
 }
 
 /* The votes of a peer can arrive before its first report. */

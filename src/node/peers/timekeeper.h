@@ -9,14 +9,18 @@
  *       - the time that the node used before, or that its peers impose on it;
  *       - a peer's steady clock that a majority has once confirmed, and that has not jumped since;
  *       - while the node's own time is unconfirmed, the time of any peer;
- *       - the stored time, if it makes the new one plausible, but only during CLOCK_STARTUP_MS of a node without
- *         members, or in place of a disputed time that is implausible.
+ *       - the stored time, if it makes the new one plausible, but only in place of a disputed time that is
+ *         implausible, or for a provisional clock during CLOCK_STARTUP_MS. A node with members then also needs
+ *         evidence against its former clock: that was implausible, or over CLOCK_ERROR_MS_MAX later than the new one.
  *  (2) The stored time is the latest in the recovered data, or else that of the first write, and runs on from there.
- *      A time is plausible from then until CLOCK_DOWNTIME_MS_MAX later. That is weak evidence. So a node without
- *      members collects only what has expired by the stored time, both during its startup and until a jump that it
- *      has followed on that evidence has lasted.
+ *      A time is plausible from then until CLOCK_DOWNTIME_MS_MAX later. That is weak evidence. So the clock is
+ *      provisional for CLOCK_STARTUP_MS, and until a jump that it has followed on that evidence has lasted. Meanwhile
+ *      the node collects only what has expired by the stored time. The clock is established earlier once it agrees
+ *      with a peer's established one, or once a node that has started empty has members.
  *  (3) An even number of clocks has two medians. The one applies that is nearer to the latest time that a majority has
- *      confirmed, since a paused machine's time can fall behind, but cannot get ahead. Each machine counts once.
+ *      confirmed, since a paused machine's time can fall behind, but cannot get ahead.
+ *      Provisional clocks do not count beside an established witness. Machines can boot with the same error, and one
+ *      that has restarted under another name can still have its former link.
  *  (4) A time that no majority has confirmed is disputed if the medians differ. So is the implausible time of a node
  *      that has started without its peers, for CLOCK_JUMP_HOLD_MS. The node then refuses strict commands, and beyond
  *      CLOCK_ERROR_MS_MAX everything else that stores the time. So does a node that awaits its peers' first report.
@@ -45,6 +49,8 @@ void timekeeper_step(struct node *n, bool timed, bool is_catching_up);
 /* The process was paused. */
 void timekeeper_paused(struct node *n);
 
+/* The OPTION_* bit that tells the peers of a provisional clock, or 0. */
+uint64_t timekeeper_options(const struct node *n);
 struct clock_report timekeeper_report(const struct node *n);
 /* The peer's report is at most age_ms old. */
 void timekeeper_receive(struct node *n, struct peer_link *l, const struct clock_report *report, uint64_t age_ms);
