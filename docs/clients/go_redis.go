@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -52,11 +53,25 @@ func prepare(connection net.Conn, user, password string) error {
 	return connection.SetDeadline(time.Time{})
 }
 
+// watched reports a reply that does not come in time. A node whose disk is stuck still accepts connections.
+type watched struct {
+	*net.TCPConn
+	onTimeout func()
+}
+
+func (w watched) Read(buffer []byte) (int, error) {
+	n, err := w.TCPConn.Read(buffer)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		w.onTimeout()
+	}
+	return n, err
+}
+
 func Connect(nodes ...string) *redis.Client { return ConnectAs("", "", nodes...) }
 
 // ConnectAs is Connect for nodes that require a login.
 func ConnectAs(user, password string, nodes ...string) *redis.Client {
-	var last uint32 // index of the last node that accepted a connection
+	var last uint32 // index of the node to try first
 	dialer := net.Dialer{Timeout: 2 * time.Second}
 	return redis.NewClient(&redis.Options{
 		Addr: nodes[0], // used only in messages; Dialer picks the node
@@ -69,7 +84,8 @@ func ConnectAs(user, password string, nodes ...string) *redis.Client {
 				}
 				if err = prepare(connection, user, password); err == nil {
 					atomic.StoreUint32(&last, at)
-					return connection, nil
+					skip := func() { atomic.CompareAndSwapUint32(&last, at, (at+1)%uint32(len(nodes))) }
+					return watched{connection.(*net.TCPConn), skip}, nil
 				}
 				connection.Close()
 			}

@@ -17,11 +17,11 @@ TEMPORARY = "writes are refused"  # the node is stopping, leaving or changing it
 
 
 class AnyNode(redis.Connection):
-    """Connects to the first reachable node that is not loading its data, starting with the one used last."""
+    """Connects to the first reachable node that is not loading its data, starting with the last that replied."""
 
     def __init__(self, nodes, **options):
         super().__init__(**options)
-        self.nodes = list(nodes)
+        self.nodes = [tuple(node) for node in nodes]
 
     def connect(self):
         if self._sock:
@@ -35,7 +35,18 @@ class AnyNode(redis.Connection):
                 self.disconnect()
                 if left == 0:
                     raise
-                self.nodes.append(self.nodes.pop(0))
+                self.skip_node()
+
+    def read_response(self, *arguments, **options):
+        try:
+            return super().read_response(*arguments, **options)
+        except redis.TimeoutError:
+            self.skip_node()  # a node whose disk is stuck still accepts connections
+            raise
+
+    def skip_node(self):
+        if self.nodes[0] == (self.host, self.port):
+            self.nodes.append(self.nodes.pop(0))
 
     def check_loaded(self):
         """Raises BusyLoadingError, a ConnectionError, if the node answers LOADING."""

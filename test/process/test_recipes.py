@@ -15,6 +15,7 @@ import redis
 
 from cluster import ROOT, wait_counts, wait_mesh
 from npm_clients import start_node_js
+from power import PoweredNode
 from programs import compile_go_redis, compile_hiredis, needs
 from releases import release
 from test_ids import incr
@@ -152,6 +153,32 @@ def test_ids_in_node_js_with_a_frozen_node(cluster, client, monkeypatch):
         eventually(lambda: nodes[1].metric("quipu_resp_commands_total") > before + 50, 20, "the client fails over")
         nodes[0].thaw()
     wait_counts(nodes, count_with_ids(cluster, client, nodes, freeze), 20, "recipe")
+
+
+@pytest.mark.parametrize("client", ["redis_py", "ioredis", "node_redis", "go_redis"])
+def test_ids_go_to_the_next_node_if_a_disk_is_stuck(cluster, client, monkeypatch):
+    monkeypatch.setenv("RECIPE_IDS", "1")
+    monkeypatch.setenv("RECIPE_TIMEOUT_MS", "700")
+    powered = PoweredNode(cluster)
+    nodes = [powered.node.start(), cluster.new(peers=[powered.node]).start()]
+    wait_mesh(nodes)
+    for node in nodes:
+        node.wait_ready()
+
+    def hang():
+        with powered.stuck("stuck-sync"):
+            before = nodes[1].metric("quipu_resp_commands_total")
+            eventually(lambda: nodes[1].metric("quipu_resp_commands_total") > before + 50, 20, "the client fails over")
+
+    if client == "redis_py":
+        connection = connect_redis_py([(node.host, node.port) for node in nodes], socket_timeout=0.7)
+        redis_py().increment(connection, "recipe")
+        with powered.stuck("stuck-sync"):
+            redis_py().increment(connection, "recipe")
+        total = 2
+    else:
+        total = count_with_ids(cluster, client, nodes, hang)
+    wait_counts(nodes, total, 20, "recipe")
 
 
 def test_ids_in_redis_py(cluster, old):
