@@ -84,7 +84,7 @@ static void boot_with_wrong_clock(struct corrections *c)
         sim_start(s, (first + i) % nodes);
     }
     for (uint32_t i = 0; i < count; i++) {
-        sim_run_ms(s, (uint32_t)draw(c, 1, (CLOCK_STARTUP_MS - 1000) / count));
+        if (i == 0 || draw(c, 0, 2) == 0) sim_run_ms(s, (uint32_t)draw(c, 1, (CLOCK_STARTUP_MS - 1000) / count));
         set_error(s, (first + i) % nodes, 0);
     }
     (void)sim_run_until(s, are_all_linked, RECONNECT_MS);

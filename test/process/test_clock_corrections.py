@@ -40,22 +40,30 @@ def clock(tmp_path):
 
 
 @pytest.mark.parametrize("error_s", [2 * 86400, -2 * 3600], ids=["ahead", "behind"])
-def test_a_single_node_that_boots_with_a_wrong_clock_loses_nothing(cluster, clock, error_s):
-    node = start(cluster, 1, environment=clock.environment)[0]
+@pytest.mark.parametrize("count, rebooted", [(1, 1), (3, 2), (3, 3)])
+def test_nodes_that_boot_with_a_wrong_clock_lose_nothing(cluster, clock, count, rebooted, error_s):
+    if count == 1:
+        nodes, clocks = start(cluster, 1, environment=clock.environment), [clock]
+    else:
+        nodes, clocks = start_with_clocks(cluster, count)
+    node = nodes[-1]
     api, minute = HttpBudgets(node), now_ms() // MINUTE * MINUTE - 5 * MINUTE
     assert [api.topup("a", "trial", 100, ttl_ms=DAY), api.charge("a", "fee", 10)] == ["credited", "charged"]
     assert api.reserve("a", "job", 20, HOUR) == "held"
     record(node, "calls", 7, minute)
     assert node.redis().set("window", 1, px=HOUR) and node.redis().execute_command("INCREX", "count", "ID", "x")
     keys = node.redis().dbsize()
-    node.stop()
-    clock.set_error(error_s)
-    node.start().wait_ready()
-    pass_time(2)  # enough to collect what seems expired
-    clock.set_error(0)
-    eventually(lambda: has_time(node), 5)
-    eventually(lambda: node.redis().dbsize() == keys, 5)
-    api = HttpBudgets(wait_strict([node])[0])
+    eventually(lambda: all(each.redis().dbsize() == keys for each in nodes), 5)
+    for each, its_clock in zip(nodes[:rebooted], clocks):
+        each.kill()
+        its_clock.set_error(error_s)
+    for each in start_together(nodes[:rebooted]):
+        each.wait_ready()
+    pass_time(3)  # enough to collect what seems expired
+    for its_clock in clocks:
+        its_clock.set_error(0)
+    eventually(lambda: all(has_time(each) and each.redis().dbsize() == keys for each in nodes), 10)
+    api = HttpBudgets(wait_strict(nodes)[-1])
     assert api.charge("a", "fee", 10) == "charged" and api.balance("a") == (10, 20, 70)
     node.redis().execute_command("INCREX", "count", "ID", "x")
     assert node.redis().mget("window", "count") == [b"1", b"1"]

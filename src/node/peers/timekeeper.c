@@ -82,11 +82,6 @@ static bool is_plausible(const struct timekeeper *t, int64_t lead_ms, int64_t ma
     return !t->has_stored || (past_ms >= -margin_ms && past_ms <= CLOCK_DOWNTIME_MS_MAX);
 }
 
-static bool has_established_clock(const struct peer_link *l)
-{
-    return l->clock.is_known && !(l->options & OPTION_CLOCK_PROVISIONAL);
-}
-
 uint64_t timekeeper_options(const struct node *n)
 {
     return n->timekeeper->is_provisional && keyspace_recovered_ms(n->keyspace) > 0 ? OPTION_CLOCK_PROVISIONAL : 0;
@@ -98,7 +93,7 @@ static void review_provisional(struct node *n)
     struct timekeeper *t = n->timekeeper;
     const bool was_announced = timekeeper_options(n) != 0;
     bool ends = n->now_ms >= t->provisional_until_ms || (!was_announced && membership_has_members(&n->members));
-    FOR_EACH_PEER (n, l) ends |= has_established_clock(l) && agree(l->clock.steady_lead_ms, t->steady_lead_ms);
+    FOR_EACH_PEER (n, l) ends |= l->clock.is_established && agree(l->clock.steady_lead_ms, t->steady_lead_ms);
     t->is_provisional = !ends;
     if (!ends || !was_announced) return;
     FOR_EACH_PEER (n, l) sync_send_options(n, l);
@@ -148,7 +143,7 @@ static bool has_established_witness(const struct node *n)
     const struct timekeeper *t = n->timekeeper;
     FOR_EACH_PEER (n, l) {
         const struct peer_clock *c = &l->clock;
-        if (has_established_clock(l) && c->is_witness && agree(c->steady_lead_ms, c->lead_ms)) return true;
+        if (c->is_established && c->is_witness && agree(c->steady_lead_ms, c->lead_ms)) return true;
     }
     return !t->is_provisional && t->is_witness && !t->is_outvoted;
 }
@@ -182,7 +177,7 @@ static struct median find_median(struct node *n)
     buffer_clear(&t->leads);
     if (all_vote || !t->is_provisional) buffer_bytes(&t->leads, bytes_of(&t->steady_lead_ms, sizeof(int64_t)));
     FOR_EACH_PEER (n, l) {
-        if (all_vote ? l->clock.is_known : has_established_clock(l))
+        if (all_vote ? l->clock.is_known : l->clock.is_established)
             buffer_bytes(&t->leads, bytes_of(&l->clock.steady_lead_ms, sizeof(int64_t)));
         has_peers |= l->clock.is_known;
         if (l->clock.is_confirmed && (!is_confirmed || l->clock.lead_ms > latest_ms)) latest_ms = l->clock.lead_ms;
@@ -301,8 +296,13 @@ void timekeeper_receive(struct node *n, struct peer_link *l, const struct clock_
     const int64_t low_ms = (int64_t)(report->steady_ms - n->now_ms), high_ms = low_ms + (int64_t)age_ms;
     int64_t lead_ms = before.is_known ? before.steady_lead_ms : t->lead_ms - correction_ms;
     lead_ms = lead_ms < low_ms ? low_ms : lead_ms > high_ms ? high_ms : lead_ms;
-    l->clock = (struct peer_clock){ true,    report->is_confirmed,    report->is_witness,
-                                    lead_ms, lead_ms + correction_ms, low_ms + correction_ms };
+    l->clock = (struct peer_clock){ .is_known = true,
+                                    .is_confirmed = report->is_confirmed,
+                                    .is_witness = report->is_witness,
+                                    .is_established = !(l->options & OPTION_CLOCK_PROVISIONAL),
+                                    .steady_lead_ms = lead_ms,
+                                    .lead_ms = lead_ms + correction_ms,
+                                    .lead_ms_min = low_ms + correction_ms };
     if (!before.is_known || !agree(lead_ms, before.steady_lead_ms))
         timekeeper_step(n, true, false); /* before its entries */
 }
@@ -320,7 +320,9 @@ void timekeeper_paused(struct node *n)
 uint64_t timekeeper_collection_limit_ms(const struct node *n)
 {
     const struct timekeeper *t = n->timekeeper;
-    return t->is_provisional ? n->now_ms + (uint64_t)t->stored_lead_ms : UINT64_MAX;
+    const bool is_near = t->lead_ms - t->stored_lead_ms <= CLOCK_ERROR_MS_MAX;
+    if (!t->is_provisional || (is_near && membership_has_members(&n->members))) return UINT64_MAX;
+    return n->now_ms + (uint64_t)t->stored_lead_ms;
 }
 
 /* The votes of a peer can arrive before its first report. */

@@ -15,8 +15,9 @@
  *  (2) The stored time is the latest in the recovered data, or else that of the first write, and runs on from there.
  *      A time is plausible from then until CLOCK_DOWNTIME_MS_MAX later. That is weak evidence. So the clock is
  *      provisional for CLOCK_STARTUP_MS, and until a jump that it has followed on that evidence has lasted. Meanwhile
- *      the node collects only what has expired by the stored time. The clock is established earlier once it agrees
- *      with a peer's established one, or once a node that has started empty has members.
+ *      the node collects only what has expired by the stored time, unless it has members and is too near that time
+ *      to step back by (1). The clock is established earlier once it agrees with a peer's established one, or once a
+ *      node that has started empty has members.
  *  (3) An even number of clocks has two medians. The one applies that is nearer to the latest time that a majority has
  *      confirmed, since a paused machine's time can fall behind, but cannot get ahead.
  *      Provisional clocks do not count beside an established witness. Machines can boot with the same error, and one
@@ -38,6 +39,7 @@
 /* A clock's lead is its Unix time minus this node's monotonic time, and so stays constant. */
 struct peer_clock {
     bool is_known, is_confirmed, is_witness;
+    bool is_established;             /* when it was reported */
     int64_t steady_lead_ms, lead_ms; /* estimates of the peer's steady clock and its time */
     int64_t lead_ms_min;             /* a lower bound of the latter */
 };
