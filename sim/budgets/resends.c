@@ -2,6 +2,7 @@
 #include "sim/budgets/resends.h"
 
 #include "keyspace/receipts/receipts.h"
+#include "node/peers/timekeeper.h"
 #include "sim/application/cluster.h"
 #include "sim/budgets/resend_client.h"
 #include "sim/scenarios/scenario_ids.h"
@@ -316,9 +317,20 @@ static void resend_all(struct outage *o)
     }
 }
 
+/* A cluster that has restarted as a whole may free nothing in its first minute. */
+static void await_established_clocks(const struct outage *o)
+{
+    const uint64_t end_ms = o->sim->now_ms + CLOCK_STARTUP_MS;
+    FOR_EACH_RUNNING(o, node)
+    {
+        while (timekeeper_options(sim_node(o->sim, node)) != 0 && o->sim->now_ms < end_ms) sim_run_ms(o->sim, 1000);
+    }
+}
+
 static void check_results(struct outage *o)
 {
     check_sums(o);
+    await_established_clocks(o);
     FOR_EACH_RUNNING(o, node) ids_keep_for_removed(o->sim, node, 0);
     sim_run_ms(o->sim, 2 * (uint64_t)WINDOW_MS);
     FOR_EACH_RUNNING(o, node)
