@@ -119,6 +119,14 @@ static bool all_are_dormant(const struct receipts *r, uint64_t clock_ms)
     return true;
 }
 
+/* A peer that has restarted examines its duplicates again, until dormant_ms has risen. That needs everyone's clock. */
+static bool corrects_for_peer(const struct node *n)
+{
+    bool is_asked = false;
+    FOR_EACH_PEER (n, l) is_asked |= l->receipts.has_listed_logs;
+    return is_asked && receipt_sync_corrector(n) == n->name;
+}
+
 static void start_round(struct node *n)
 {
     struct corrector *c = n->corrector;
@@ -132,8 +140,9 @@ static void start_round(struct node *n)
     if (void_buckets_use_reserve(n->keyspace)) receipts_raise_horizon(r, r->removals.dormant_ms);
     late_return_watch(r, full_poll_obstacle(n) == ADMIN_RESULT_DONE, clock_ms);
     const bool has_receipts = r->by_id.count > 0 || r->trailers > 0 || has_recent_steps(r);
-    const bool has_work = has_receipts && !all_are_dormant(r, clock_ms);
+    const bool are_dormant = all_are_dormant(r, clock_ms);
     spinlock_give(&r->lock);
+    const bool has_work = has_receipts && (!are_dormant || corrects_for_peer(n));
     c->round_at_ms = n->now_ms + ROUND_MS + (uint64_t)ROUND_MS_PER_LINK * n->links_count;
     c->is_expiring = has_receipts;
     c->is_active = has_work;

@@ -246,7 +246,7 @@ static enum err receive_report(struct node *n, struct peer_link *l, struct reade
     const struct bytes removals = reader_bytes(in, reader_u32(in) * sizeof(uint64_t));
     const uint64_t horizon_ms = reader_u64(in);
     if (in->failed || elects > 1) return ERR_CORRUPT;
-    link->wants_report = reader_left(in) > 0;
+    link->wants_report = link->has_listed_logs = reader_left(in) > 0;
     link->elects_this_node = elects;
     link->wants_report |= removal_sync_is_outdated(n, removals);
     link->dormant_ms = removal_sync_receive(n, removals);

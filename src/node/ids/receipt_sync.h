@@ -25,6 +25,7 @@ struct receipt_link {
     uint64_t step_version; /* of the latest step report that was sent (step_sync.h) */
     /* From the peer's latest report. */
     bool wants_report;
+    bool has_listed_logs;  /* in its latest report, so it has work for the corrector */
     bool elects_this_node; /* as the corrector */
     uint64_t clock_ms, horizon_ms, dormant_ms;
 };
