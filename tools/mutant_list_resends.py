@@ -63,7 +63,7 @@ FORGOTTEN_MEMBERS = (
            "receipts_expire(r, now_ms) || receipts_drop_spare(r);", "receipts_expire(r, now_ms);", scenario="SIM-25m"),
     Mutant("dormant_rounds_continue", "an idle cluster is quiet once all receipts are dormant",
            "src/node/ids/corrector.c",
-           "are_dormant = all_are_dormant(r, clock_ms);", "are_dormant = n->failed && all_are_dormant(r, clock_ms);",
+           "are_dormant = all_are_dormant(n, clock_ms);", "are_dormant = n->failed && all_are_dormant(n, clock_ms);",
            scenario="SIM-90"),
     Mutant("missed_step_is_obsolete", "the receipts of steps wait for a forgotten member", RETENTION,
            "        if (removals_cover(&r->removals, chunk->newest_ms)) break;\n", "", scenario="SIM-90z"),

@@ -30,6 +30,7 @@ struct examination {
     bool is_replicating; /* some member lacks a correction */
     bool has_corrections;
     bool lacks_copy; /* it has a copy's receipt without the increment, which a forgotten member may still bring */
+    bool is_dormant; /* nothing else can make it need a correction */
     decimal excess, pending;  /* the latter: the sum of the uncommitted corrections, which the excess leaves out */
     uint32_t cell;            /* that holds the excess, */
     generation_id generation; /* ... and its generation, so that the correction expires with it */
@@ -300,9 +301,9 @@ static void examine(struct keyspace *k, const struct suspect *suspect, struct ex
     const uint32_t ref = suspect_receipt(e->r, suspect);
     if (ref > 0) examine_suspect(e, ref);
     /* The corrector raises dormant_ms past a time only once all suspects from then are settled. */
-    const bool is_dormant =
-        ref > 0 && !is_waiting(e) && !e->lacks_copy && e->r->removals.dormant_ms > suspect->changed_ms;
-    const bool is_settled = is_dormant || (e->is_witness && suspect->clean_polls >= CLEAN_POLLS_MIN);
+    e->is_dormant = ref > 0 && !is_waiting(e) && e->r->removals.dormant_ms > suspect->changed_ms;
+    const bool is_settled =
+        (e->is_dormant && !e->lacks_copy) || (e->is_witness && suspect->clean_polls >= CLEAN_POLLS_MIN);
     /* So that a resent meter does not slow queries. */
     if (e->is_original || is_settled) receipt_at(e->r, ref)->is_suspect = false;
     e->is_closed |= is_settled;
@@ -338,6 +339,7 @@ bool duplicate_pass_step(struct keyspace *k, struct duplicate_pass *pass, uint32
         }
         pass->next++;
         pass->waiting += is_waiting(&e);
+        pass->dormant += e.is_dormant;
         pass->has_witnesses |= e.is_witness;
         if (e.is_witness ? pass->has_polled : pass->corrects) {
             suspect->clean_polls = is_waiting(&e) || e.is_replicating ? 0 : suspect->clean_polls + 1;

@@ -29,6 +29,7 @@ struct duplicate_pass {
     const struct witness_hooks *hooks;
     size_t next;
     uint64_t waiting;
+    size_t dormant;     /* the suspects that remain only in case a forgotten member brings a copy */
     bool has_witnesses; /* that are not settled yet */
 };
 

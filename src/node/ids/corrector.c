@@ -27,6 +27,7 @@ struct corrector {
     bool was_elected;       /* when the poll began; the other members poll only to settle witnesses */
     uint64_t poll_clock_ms; /* the earliest clock before the poll */
     struct duplicate_pass pass;
+    size_t dormant_suspects; /* in the latest complete pass */
     struct id_lease lease;
 };
 
@@ -91,6 +92,7 @@ static void continue_pass(struct node *n)
     if (c->pass.has_polled && barrier_poll_state(n, c->poll) == POLL_VOID)
         c->pass.corrects = c->pass.has_polled = false;
     c->is_passing = !duplicate_pass_step(n->keyspace, &c->pass, SUSPECTS_PER_STEP);
+    if (!c->is_passing) c->dormant_suspects = c->pass.dormant;
     if (!c->is_passing && c->pass.corrects) removal_sync_raise_horizon(n, c->pass.horizon_ms);
     c->pass_at_ms = n->now_ms + c->pass.next / SUSPECTS_PER_PAUSE_MS;
 }
@@ -105,10 +107,12 @@ static bool has_recent_steps(const struct receipts *r)
 }
 
 /* Rule (4). Rounds would achieve nothing then, and would keep an idle cluster writing to its disks for a week. */
-static bool all_are_dormant(const struct receipts *r, uint64_t clock_ms)
+static bool all_are_dormant(const struct node *n, uint64_t clock_ms)
 {
+    const struct receipts *r = n->receipts;
+    const bool has_suspects = r->suspects.len / sizeof(struct suspect) > n->corrector->dormant_suspects;
     const uint64_t window_start_ms = clock_ms - lesser(clock_ms, r->window_ms);
-    if (r->removals.count == 0 || r->suspects.len > 0 || r->late_return.writes.range.to_ms > 0) return false;
+    if (r->removals.count == 0 || has_suspects || r->late_return.writes.range.to_ms > 0) return false;
     if (removals_limit_horizon(r, window_start_ms) > r->horizon_ms) return false;
     for (uint32_t i = 0; i < r->logs_count; i++) {
         const struct receipt_log *log = r->logs[i];
@@ -140,7 +144,7 @@ static void start_round(struct node *n)
     if (void_buckets_use_reserve(n->keyspace)) receipts_raise_horizon(r, r->removals.dormant_ms);
     late_return_watch(r, full_poll_obstacle(n) == ADMIN_RESULT_DONE, clock_ms);
     const bool has_receipts = r->by_id.count > 0 || r->trailers > 0 || has_recent_steps(r);
-    const bool are_dormant = all_are_dormant(r, clock_ms);
+    const bool are_dormant = all_are_dormant(n, clock_ms);
     spinlock_give(&r->lock);
     const bool has_work = has_receipts && (!are_dormant || corrects_for_peer(n));
     c->round_at_ms = n->now_ms + ROUND_MS + (uint64_t)ROUND_MS_PER_LINK * n->links_count;
