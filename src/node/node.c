@@ -347,6 +347,9 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     if (timed) removal_step(n);
     if (timed) rotation_step(n);
     timekeeper_step(n, timed, catch_up_state(n) == CATCH_UP_BLOCKING);
+    if (timekeeper_take_new_options(n)) {
+        FOR_EACH_PEER (n, l) sync_send_options(n, l);
+    }
     if (timed) snapshots_tick(n);
     n->wake.gc |= timed;
     turns_conclude(n);

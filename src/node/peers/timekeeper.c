@@ -5,7 +5,6 @@
 #include "keyspace/change.h"
 #include "keyspace/replica.h"
 #include "node/context.h"
-#include "node/replication/replica_sync.h"
 
 #include <stdlib.h>
 
@@ -15,7 +14,7 @@ struct timekeeper {
     uint64_t followed_ms;   /* when the steady clock last followed the wall clock, or that jumped far */
     int64_t stored_lead_ms; /* rule (2) */
     uint64_t started_ms, provisional_until_ms, steady_since_ms, paused_ms;
-    bool has_started, has_stored, is_outvoted;
+    bool has_started, has_stored, is_outvoted, has_new_options;
     bool is_provisional; /* rule (2) */
     bool is_confirmed;   /* a majority has had this time */
     bool is_witness;     /* a majority has had the time of the steady clock, which has not jumped since */
@@ -95,8 +94,14 @@ static void review_provisional(struct node *n)
     bool ends = n->now_ms >= t->provisional_until_ms || (!was_announced && membership_has_members(&n->members));
     FOR_EACH_PEER (n, l) ends |= l->clock.is_established && agree(l->clock.steady_lead_ms, t->steady_lead_ms);
     t->is_provisional = !ends;
-    if (!ends || !was_announced) return;
-    FOR_EACH_PEER (n, l) sync_send_options(n, l);
+    t->has_new_options = ends && was_announced;
+}
+
+bool timekeeper_take_new_options(struct node *n)
+{
+    const bool has_new = n->timekeeper->has_new_options;
+    n->timekeeper->has_new_options = false;
+    return has_new;
 }
 
 /* A peer that has started during a jump of all clocks has the same wrong clock, but no majority has confirmed that. */

@@ -53,6 +53,8 @@ void timekeeper_paused(struct node *n);
 
 /* The OPTION_* bit that tells the peers of a provisional clock, or 0. */
 uint64_t timekeeper_options(const struct node *n);
+/* True once after that bit has changed. The caller sends the options again. */
+bool timekeeper_take_new_options(struct node *n);
 struct clock_report timekeeper_report(const struct node *n);
 /* The peer's report is at most age_ms old. */
 void timekeeper_receive(struct node *n, struct peer_link *l, const struct clock_report *report, uint64_t age_ms);
