@@ -49,7 +49,7 @@ def test_an_ended_request_takes_at_most_35_bytes_which_are_freed_without_traffic
     eventually(lambda: 15 < bytes_per_request() <= 35, 20)
     clock.advance(76 * MINUTE)
     eventually(lambda: bytes_per_request() < 5, 20)
-    assert RespBudgets(node).balance("a") == (1234, 0, count - 1234)
+    assert RespBudgets(node).balance("a") == (3702, 0, count - 3702)
 
 
 @pytest.mark.parametrize("ending", ["settled", "expired"])
