@@ -30,7 +30,7 @@ each_durability = pytest.mark.parametrize("durability", ["sync", "async"])
 
 def until_it_happens(attempt):
     """On a busy machine an offer can expire before the fault. Each attempt gets a new name, and checks its results."""
-    assert any(attempt(f"try{number}") for number in range(8)), "the fault never met a forwarded step"
+    assert any(attempt(f"try{number}") for number in range(24)), "the fault never met a forwarded step"
 
 
 def start_powered(cluster, *flags):
