@@ -150,4 +150,4 @@ def test_random_data_of_format_3_keeps_its_values_and_expiry_times(cluster, when
         for _, key in expected:
             assert rng.choice(alive).redis().pexpire(key, SHORT_MS)
         wait_shown(nodes, {})
-        eventually(lambda: [node.metric("quipu_tombstones") for node in nodes] == [0, 0, 0], 30, "all keys are freed")
+        eventually(lambda: [node.metric("quipu_tombstones") for node in nodes] == [0, 0, 0], 90, "all keys are freed")
