@@ -277,7 +277,7 @@ DEFERRED_SYNC = tuple(Mutant(*fields, scenario="SIM-43x") for fields in (
     ("recovery_ignores_peers", "... also if only a peer has those writes", "src/node/strict/turns.c",
      "l->votes.report.flags & REPORT_ORPHAN &&", "n->stopping &&"),
     ("recovery_ends_without_quorum", "... and that peer returns later", "src/node/strict/turns.c",
-     "if (!may_probe(n)) return false; /* only a quorum can show that there is nothing to recover */",
+     "if (!may_probe(n) && find_obstacle(n) != STRICT_NO_TIME) return false;",
      "if (!may_probe(n) && catch_up_state(n) != CATCH_UP_DONE) return false;"),
     ("wait_keeps_sync_deferred", "a client that waits for a strict write's sync ends its deferral",
      "src/node/replication/acks.c", "if (n->config.durability_sync) staging_expedite(n, n->commits.published);", ""),

@@ -190,7 +190,8 @@ bool turns_awaits_recovery(struct node *n)
 {
     struct turns *t = n->turns;
     if (t->recovery_ends_ms > 0 && n->now_ms >= t->recovery_ends_ms) return false;
-    if (!may_probe(n)) return false; /* only a quorum can show that there is nothing to recover */
+    /* Only a quorum can show that there is nothing to recover. Its votes can arrive before its clocks. */
+    if (!may_probe(n) && find_obstacle(n) != STRICT_NO_TIME) return false;
     bool has_orphan = acceptor_has_orphan(n) || recovered_vote_is_undecided(n);
     FOR_EACH_PEER (n, l)
         has_orphan |= l->votes.report.flags & REPORT_ORPHAN && region_includes(&n->members.members[l->member]);
