@@ -383,6 +383,13 @@ GC_MUTANTS = (
         "stored->entry.seq > q->link->digest.entries[stored->replica].collected) continue;",
         scenario="SIM-60f"),
     Mutant(
+        "heads_before_members",
+        "a reconciliation removes the members of a collection before its TTL",
+        "src/node/gc/reconcile.c",
+        "if ((kind == NAME_HEAD) != (q->run->stage == STAGE_HEADS)) return;",
+        "if (q->run->stage == STAGE_HEADS) return;",
+        scenario="SIM-60j"),
+    Mutant(
         "probation_never_grows",
         "a member that does not gain has to outlast its last run",
         "src/node/gc/outage.c",

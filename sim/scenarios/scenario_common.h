@@ -158,6 +158,7 @@ void scenario_retired_owner_returns(uint64_t seed, struct tally *tally);
 
 /* scenario_resync.c */
 void scenario_horizons_rise_during_a_query(uint64_t seed, struct tally *tally);
+void scenario_expired_collections_in_a_resync(uint64_t seed, struct tally *tally);
 void scenario_restart_with_an_inherited_horizon(uint64_t seed, struct tally *tally);
 void scenario_discards_spare_live_entries(uint64_t seed, struct tally *tally);
 void scenario_corruption_destroys_a_delete(uint64_t seed, struct tally *tally);

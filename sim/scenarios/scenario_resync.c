@@ -2,6 +2,7 @@
 /* Reconciliation after a missed garbage collection (docs/internals/COUNTERS.md, "Stale nodes"). */
 #include "sim/scenarios/scenario_common.h"
 
+#include "keyspace/keys/named_members.h"
 #include "node/context.h"
 #include "node/gc/discards.h"
 #include "node/gc/resync.h"
@@ -12,6 +13,8 @@
 #include <stdio.h>
 
 #define REUSED 200u
+#define COLLECTIONS 30u
+#define MEMBERS 100u
 #define PHASE_MS 60000u /* enough to excuse a member, to collect, and to give up waiting after corruption */
 #define DELETED "deleted-counter"
 #define LIVE "surviving-counter"
@@ -254,6 +257,49 @@ void scenario_horizons_rise_during_a_query(uint64_t seed, struct tally *tally)
         sim_run_ms(s, 1);
     }
     scenario_expect(s, sim_notices(s, 3, NOTICE_RECONCILED) > 0, "node 3 has reconciled");
+    scenario_end(s);
+}
+
+static void add_member(struct sim *s, uint32_t node, const char *key, enum key_type type, const char *name)
+{
+    struct keyspace *k = node_keyspace(sim_node(s, node));
+    const struct key_ref ref = key_in_db(bytes_of_text(key), keyspace_hash_key(k, bytes_of_text(key)), 0);
+    struct member_value member = { .name = bytes_of_text(name) };
+    struct read_result after;
+    sim_tick_clock(s, node);
+    const enum err err =
+        keyspace_members_write(k, &ref, type, &(struct member_write){ .kind = CHANGE_SET }, &member, 1, &after);
+    scenario_expect(s, err == ERR_OK, "the member is added");
+    sim_event(s, node, &(struct event){ .kind = EVENT_DIRTY });
+}
+
+/* The TTLs are set after the first member, so a walk meets the heads before most members. For odd seeds, the returning
+ * node has written members itself, and has to take a new replica ID to remove them. */
+void scenario_expired_collections_in_a_resync(uint64_t seed, struct tally *tally)
+{
+    static const enum key_type types[] = { KEY_HASH, KEY_SORTED_SET, KEY_SET };
+    char key[16], member[16];
+    struct sim *s = begin(seed, 0, tally);
+    const struct change expire = {
+        .kind = CHANGE_TTL, .any_type = true, .ttl = TTL_CHANGE_AT, .at_ms = sim_expiry_clock_ms(s, 0) + PHASE_MS
+    };
+    for (uint32_t i = 0; i < COLLECTIONS * MEMBERS; i++) {
+        const uint32_t number = i % COLLECTIONS;
+        add_member(s, i < COLLECTIONS ? 0 : 1 + seed % 2, reused_name(number, key), types[number % 3],
+                   reused_name(i, member));
+        if (i < COLLECTIONS) scenario_expect(s, sim_change(s, 0, key, &expire) == ERR_OK, "the TTL is accepted");
+        if (number == COLLECTIONS - 1) sim_run_ms(s, i < COLLECTIONS ? 2000 : 10);
+    }
+    sim_run_ms(s, 2000);
+    remove_and_collect(s, 2);
+    sim_run_ms(s, PHASE_MS);
+    sim_heal_all(s);
+    for (uint32_t ms = 0; ms < 20000; ms++) {
+        scenario_expect(s, keyspace_count(node_keyspace(sim_node(s, 2))) == 2, "an expired collection stays expired");
+        sim_run_ms(s, 1);
+    }
+    scenario_expect(s, sim_notices(s, 2, NOTICE_RECONCILED) > 0, "the node has reconciled");
+    scenario_converge(s, PHASE_MS);
     scenario_end(s);
 }
 

@@ -279,6 +279,7 @@ static const struct scenario scenarios[] = {
     { "SIM-60h", "an inherited GC horizon survives a restart", scenario_restart_with_an_inherited_horizon },
     { "SIM-60i", "the clients of a restarted node never read a key that was collected",
       scenario_reads_after_a_collection },
+    { "SIM-60j", "expired collections stay expired while a node reconciles", scenario_expired_collections_in_a_resync },
     { "SIM-65", "machines are replaced faster than --forget-after-ms", scenario_rolling_replacement },
     { "SIM-65b", "the minority side of a partition forgets no member", scenario_minority_forgets_no_member },
     { "SIM-65c", "a member that a peer reaches is not forgotten", scenario_reachable_member_is_kept },

@@ -2,6 +2,7 @@
 #include "node/gc/reconcile.h"
 
 #include "base/force.h"
+#include "crdt/name.h"
 #include "node/context.h"
 #include "node/gc/discards.h"
 #include "node/replication/divergence.h"
@@ -13,13 +14,21 @@
 #define PAUSE_DOUBLINGS_MAX 5u
 #define DELTAS_WAIT_MS 10000u
 
+enum stage {
+    STAGE_DATA,  /* the walk skips the heads of collections */
+    STAGE_HEADS, /* a second walk lists only those */
+};
+
 /* The active run. */
 struct reconcile {
     link_id link; /* 0: there is none */
+    enum stage stage;
     struct walk walk;
     uint32_t unanswered;
     uint64_t append; /* journals the last removal; 0: there was none */
     bool is_walked;
+    bool has_skipped_heads;
+    bool is_incomplete; /* a collected member may remain, so the heads must too */
 };
 
 /* --- Starting and ending --- */
@@ -70,7 +79,6 @@ static void run_end(struct node *n, struct peer_link *l)
 
 static void run_remove(struct node *n, struct bytes list)
 {
-    if (list.len == 0) return;
     staging_add_discards(n, list);
     n->reconcile->append = n->commits.appended + 1;
     resync_set_removing(n, true);
@@ -81,6 +89,7 @@ static void run_remove(struct node *n, struct bytes list)
 struct query {
     const struct node *node;
     const struct peer_link *link;
+    struct reconcile *run;
     struct buffer body;
 };
 
@@ -103,11 +112,14 @@ static bool may_have_collected_entry(const struct query *q, const struct visit *
 }
 
 /* Lists all entries of the counter. The peer's horizons may have risen by the time it answers, and a TTL must not be
- * removed without the increments that it has ended. */
+ * removed without the increments that it has ended. For the same reason, it lists every member of a collection. */
 static void query_visit(void *context, const struct visit *visit)
 {
     struct query *q = context;
-    if (!may_have_collected_entry(q, visit)) return;
+    const enum name_kind kind = name_decode(visit->name).kind;
+    if (!name_kind_is_member(kind) && !may_have_collected_entry(q, visit)) return;
+    q->run->has_skipped_heads |= kind == NAME_HEAD && q->run->stage == STAGE_DATA;
+    if ((kind == NAME_HEAD) != (q->run->stage == STAGE_HEADS)) return;
     struct counter_versions counter;
     counter.name = visit->name;
     counter.count = 0;
@@ -131,7 +143,7 @@ static struct bytes list_of(struct bytes body)
 static void query_next(struct node *n, struct peer_link *l, int64_t *cells)
 {
     struct reconcile *run = n->reconcile;
-    struct query q = { .node = n, .link = l };
+    struct query q = { .node = n, .link = l, .run = run };
     const size_t goal = FORCE(FRAME_SMALL) ? 2 : FRAME_BODY_BYTES_GOAL;
     buffer_u8(&q.body, RESYNC_QUERY);
     for (; *cells > 0 && q.body.len < goal && !run->is_walked; *cells -= SLICE_CELLS)
@@ -151,6 +163,15 @@ static bool may_query(const struct reconcile *run, const struct peer_link *l)
     return run->unanswered < LINK_WINDOW_BYTES / FRAME_BODY_BYTES_GOAL || l->outstanding < LINK_WINDOW_BYTES;
 }
 
+/* Removals apply in the order of their answers, so no head goes before its members. */
+static void advance_stage(struct reconcile *run)
+{
+    if (run->stage != STAGE_DATA || !run->is_walked || run->unanswered > 0) return;
+    run->stage = STAGE_HEADS;
+    run->walk = (struct walk){ 0 };
+    run->is_walked = !run->has_skipped_heads || run->is_incomplete;
+}
+
 void reconcile_step(struct node *n)
 {
     struct reconcile *run = n->reconcile;
@@ -163,11 +184,13 @@ void reconcile_step(struct node *n)
         run_clear(n);
         return;
     }
-    if (!reconcile_may_remove(n)) run->is_walked = true;
+    if (!reconcile_may_remove(n)) run->is_walked = run->is_incomplete = true;
     int64_t cells = is_new || bulk_may_run(n) ? (int64_t)STEP_SLICES * n->config.slice_cells : 0;
     while (cells > 0 && may_query(run, l) && !n->failed) query_next(n, l, &cells);
+    advance_stage(run);
     if (may_query(run, l)) bulk_continue_at(n, n->now_ms);
-    if (run->is_walked && run->unanswered == 0 && n->commits.merged >= run->append) run_end(n, l);
+    if (run->stage == STAGE_HEADS && run->is_walked && run->unanswered == 0 && n->commits.merged >= run->append)
+        run_end(n, l);
 }
 
 /* --- Retired entries --- */
@@ -211,6 +234,17 @@ static void answer(struct node *n, struct peer_link *l, struct bytes query)
     node_send_body(n, l, FRAME_RESYNC, &body);
 }
 
+static void receive_answer(struct node *n, struct bytes list)
+{
+    if (list.len == 0) return;
+    if (reconcile_may_remove(n) && !names_own_entry(n, list)) {
+        run_remove(n, list);
+        return;
+    }
+    n->reconcile->is_incomplete = true;
+    if (reconcile_may_remove(n)) divergence_rotate(n); /* the next run removes it as an entry of the former id */
+}
+
 void reconcile_receive(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct reconcile *run = n->reconcile;
@@ -227,11 +261,7 @@ void reconcile_receive(struct node *n, struct peer_link *l, struct bytes body)
         link_broken(n, l, "resync answer without a query");
     } else {
         run->unanswered--;
-        if (!reconcile_may_remove(n) || body.len == 1) return;
-        if (names_own_entry(n, list_of(body)))
-            divergence_rotate(n); /* the next run removes it as an entry of the former id */
-        else
-            run_remove(n, list_of(body));
+        receive_answer(n, list_of(body));
     }
 }
 

@@ -6,7 +6,10 @@
  * flow meanwhile, and horizon.c refuses what the local `complete` covers. Together this is the merge of an
  * observed-remove set, so any peer will do.
  *
- * Each answer stands alone. An interrupted run needs no cleanup: the differing fingerprints start another. */
+ * A collection's TTL is stored in its head, apart from the members that it has ended. So the heads are listed in a
+ * second walk, once the members are removed. Otherwise an expired key would exist again in between.
+ *
+ * An interrupted run needs no cleanup: the differing fingerprints start another. */
 #ifndef QUIPU_NODE_GC_RECONCILE_H
 #define QUIPU_NODE_GC_RECONCILE_H
 
