@@ -225,7 +225,8 @@ def test_nodes_that_ran_alone_wait_for_the_peers_that_they_have_never_met(cluste
         node.start()
         always(lambda: all(reserve(started, "again", 100) == probe(started).status == 503
                            for started in others[:count]), 1, "the nodes refuse")
-    assert b"--peers" in probe(others[0]).body
+    reason = probe(others[0]).body.decode()
+    assert f"waiting for {owner.id}" in reason and "quipu forget" in reason
     owner.start()
     for node in nodes:
         api = HttpBudgets(wait_probes([node])[0])
