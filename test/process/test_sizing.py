@@ -151,8 +151,12 @@ def test_the_table_adds_up():
 def test_requests(service):
     """A reservation leaves more than a charge. At this scale, the node's fixed overhead would distort the total."""
     service.serve_through_outage(0.25, 3, by_reservation)
-    parts = contents(service.nodes[0])
-    check_figure(parts["ended_requests_bytes"] + parts["tombstones_bytes"], table_sizes(0.25, 3).keys)
+
+    def has_settled():  # the last skip has expired hours of requests at once, and their collection takes a moment
+        parts = contents(service.nodes[0])
+        check_figure(parts["ended_requests_bytes"] + parts["tombstones_bytes"], table_sizes(0.25, 3).keys)
+        return True
+    eventually(has_settled, 30)
 
 
 def test_ids_of_the_first_window_of_an_outage(service):
