@@ -285,11 +285,22 @@ static bool shrink(struct deployment *d, uint32_t site)
     return true;
 }
 
-/* Returns false if the operator has undone the site's region. */
+/* As `quipu status` shows it. */
+static bool has_voters(struct deployment *d, uint32_t node)
+{
+    const struct view *view = sim_view(d->sim, node);
+    const bool is_chosen = view->strict.is_chosen;
+    view_drop(view);
+    return is_chosen;
+}
+
+/* Returns false if the operator has undone the site's region. An address that has never answered may lead to voters,
+ * so it rightly keeps a region from choosing its first ones. */
 static bool add_replacement(struct deployment *d, uint32_t site, bool names_region)
 {
-    const uint32_t peers = draw_peers(d, d->sites[site].nodes), node = deployment_add(d, site);
-    const bool lists_unknown = !names_region && draw(d, 4) == 0;
+    const uint32_t old = d->sites[site].nodes, peers = draw_peers(d, old), node = deployment_add(d, site);
+    bool lists_unknown = !names_region && draw(d, 4) == 0;
+    FOR_EACH_NODE (peer, old) lists_unknown &= has_voters(d, peer);
     sim_set_peers(d->sim, node, peers | (lists_unknown ? UNKNOWN_PEER : draw_stale_peer(d)));
     deployment_start(d, node, 0);
     if (names_region) return await_or_undo_region(d, site, 1u << node);
