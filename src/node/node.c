@@ -427,6 +427,7 @@ uint64_t node_wake_at_ms(const struct node *n)
         wake = lesser(lesser(wake, step_round_wake_at_ms(n)), lesser(corrector_wake_at_ms(n), sweeper_wake_at_ms(n)));
     wake = lesser(wake, confirmation_wake_at_ms(n));
     wake = lesser(wake, acks_wake_at_ms(n));
+    wake = lesser(wake, divergence_wake_at_ms(n));
     wake = lesser(wake, read_barrier_wake_at_ms(n));
     wake = lesser(wake, origin_wake_at_ms(n));
     wake = lesser(wake, disk_health_wake_at_ms(n));

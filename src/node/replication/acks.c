@@ -84,7 +84,7 @@ void acks_confirmed(struct node *n, struct peer_link *l)
 /* If a client waits for entries that have been sent, a heartbeat asks the peer to confirm them. */
 void acks_ask_to_confirm(struct node *n, struct peer_link *l)
 {
-    const uint64_t to = n->acks->wanted_to,
+    const uint64_t to = acks_wanted_to(n),
                    sent = l->acks.pending_count > 0 ? l->acks.pending[l->acks.pending_count - 1] : l->acks.covered;
     if (l->acks.asked_to >= to || l->acks.covered >= to || sent < to) return;
     l->acks.asked_to = sent;
@@ -340,7 +340,7 @@ uint64_t acks_wake_at_ms(const struct node *n)
 
 uint64_t acks_wanted_to(const struct node *n)
 {
-    return n->acks->wanted_to;
+    return n->fenced ? greater(n->own_seq, n->acks->wanted_to) : n->acks->wanted_to;
 }
 
 const struct node_part acks_part = { .size = sizeof(struct acks), .release = release };

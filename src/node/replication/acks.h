@@ -24,7 +24,7 @@ void acks_synced(struct node *n, uint64_t commit, uint64_t seq);
 void acks_reassigned(struct node *n, uint32_t from, uint64_t divergence);
 void acks_step(struct node *n);
 uint64_t acks_wake_at_ms(const struct node *n);
-/* The highest seq of this node that a client waits for; 0: none does. */
+/* The highest seq of this node that a client, or a change of its replica ID, waits for; 0: none does. */
 uint64_t acks_wanted_to(const struct node *n);
 /* Call after sending entries. */
 void acks_ask_to_confirm(struct node *n, struct peer_link *l);

@@ -18,6 +18,7 @@
 #include "keyspace/proposal.h"
 #include "keyspace/replica.h"
 #include "node/context.h"
+#include "node/peers/region.h"
 #include "node/replication/frame_cache.h"
 #include "node/rotation.h"
 #include "node/snapshots.h"
@@ -29,8 +30,9 @@
 #define HISTORY_AGAIN_MS 1000u
 
 struct divergences {
-    uint64_t fence_ms; /* the end of the current fence, or of the pause between two */
-    uint64_t drain;    /* the append after which no client write is pending; 0: none is planned */
+    uint64_t fence_ms;   /* the end of the current fence, or of the pause between two */
+    uint64_t drain;      /* the append after which no client write is pending; 0: none is planned */
+    uint64_t confirm_ms; /* the end of the wait for the peers to confirm those writes; 0: it has not begun */
 };
 
 /* How much of a replica this node can send. */
@@ -507,6 +509,20 @@ static bool fence(struct node *n)
 
 /* Rule (6): stops new work, then waits for running work. For the own replica that includes client commands, which
  * complete whole. */
+/* The pass over a large keyspace can outlast the peers' timeout. They then take the lock without this node, so they
+ * should hold its last writes by then. */
+static bool awaits_confirmation(struct node *n)
+{
+    struct divergences *state = n->divergences;
+    if (state->confirm_ms == 0) state->confirm_ms = n->now_ms + FENCE_MS;
+    FOR_EACH_PEER (n, l) {
+        const struct member *m = &n->members.members[l->member];
+        if (link_is_present(n, l) && region_includes(m) && m->confirmed < n->own_seq)
+            return n->now_ms < state->confirm_ms;
+    }
+    return false;
+}
+
 enum commit_demand divergence_step(struct node *n)
 {
     struct divergences *state = n->divergences;
@@ -519,7 +535,10 @@ enum commit_demand divergence_step(struct node *n)
     if (n->fenced && state->drain == 0) state->drain = c->appended + 1;
     if (c->appended < state->drain) return COMMIT_NOW;
     if (commits_finished(c) < c->appended) return COMMIT_PAUSED;
-    if (n->syncs[n->own].reassignment_due && n->syncs[n->own].divergence == DIVERGENCE_ROTATION) rotate(n);
+    if (n->syncs[n->own].reassignment_due && n->syncs[n->own].divergence == DIVERGENCE_ROTATION) {
+        if (awaits_confirmation(n)) return COMMIT_IF_NEEDED;
+        rotate(n);
+    }
     for (uint32_t i = 1; i < n->syncs_count && !n->failed; i++) {
         if (n->syncs[i].reassignment_due) reassign(n, i);
     }
@@ -529,6 +548,11 @@ enum commit_demand divergence_step(struct node *n)
     commit_update_write_refusal(n);
     close_links(n);
     return COMMIT_IF_NEEDED;
+}
+
+uint64_t divergence_wake_at_ms(const struct node *n)
+{
+    return n->divergences->confirm_ms > n->now_ms ? n->divergences->confirm_ms : UINT64_MAX;
 }
 
 const struct node_part divergences_part = { .size = sizeof(struct divergences) };

@@ -26,6 +26,7 @@ void divergence_abandon_replica(struct node *n);
 void divergence_restored(struct node *n); /* see node_was_restored */
 /* Returns what a reassignment in progress demands of this step's commit. */
 enum commit_demand divergence_step(struct node *n);
+uint64_t divergence_wake_at_ms(const struct node *n);
 MUST_USE enum err divergence_reassign(struct node *n, uint32_t replica, uint64_t divergence,
                                       uint64_t own_incarnation_id);
 
