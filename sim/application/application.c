@@ -83,7 +83,7 @@ static void short_stalls(struct application *a)
     for (uint32_t stalls = draw(a, 4); stalls > 0; stalls--) {
         const uint32_t node = draw(a, s->options.nodes);
         if (!sim_is_up(s, node)) continue;
-        poll_client(a); /* the client must see the previous stall end, or it takes the two for one */
+        poll_client(a); /* so that the writes of the previous stall are checked */
         sim_pause(s, node);
         run_ticks(&a->run, 0, 200);
         write_to(a, node);

@@ -103,6 +103,15 @@ static void fire_and_forget(struct timeouts *t, uint32_t node)
         oracle_fail(s, node, "ABANDONED", "a write that has not waited is discarded");
 }
 
+/* If the node has run briefly since the previous call, it has emptied its sockets, and this is another stall. */
+static void begin_stall(struct timeouts *t, uint32_t node)
+{
+    struct stalled_worker *w = &t->workers[node];
+    w->pauses = sim_machine(t->client->sim, node)->pauses;
+    w->stalled_ms = sim_node_ms(t->client->sim, node);
+    w->queued_count = 0;
+}
+
 void timeouts_advance(struct timeouts *t)
 {
     struct sim *s = t->client->sim;
@@ -112,7 +121,7 @@ void timeouts_advance(struct timeouts *t)
         if (w->incarnation != incarnation) *w = (struct stalled_worker){ .incarnation = incarnation };
         if (!sim_is_up(s, node)) continue;
         if (is_stalled(t, node)) {
-            if (w->stalled_ms == 0) w->stalled_ms = sim_node_ms(s, node);
+            if (w->pauses != sim_machine(s, node)->pauses) begin_stall(t, node);
             time_out(t, node);
         } else if (w->stalled_ms > 0) {
             resume(t, node);

@@ -21,7 +21,7 @@ struct queued_write {
 };
 
 struct stalled_worker {
-    uint32_t incarnation, queued_count;
+    uint32_t incarnation, pauses, queued_count;
     struct stall_watch watch;
     uint64_t stalled_ms; /* by the node's clock; 0: it runs */
     bool is_busy;        /* it serves other clients all the time */

@@ -182,7 +182,9 @@ void sim_set_peers(struct sim *s, uint32_t node, uint32_t peers)
 
 void sim_pause(struct sim *s, uint32_t node)
 {
-    sim_machine(s, node)->paused = true;
+    struct machine *m = sim_machine(s, node);
+    m->pauses += !m->paused;
+    m->paused = true;
 }
 
 void sim_resume(struct sim *s, uint32_t node)

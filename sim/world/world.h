@@ -88,6 +88,7 @@ struct machine {
     uint64_t wake_ms;           /* simulated time */
     bool is_wake_queued;        /* it was due while the node was busy */
     uint64_t busy_until_us;     /* simulated time */
+    uint32_t pauses;            /* how often it has been paused */
     uint32_t slowness;          /* its work takes this many times longer again */
     struct clock clock;
     struct sim_task *deferred; /* deferred while it is paused */
