@@ -507,8 +507,6 @@ static bool fence(struct node *n)
     return false;
 }
 
-/* Rule (6): stops new work, then waits for running work. For the own replica that includes client commands, which
- * complete whole. */
 /* The pass over a large keyspace can outlast the peers' timeout. They then take the lock without this node, so they
  * should hold its last writes by then. */
 static bool awaits_confirmation(struct node *n)
@@ -523,6 +521,8 @@ static bool awaits_confirmation(struct node *n)
     return false;
 }
 
+/* Rule (6): stops new work, then waits for running work. For the own replica that includes client commands, which
+ * complete whole. */
 enum commit_demand divergence_step(struct node *n)
 {
     struct divergences *state = n->divergences;
