@@ -17,7 +17,7 @@ struct own_write own_write_of(const struct sim_session *x, const struct history_
 
 static bool has_intact_disks(const struct sim *s)
 {
-    return s->disks_lost + s->disks_old + s->tails_lost + s->disks_copied + s->ids_forced + s->corruptions == 0;
+    return s->disks_lost + s->disks_old + s->tails_lost + s->disks_copied + s->corruptions == 0;
 }
 
 static bool has_write(const struct node *n, const struct own_write *write)
