@@ -185,6 +185,23 @@ static void run_start_without_peers(struct sim *s)
     sim_free(s);
 }
 
+/* A single node has restarted with a time before its data, and the clock of the new node is right. */
+static void run_join_of_doubtful_node(struct sim *s)
+{
+    store_time(s);
+    sim_wall_offset(s, 0, -10 * CLOCK_ERROR_MS_MAX);
+    restart(s, 0);
+    const uint32_t joiner = sim_add_node(s);
+    sim_start(s, joiner);
+    sim_run_ms(s, CONNECT_MS);
+    scenario_expect(s, sim_node(s, joiner)->ready, "the new node joins");
+    scenario_expect(s, keyspace_ttls_refused(node_keyspace(sim_node(s, 0))), "a doubtful clock outvotes no new node");
+    sim_wall_offset(s, 0, 0);
+    sim_run_ms(s, CONNECT_MS);
+    expect_time(s, 0, 1000, "both nodes serve once the clock is corrected");
+    sim_free(s);
+}
+
 /* Two clocks that differ by seconds. */
 static void run_small_dispute(struct sim *s)
 {
@@ -222,6 +239,7 @@ void scenario_corrected_clocks(uint64_t seed, struct tally *tally)
     run_implausible_step(start(seed, tally, 1));
     run_wrong_step_at_startup(start(seed, tally, 1));
     run_start_without_peers(start(seed, tally, 3));
+    run_join_of_doubtful_node(start(seed, tally, 1));
     run_small_dispute(start(seed, tally, 2));
     run_restart_among_peers(start(seed, tally, 2 + (uint32_t)(seed % 3)));
 }

@@ -162,14 +162,20 @@ struct median {
     int64_t lead_ms, rival_lead_ms; /* they differ only if the time is disputed */
 };
 
+/* Rule (4), for a node without its peers' clocks. */
+static bool doubts_own_clock(const struct node *n)
+{
+    const struct timekeeper *t = n->timekeeper;
+    return !t->is_confirmed && n->now_ms - t->started_ms < CLOCK_JUMP_HOLD_MS &&
+           !is_plausible(t, t->steady_lead_ms, CLOCK_ERROR_MS_MAX);
+}
+
 /* Rules (4) and (5), for a node that has members but none of their clocks. */
 static struct median keep_time(const struct node *n)
 {
     const struct timekeeper *t = n->timekeeper;
     if (t->is_outvoted) return (struct median){ t->lead_ms, t->lead_ms };
-    const bool is_disputed = !t->is_confirmed && n->now_ms - t->started_ms < CLOCK_JUMP_HOLD_MS &&
-                             !is_plausible(t, t->steady_lead_ms, CLOCK_ERROR_MS_MAX);
-    return (struct median){ t->steady_lead_ms, is_disputed ? t->stored_lead_ms : t->steady_lead_ms };
+    return (struct median){ t->steady_lead_ms, doubts_own_clock(n) ? t->stored_lead_ms : t->steady_lead_ms };
 }
 
 /* Rules (3) to (5). */
@@ -201,12 +207,13 @@ static struct median find_median(struct node *n)
     return (struct median){ nearer_ms, is_disputed ? low_ms + high_ms - nearer_ms : nearer_ms };
 }
 
-/* An empty node that is alone may be about to join a cluster. */
+/* A node that is alone may be about to join a cluster. If it is empty or doubts its clock, it must not outvote that. */
 static bool has_majority(const struct node *n)
 {
     uint32_t agreeing = 0;
     FOR_EACH_PEER (n, l) agreeing += l->clock.is_known && agree(l->clock.lead_ms, n->timekeeper->lead_ms);
-    if (agreeing == 0) return membership_is_alone(&n->members) && keyspace_count(n->keyspace) > 0;
+    if (agreeing == 0)
+        return membership_is_alone(&n->members) && keyspace_count(n->keyspace) > 0 && !doubts_own_clock(n);
     return quorum_is_majority(&n->members, agreeing);
 }
 
