@@ -8,6 +8,7 @@
 #include "keyspace/store/table.h"
 
 #define SAMPLE_CELLS 4096u
+#define ID_BLOCK_WINDOW_CELLS 32u /* rule (3) */
 
 struct memory_sample {
     struct random random;
@@ -15,14 +16,20 @@ struct memory_sample {
     struct memory_contents contents;
 };
 
+static bool is_id_block(const struct stripe *s, const struct cell *c)
+{
+    return !cell_is_free(c) && cell_is_in_collection(c) && cell_name_kind(c) == NAME_BUCKET &&
+           cell_stored_bytes(c).len == ID_BLOCK_NAME_BYTES && !cell_is_tombstone(s, c);
+}
+
 static enum memory_kind kind_of_meter_member(struct bytes name)
 {
     static const enum memory_kind kinds[RESOLUTIONS] = { MEMORY_METER_MINUTES, MEMORY_METER_HOURS, MEMORY_METER_DAYS };
     struct bucket bucket;
-    if (bucket_decode(name, &bucket)) return kinds[bucket.resolution];
-    return name.len == ID_BLOCK_NAME_BYTES ? MEMORY_METER_IDS : MEMORY_OTHER;
+    return bucket_decode(name, &bucket) ? kinds[bucket.resolution] : MEMORY_OTHER;
 }
 
+/* Blocks of ids are sampled separately, and are MEMORY_OTHER here. */
 static enum memory_kind kind_of_cell(const struct stripe *s, const struct cell *c)
 {
     if (cell_is_tombstone(s, c)) return MEMORY_TOMBSTONES;
@@ -49,9 +56,17 @@ static bool sample_run(struct memory_sample *sample, const struct stripe *s, uin
 {
     if (first > s->cells.used) return false;
     const uint64_t left = s->cells.used - first + 1, length = left < sample->stride ? left : sample->stride;
-    const uint32_t number = (uint32_t)(first + random_below(&sample->random, length));
+    const uint64_t offset = random_below(&sample->random, length);
+    const uint32_t number = (uint32_t)(first + offset);
     const struct cell *c = stripe_cell(s, number);
     if (!cell_is_free(c)) sample->contents.bytes[kind_of_cell(s, c)] += bytes_of_cells(s, number, length);
+
+    const uint64_t window = length < ID_BLOCK_WINDOW_CELLS ? length : ID_BLOCK_WINDOW_CELLS;
+    for (uint64_t i = 0; i < window; i++) {
+        const uint32_t neighbour = (uint32_t)(first + (offset + i) % length);
+        if (is_id_block(s, stripe_cell(s, neighbour)))
+            sample->contents.bytes[MEMORY_METER_IDS] += bytes_of_cells(s, neighbour, length) / window;
+    }
     return true;
 }
 
