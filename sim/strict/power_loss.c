@@ -38,7 +38,7 @@ static void stop(struct sim *s, uint32_t node)
 /* Returns whether the node refuses the key. */
 static bool expect_no_old_value(struct strict_clients *c, uint32_t node, enum consistency level)
 {
-    strict_clients_step(c); /* own_writes.h */
+    strict_clients_step(c); /* runs own_writes_check */
     const bool is_shown = increments_read(c, node, level, INCREMENTS_KEY);
     scenario_expect(c->sim, !is_shown || sim_value(c->sim, node, INCREMENTS_KEY) == 2, "no read goes backwards");
     return !is_shown;

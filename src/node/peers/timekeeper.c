@@ -207,7 +207,7 @@ static struct median find_median(struct node *n)
     return (struct median){ nearer_ms, is_disputed ? low_ms + high_ms - nearer_ms : nearer_ms };
 }
 
-/* A node that is alone may be about to join a cluster. If it is empty or doubts its clock, it must not outvote that. */
+/* A single node confirms its own time only if it has data and trusts its clock, since it may soon join a cluster. */
 static bool has_majority(const struct node *n)
 {
     uint32_t agreeing = 0;

@@ -25,7 +25,7 @@
  *  (4) A time that no majority has confirmed is disputed if the medians differ. So is the implausible time of a node
  *      that has started without its peers, for CLOCK_JUMP_HOLD_MS. The node then refuses strict commands, and beyond
  *      CLOCK_ERROR_MS_MAX everything else that stores the time. So does a node that awaits its peers' first report.
- *      A node without members serves by an implausible time, but is no majority for it until CLOCK_JUMP_HOLD_MS.
+ *      A node without members serves by an implausible time, but confirms it only after CLOCK_JUMP_HOLD_MS.
  *  (5) A node that loses its peers keeps its correction.
  *  (6) A report only bounds the peer's clock, by when it may have been sent. The estimate moves no further than it
  *      must, so a slow link or a stall does not change it. */
