@@ -27,6 +27,7 @@ struct write_group {
 struct client_forward {
     enum forward_state state;
     struct forwarded_step *step; /* NULL until it is submitted */
+    bool was_known;              /* this node had the step's record before it forwarded the step */
 };
 
 struct command_context {

@@ -23,7 +23,8 @@ enum err command_forward(struct command_context *c, struct buffer *request)
     *step = (struct forwarded_step){
         .owners = 2, .state = FORWARD_OPEN, .submitted_ms = waits_now_ms(c), .request = *request
     };
-    c->forward = (struct client_forward){ FORWARD_OPEN, step };
+    c->forward.state = FORWARD_OPEN;
+    c->forward.step = step;
     waits_await_forwarded(c, step);
     return ERR_OK;
 }

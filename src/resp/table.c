@@ -62,6 +62,8 @@ static const struct command budget_children[] = {
       ABOUT("0.6.0", "budget", "Lists the subcommands.") },
     { NAME("history"), NEEDS(READ), .arity = -3, BUDGET_STEP(COMMAND_READONLY),
       ABOUT("0.7.0", "budget", "Returns a page of holds, top-ups, refunds and past periods.") },
+    { NAME("import"), NEEDS(WRITE), .arity = -3, BUDGET_STEP(COMMAND_WRITE | COMMAND_DENYOOM),
+      ABOUT("0.9.0", "budget", "Creates a budget with its plan and balance, or updates its plan.") },
     { NAME("info"), NEEDS(READ), .arity = -3, BUDGET_STEP(COMMAND_READONLY),
       ABOUT("0.7.0", "budget", "Returns the balance and the allowance as a map.") },
     { NAME("list"), NEEDS(READ), .arity = -2, .flags = COMMAND_READONLY | COMMAND_NOSCRIPT | COMMAND_NO_MULTI,

@@ -4,19 +4,15 @@
 #include "base/alloc.h"
 #include "base/random.h"
 #include "command/admission.h"
-#include "command/budget/plan.h"
+#include "command/budget/plan_steps.h"
 #include "command/budget/report.h"
 #include "command/budget/spending.h"
 #include "command/budget/survey.h"
 #include "command/budget/transfer.h"
 #include "command/budget/usage.h"
-#include "command/meter/calendar.h"
-#include "command/meter/usage_range.h"
 #include "command/shard_table.h"
 
 #define TTL_MS_MAX INT64_C(999999999999)
-#define START_MS_MIN INT64_C(31536000000)     /* 1971; an earlier time was given in seconds */
-#define START_MS_MAX INT64_C(253370764800000) /* 9999; in any zone, an earlier time can be stored */
 #define HOLDS_MAX 1000000000
 #define PAGE_ROWS_DEFAULT 100
 #define PAGE_ROWS_MAX 1000
@@ -92,6 +88,9 @@ enum err budget_call_check(const struct command_context *c, struct budget_call *
         run_read_amount(&r, b->cap, "cap", false, &b->cap_amount);
         read_integer(&r, b->max_holds, "value of max_holds must be a whole number", HOLDS_MAX, &b->max_holds_count);
     }
+    if (arguments[ARGUMENT_TO].ptr && !bytes_equal_folded(arguments[ARGUMENT_TO], "topups"))
+        (void)run_refuse(&r, REFUSAL_INVALID, "\"to\" must be topups, not \"%.*s\"", SHOWN(arguments[ARGUMENT_TO], 40));
+    run_read_amount(&r, arguments[ARGUMENT_BELOW], "value of below", true, &call->amount);
     usage_read(&r, c);
     read_integer(&r, arguments[ARGUMENT_TTL], "TTL must be a whole number of milliseconds", TTL_MS_MAX, &call->ttl_ms);
     call->limit = PAGE_ROWS_DEFAULT;
@@ -99,64 +98,6 @@ enum err budget_call_check(const struct command_context *c, struct budget_call *
     if (arguments[ARGUMENT_MATCH].len > NAME_BYTES_MAX)
         (void)run_refuse(&r, REFUSAL_INVALID, "the pattern has more than %u bytes", NAME_BYTES_MAX);
     return r.err;
-}
-
-/* --- Allowances --- */
-
-/* False unless the text can be stored as one word. */
-static bool copy_word(struct bytes text, char ret_word[ALLOWANCE_WORD_BYTES])
-{
-    if (text.len == 0 || text.len >= ALLOWANCE_WORD_BYTES || memchr(text.ptr, ' ', text.len) ||
-        memchr(text.ptr, 0, text.len))
-        return false;
-    memcpy(ret_word, text.ptr, text.len);
-    return true;
-}
-
-static void read_allowance(struct budget_run *r, struct allowance *ret_allowance)
-{
-    const struct bytes *arguments = r->call->arguments;
-    const struct bytes period = arguments[ARGUMENT_PERIOD], start = arguments[ARGUMENT_START];
-    const struct bytes zone = arguments[ARGUMENT_ZONE].ptr ? arguments[ARGUMENT_ZONE] : bytes_of_text("UTC");
-    struct parsed_time time;
-    *ret_allowance = (struct allowance){ .amount = r->call->amount, .period = budget_period_find(period) };
-    if (ret_allowance->period == PERIOD_NONE)
-        (void)run_refuse(r, REFUSAL_INVALID, "the period must be hour, day, week, month, quarter or year, not \"%.*s\"",
-                         SHOWN(period, 40));
-    const atomic_bool *has_old_member = r->context->service->has_legacy_limits;
-    if (ret_allowance->period > PERIOD_MONTH && has_old_member && atomic_load(has_old_member))
-        (void)run_refuse(r, REFUSAL_INVALID,
-                         "release 0.7.0 cannot read the period %.*s, and a member may still run it; upgrade and start "
-                         "all members first",
-                         SHOWN(period, 40));
-    if (!copy_word(zone, ret_allowance->zone))
-        (void)run_refuse(r, REFUSAL_INVALID, "the time zone must be a name such as Europe/Berlin, not \"%.*s\"",
-                         SHOWN(zone, 70));
-    if (start.ptr && !(copy_word(start, ret_allowance->start) && calendar_parse(start, &time) &&
-                       time.ms >= START_MS_MIN && time.ms < START_MS_MAX))
-        (void)run_refuse(r, REFUSAL_INVALID, "the start must be " TIME_ALLOWED ", from 1971 to 9998, not \"%.*s\"",
-                         SHOWN(start, 70));
-}
-
-static void describe_allowance(const struct allowance *a, struct buffer *out)
-{
-    buffer_printf(out, "%s per %s in %s%s%s", word_of_amount(a->amount).text, budget_period_names[a->period], a->zone,
-                  a->start[0] ? " from " : "", a->start);
-}
-
-/* An application may set the same allowance at each login, so only a change is stored and logged. */
-static void set_allowance(struct budget_run *r, struct ledger *l)
-{
-    struct allowance a;
-    read_allowance(r, &a);
-    spending_require_terms(r);
-    run_check_precondition(r, l->exists);
-    if (!l->terms.exist) run_require_memory(r);
-    if (r->err != ERR_OK || allowance_equal(&a, plan_latest(&l->terms))) return;
-    ledger_set_allowance(l, &a);
-    describe_allowance(&a, run_text(r));
-    if (run_note(r, buffer_end(&r->text)))
-        command_audit_key(r->context, AUDIT_BUDGET_ALLOWANCE, r->context->db, l->name, buffer_view(&r->text));
 }
 
 /* --- Running --- */
@@ -172,8 +113,9 @@ static enum err run_on_one(struct budget_run *r)
     }
     struct ledger l;
     ledger_open(&l, r, b->name);
-    if (action == BUDGET_SET) set_allowance(r, &l);
-    report_budget(&l, b->cap.ptr ? b->cap_amount : l.cap);
+    if (action == BUDGET_SET) plan_steps_set(&l);
+    if (action == BUDGET_IMPORT) r->call->state = plan_steps_import(&l);
+    if (r->call->step->result == RESULT_ROW) report_budget(&l, b->cap.ptr ? b->cap_amount : l.cap);
     ledger_close(&l);
     return run_end(r);
 }
@@ -204,6 +146,7 @@ static enum err run_here(struct command_context *c, struct budget_call *call)
 static enum err forward_call(struct command_context *c, struct budget_call *call)
 {
     struct buffer request = { 0 };
+    c->forward.was_known = call->reports_replay && spending_is_known(c, call);
     transfer_write_step(c, call, &request);
     const enum err err = command_forward(c, &request);
     return err == ERR_OK ? ERR_LOCKED : err;
@@ -229,7 +172,9 @@ enum err budget_call_run(struct command_context *c, struct budget_call *call)
     if (c->forward.state == FORWARD_ANSWERED)
         return transfer_read_result(buffer_view(&c->forward.step->result), call) ? ERR_OK : refuse_unconfirmed(c, call);
     const enum err err = run_here(c, call);
-    return c->forward.state == FORWARD_UNKNOWN && is_local_failure(call, err) ? refuse_unconfirmed(c, call) : err;
+    if (c->forward.state != FORWARD_UNKNOWN) return err;
+    call->is_replayed &= c->forward.was_known; /* the record may be that of this request's own copy */
+    return is_local_failure(call, err) ? refuse_unconfirmed(c, call) : err;
 }
 
 /* The origin has checked the user's role. A step cannot wait here for a command that runs in slices. */

@@ -29,7 +29,12 @@
     X(REFUNDED, "refunded")                                                                                            \
     X(REVOKED, "revoked")                                                                                              \
     X(DELETED, "deleted")                                                                                              \
-    X(ABSENT, "absent")
+    X(ABSENT, "absent")                                                                                                \
+    X(CREATED, "created")                                                                                              \
+    X(UPDATED, "updated")                                                                                              \
+    X(UNCHANGED, "unchanged")                                                                                          \
+    X(UNCREDITED, "uncredited")                                                                                        \
+    X(SKIPPED, "skipped")
 
 #define X(name, text) BUDGET_IS_##name,
 enum budget_state { BUDGET_STATE_LIST(X) };
@@ -78,14 +83,17 @@ struct budget_call {
     struct named_meter meters[STEP_METERS_MAX];
     uint32_t count, limits_count, meters_count;
     bool fails_if_present, fails_if_absent; /* the preconditions of `set` and `delete` */
+    bool reports_replay; /* the client is told is_replayed, so it is worth a lookup before the step is forwarded */
 
     /* Set by budget_call_check. */
-    decimal amount; /* or the allowance */
+    decimal amount; /* or the allowance, or `below` */
     int64_t ttl_ms, limit;
     struct limit_batch batch; /* it gets results, unless a budget refuses the step */
 
     /* The result. */
     enum budget_state state;
+    bool is_replayed;    /* the step, or the plan with this `as_of`, had already taken effect */
+    bool is_outdated;    /* the plan was ignored, because the budget has had a later one */
     uint32_t refused_by; /* the index of the budget, with BUDGET_IS_REFUSED or BUDGET_IS_BUSY */
     struct buffer rows;  /* for budget_row_next */
     uint32_t rows_count;
@@ -113,7 +121,7 @@ void budget_call_free(void *call); /* for one that was moved to the heap between
 /* The work of a step_runner (node/forward_gate.h). The service has no wait queue and no key locks. */
 bool budget_transfer_run(const struct service *service, struct bytes step, struct buffer *result);
 
-#define BUDGET_ROW_FIELDS_MAX 20u
+#define BUDGET_ROW_FIELDS_MAX 23u
 
 /* A budget, or an item of its history. That of a budget starts with its name, spent, held, available and cap. */
 struct budget_row {

@@ -65,6 +65,11 @@ int64_t allowance_start_ms(const struct allowance *a, const struct time_zone *zo
     return period_at(a, zone, INT64_MIN).end_ms;
 }
 
+int64_t allowance_period_start_ms(const struct allowance *a, const struct time_zone *zone, int64_t ms)
+{
+    return period_at(a, zone, ms).start_ms;
+}
+
 /* --- The grants --- */
 
 decimal grant_left(const struct credits *t, const struct grant *g)
@@ -105,6 +110,11 @@ static struct grant *find_grant(const struct credits *t, int64_t id)
 struct grant *credits_current_period(const struct credits *t)
 {
     return find_grant(t, 0);
+}
+
+int64_t credits_renewal_ms(const struct credits *t)
+{
+    return t->uncut_end_ms > 0 ? t->uncut_end_ms : credits_current_period(t)->end_ms;
 }
 
 bool credits_are_in_period(const struct credits *t, int64_t now_ms)
@@ -174,6 +184,21 @@ void credits_divide(struct credits *t, decimal spent, decimal lasting)
     t->spent = spent;
     if (t->period_base > spent) t->period_base = spent;
     (void)take(&t->recent, pay(t, spent - t->covered - lasting)); /* rule (2) */
+}
+
+void credits_refund_lasting(struct credits *t, decimal amount)
+{
+    t->spent -= amount;
+    t->recent -= take(&amount, t->recent);
+    t->period_base -= amount_within(amount, t->period_base); /* an earlier period had that cost */
+}
+
+void credits_add_imported_cost(struct credits *t, decimal amount)
+{
+    struct grant *period = credits_current_period(t);
+    period->used += amount_within(amount, grant_left(t, period));
+    t->spent += amount;
+    t->covered += amount;
 }
 
 /* --- Beginning and ending --- */
@@ -290,7 +315,7 @@ decimal credits_revoke_grant(struct credits *t, int64_t id)
     if (!g) return 0;
     const decimal left = grant_left(t, g);
     carried_add(&t->carried, left, false);
-    g->amount = g->used = 0;
+    g->amount = 0;
     return left;
 }
 
@@ -311,6 +336,18 @@ enum err credits_set_allowance(struct credits *t, const struct allowance *a, int
     insert_period(t, period, used);
     if (grant_left(t, credits_current_period(t)) < needed) carried_add(&t->carried, needed, true);
     return ERR_OK;
+}
+
+struct past_period credits_restart(struct credits *t, const struct allowance *a, int64_t now_ms,
+                                   const struct time_zone *zone)
+{
+    const struct span_ms period = period_at(a, zone, now_ms);
+    REQUIRE(period.start_ms > t->period_start_ms);
+    carried_add(&t->carried, grant_left(t, credits_current_period(t)), false);
+    t->allowance = *a;
+    struct past_period past = begin_period(t, period, 0);
+    if (past.end_ms > 0) past.end_ms = period.start_ms;
+    return past;
 }
 
 /* --- Storage (docs/internals/BUDGETS.md) --- */

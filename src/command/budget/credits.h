@@ -48,13 +48,15 @@ struct allowance {
 bool allowance_equal(const struct allowance *a, const struct allowance *b);
 /* When its first period begins. */
 int64_t allowance_start_ms(const struct allowance *a, const struct time_zone *zone);
+/* When the period that contains this time begins; 0 before the first. */
+int64_t allowance_period_start_ms(const struct allowance *a, const struct time_zone *zone, int64_t ms);
 /* As words.h. */
 void allowance_encode(const struct allowance *a, struct buffer *out);
 bool allowance_decode(struct bytes *text, struct allowance *ret_allowance);
 
 struct grant {
     int64_t end_ms;
-    decimal amount, used; /* `used` is the larger one after an allowance was lowered */
+    decimal amount, used; /* `used` is the larger one after an allowance was lowered, or a revocation */
     int64_t id;           /* a hash of the top-up's; 0: it is the allowance */
 };
 
@@ -104,13 +106,23 @@ bool credits_make_room(struct credits *t);
 /* ERR_NOMEM. */
 MUST_USE enum err credits_add_grant(struct credits *t, struct grant g);
 bool credits_have_grant(const struct credits *t, int64_t id);
-/* Ends the grant, if there is one, and returns what was left of it. An empty grant with its id remains. */
+/* Ends the grant, if there is one, and returns what was left of it. An empty grant with its id remains, in
+ * which the refund of what it has paid lapses. */
 decimal credits_revoke_grant(struct credits *t, int64_t id);
 /* Replaces cut_ms, and undoes the former cut. The time must not advance to a cut. */
 void credits_cut_period(struct credits *t, int64_t cut_ms);
 /* The current period keeps its spending, and ends as the new allowance says. ERR_NOMEM. */
 MUST_USE enum err credits_set_allowance(struct credits *t, const struct allowance *a, int64_t now_ms,
                                         const struct time_zone *zone);
+/* Ends the current period, which must have begun earlier than the new allowance's. Returns it, if it had spending. */
+struct past_period credits_restart(struct credits *t, const struct allowance *a, int64_t now_ms,
+                                   const struct time_zone *zone);
+
+/* These two change `spent` without a division. The caller's `spent` changes by the same amount. */
+/* A refund that goes to lasting credit, against rule (3). That must have paid at least as much. */
+void credits_refund_lasting(struct credits *t, decimal amount);
+/* The current period's spending in another system. The allowance pays for it, and the rest counts as paid. */
+void credits_add_imported_cost(struct credits *t, decimal amount);
 
 /* The credit that is left, of all kinds. It is negative with a debt. */
 decimal credits_balance(const struct credits *t, decimal lasting);
@@ -120,6 +132,8 @@ bool credits_are_in_period(const struct credits *t, int64_t now_ms);
 struct jump_origin credits_jump_origin(const struct credits *t);
 /* NULL without an allowance. */
 struct grant *credits_current_period(const struct credits *t);
+/* The end of the current period, which must exist, without a cut. */
+int64_t credits_renewal_ms(const struct credits *t);
 
 decimal grant_left(const struct credits *t, const struct grant *g);
 

@@ -2,7 +2,6 @@
 #include "command/budget/ledger.h"
 
 #include "command/budget/carried_holds.h"
-#include "command/budget/plan.h"
 #include "command/budget/usage.h"
 
 #include <math.h>
@@ -29,7 +28,7 @@ static decimal lasting_credit(const struct ledger *l)
     return l->topups + l->cap;
 }
 
-static decimal paid_by_lasting_credit(const struct ledger *l)
+decimal ledger_paid_by_lasting_credit(const struct ledger *l)
 {
     return l->terms.credits.spent - l->terms.credits.covered;
 }
@@ -39,7 +38,7 @@ void ledger_divide(struct ledger *l)
     const struct credits *credits = &l->terms.credits;
     credits_divide(&l->terms.credits, l->cost - l->refunds, lasting_credit(l));
     /* A debt remains only while no grant can pay it. */
-    for (uint32_t i = 0; paid_by_lasting_credit(l) > lasting_credit(l) && i < credits->count; i++)
+    for (uint32_t i = 0; ledger_paid_by_lasting_credit(l) > lasting_credit(l) && i < credits->count; i++)
         REQUIRE(grant_left(credits, &credits->grants[i]) == 0);
 }
 
@@ -55,16 +54,35 @@ static void assert_invariants(const struct ledger *l)
     for (uint32_t i = 1; i < credits->count; i++) REQUIRE(credits->grants[i - 1].end_ms <= credits->grants[i].end_ms);
 }
 
-/* Top-ups pay before the cap, but only for the costs that follow them. */
-static decimal paid_by_cap(const struct ledger *l)
+/* What the top-ups do not cover, but at least `earlier`. */
+static decimal cap_use(const struct ledger *l, decimal earlier)
 {
-    const decimal paid = paid_by_lasting_credit(l), earlier = amount_within(l->cap_paid, paid);
-    return amount_within(paid - l->topups > earlier ? paid - l->topups : earlier, l->cap);
+    const decimal paid = ledger_paid_by_lasting_credit(l), least = amount_within(earlier, paid);
+    return amount_within(paid - l->topups > least ? paid - l->topups : least, l->cap);
+}
+
+decimal ledger_paid_by_cap(const struct ledger *l)
+{
+    return cap_use(l, l->cap_paid);
 }
 
 static decimal effective_cap(const struct ledger *l, decimal cap)
 {
-    return l->terms.exist && paid_by_cap(l) > cap ? paid_by_cap(l) : cap;
+    const decimal used = l->terms.exist ? cap_use(l, l->cap_forgiven) : 0;
+    return used > cap ? used : cap;
+}
+
+/* What a refund can give back to purchased credit. */
+static decimal paid_without_forgiven(const struct ledger *l)
+{
+    const decimal paid = ledger_paid_by_lasting_credit(l);
+    return paid - amount_within(l->cap_forgiven, paid);
+}
+
+decimal ledger_purchased(const struct ledger *l)
+{
+    const decimal left = l->topups - paid_without_forgiven(l);
+    return left > 0 ? left : 0;
 }
 
 decimal ledger_available(const struct ledger *l, decimal cap)
@@ -273,6 +291,18 @@ bool ledger_add_cost(struct ledger *l, const struct step_ids *ids, decimal cost)
     return is_first_id;
 }
 
+void ledger_add_imported_cost(struct ledger *l, decimal cost)
+{
+    struct budget_run *r = l->run;
+    struct change change = { CHANGE_ADD, .lower = INT64_MIN, .upper = INT64_MAX };
+    change_set_decimal(&change, cost);
+    if (r->err != ERR_OK ||
+        !run_note(r, command_apply(r->context, key_of(l, PART_SPENT), &change, &(struct changed){ 0 })))
+        return;
+    l->cost += cost;
+    credits_add_imported_cost(&l->terms.credits, cost);
+}
+
 /* --- Credits --- */
 
 /* The field of NAME:sums that remembers a credit's id. Its value is "AMOUNT [METERS] [with a TTL]". */
@@ -304,6 +334,11 @@ bool ledger_find_credit(struct ledger *l, const char *kind, struct bytes request
     ret_credit->end_ms = words.len > 0;
     buffer_release(&text);
     return is_known;
+}
+
+bool ledger_knows_credit(struct budget_run *r, struct bytes name, const char *kind, struct bytes request)
+{
+    return ledger_find_credit(&(struct ledger){ .run = r, .name = name }, kind, request, &(struct credit){ 0 });
 }
 
 bool ledger_has_credit(struct ledger *l, const struct credit *credit)
@@ -363,17 +398,16 @@ static void load_credits(struct ledger *l, struct bytes sums)
     }
 }
 
-static void store_cap_paid(struct ledger *l, decimal paid)
+static void set_cap_paid(struct ledger *l, decimal paid, decimal forgiven)
 {
-    if (paid == l->cap_paid) return;
+    l->has_new_cap_paid |= paid != l->cap_paid || forgiven != l->cap_forgiven;
     l->cap_paid = paid;
-    word_add_amount(run_text(l->run), paid);
-    write_sum(l, "cap_paid");
+    l->cap_forgiven = forgiven;
 }
 
 void ledger_add_credit(struct ledger *l, const struct credit *credit)
 {
-    const decimal cap_paid = paid_by_cap(l);
+    const decimal cap_paid = ledger_paid_by_cap(l);
     if (credit->end_ms == 0) {
         const struct bytes entry =
             name_entry(l, strcmp(credit->kind, "refund") == 0 ? "+" : "", credit->amount, credit->request);
@@ -381,30 +415,33 @@ void ledger_add_credit(struct ledger *l, const struct credit *credit)
         const bool is_new = !run_write_member(l->run, key_of(l, PART_ENTRIES), write, entry, INFINITY).exists;
         l->credits_count += is_new;
         if (is_new) count_credit(l, credit);
+        if (is_new && credit->is_to_topups)
+            credits_refund_lasting(&l->terms.credits, amount_within(credit->amount, paid_without_forgiven(l)));
     }
     store_credit_id(l, credit, true);
     terms_add_credit(&l->terms, credit);
     ledger_divide(l);
-    store_cap_paid(l, amount_within(cap_paid, paid_by_lasting_credit(l)));
+    const decimal paid = ledger_paid_by_lasting_credit(l);
+    set_cap_paid(l, amount_within(cap_paid, paid), amount_within(l->cap_forgiven, paid));
     l->has_new_entries = true;
+    if (credit->amount <= 0 || strcmp(credit->kind, "topup") != 0) return;
+    word_add_amount(run_text(l->run), l->cost - l->refunds);
+    write_sum(l, "topup_spent");
 }
 
-/* The oldest lasting top-up pays first, so what is left belongs to the latest ones. */
-static decimal left_of_lasting_topup(struct ledger *l, const struct credit *topup)
+bool ledger_spent_since_topup(const struct ledger *l, decimal *ret_spent)
 {
-    const decimal left = l->topups + paid_by_cap(l) - paid_by_lasting_credit(l);
-    return amount_within(topup->amount, left - terms_sum_later_topups(&l->terms, topup));
+    struct buffer text = { 0 };
+    struct field field = FIELD("topup_spent");
+    decimal before = 0;
+    (void)run_read_fields(l->run, run_key(l->run, l->name, PART_SUMS), &field, 1, &text);
+    const bool is_known = word_take_amount(&field.text, &before);
+    buffer_release(&text);
+    *ret_spent = l->cost - l->refunds > before ? l->cost - l->refunds - before : 0;
+    return is_known;
 }
 
-void ledger_revoke(struct ledger *l, struct credit topup)
-{
-    struct credits *credits = &l->terms.credits;
-    if (ledger_find_credit(l, "revoke", topup.request, &(struct credit){ 0 })) return;
-    const decimal left = topup.end_ms > 0 ? credits_revoke_grant(credits, request_key_hash(topup.request))
-                                          : left_of_lasting_topup(l, &topup);
-    ledger_add_credit(l, &(struct credit){ "revoke", topup.request, -left, .end_ms = topup.end_ms });
-    if (topup.end_ms == 0) carried_add(&credits->carried, amount_within(left, -ledger_available(l, l->cap)), false);
-}
+/* --- The cap --- */
 
 void ledger_set_cap(struct ledger *l, decimal cap)
 {
@@ -415,14 +452,36 @@ void ledger_set_cap(struct ledger *l, decimal cap)
     l->has_new_cap = l->terms.have_changed = true;
 }
 
-void ledger_set_allowance(struct ledger *l, const struct allowance *a)
+void ledger_prepare_allowance(struct ledger *l)
 {
-    plan_set(&l->terms, a);
-    ledger_divide(l);
+    if (!credits_current_period(&l->terms.credits)) set_cap_paid(l, l->cap_paid, cap_use(l, l->cap_forgiven));
     l->has_new_entries |= !l->exists;
 }
 
+/* The field is "PAID [FORGIVEN]". Release 0.8.0 stores only the first, and forgives all that the cap has paid. */
+static void load_cap_paid(struct ledger *l, struct bytes field)
+{
+    if (!word_take_amount(&field, &l->cap_paid)) l->cap_paid = 0;
+    l->has_stored_forgiven = word_take_amount(&field, &l->cap_forgiven);
+    if (!l->has_stored_forgiven) l->cap_forgiven = l->terms.exist ? ledger_paid_by_cap(l) : 0;
+}
+
+static void store_cap_paid(struct ledger *l)
+{
+    const bool has_terms = l->terms.exist || l->terms.credits.carried.items.len > 0;
+    const bool lacks_forgiven = has_terms && l->cap > 0 && !l->has_stored_forgiven;
+    if (!l->has_new_cap_paid && !(lacks_forgiven && l->run->call->level == CONSISTENCY_STRICT)) return;
+    word_add_amount(run_text(l->run), l->cap_paid);
+    if (has_terms) word_add_amount(&l->run->text, l->cap_forgiven);
+    write_sum(l, "cap_paid");
+}
+
 /* --- The ledger --- */
+
+void ledger_create(struct ledger *l)
+{
+    l->has_new_entries = l->run->has_written = true;
+}
 
 /* A client may have deleted the budget's three first keys, as release 0.6.0 advised. */
 static void check_history(struct ledger *l)
@@ -449,13 +508,13 @@ void ledger_open(struct ledger *l, struct budget_run *r, struct bytes name)
         run_refuse_stored(l->run, l->name, PART_SUMS, sums[SUM_VERSION].text, "a version");
     if (sums[SUM_CAP].text.ptr && decimal_parse(sums[SUM_CAP].text, &l->cap) != ERR_OK)
         run_refuse_stored(l->run, l->name, PART_SUMS, sums[SUM_CAP].text, "an amount");
-    if (!word_take_amount(&sums[SUM_CAP_PAID].text, &l->cap_paid)) l->cap_paid = 0;
     l->credits_count = run_count_scores(r, key_of(l, PART_ENTRIES), INFINITY, INFINITY, &entries);
     l->holds_count = (uint32_t)entries - l->credits_count;
     if (r->writes) check_history(l);
     load_credits(l, sums[SUM_CREDITS].text);
     load_holds(l, sums[SUM_CACHE].text, version);
     terms_load(&l->terms, sums[SUM_TERMS].text, l->cost - l->refunds, lasting_credit(l), l->held);
+    load_cap_paid(l, sums[SUM_CAP_PAID].text);
     r->has_written = false; /* a repair of the keys is not an effect of the step */
     buffer_release(&text);
 }
@@ -469,6 +528,7 @@ void ledger_close(struct ledger *l)
         write_sum(l, "cap");
     }
     if (r->has_written && r->err == ERR_OK) {
+        store_cap_paid(l);
         sweep_holds(l);
         store_holds(l);
     }

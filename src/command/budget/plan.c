@@ -3,11 +3,13 @@
 
 #include "command/meter/usage_range.h"
 
+#define KEPT_CYCLE_WORD "renewal"
+
 static const char *const stage_names[] = { [PLAN_SCHEDULED] = "next", [PLAN_SWITCHED] = "previous" };
 
 /* A stored zone that is missing is this node's fault. A granted request then goes on in the stored period. */
-static bool load_zone(struct budget_run *r, const char *name, bool is_stored, struct buffer *file,
-                      struct time_zone *ret_zone)
+bool plan_load_zone(struct budget_run *r, const char *name, bool is_stored, struct buffer *file,
+                    struct time_zone *ret_zone)
 {
     char detail[METER_DETAIL_BYTES];
     const struct service *service = r->context->service;
@@ -24,7 +26,7 @@ static bool apply_allowance(struct terms *t, const struct allowance *a)
 {
     struct buffer file = { 0 };
     struct time_zone zone;
-    const bool has_zone = load_zone(t->run, a->zone, true, &file, &zone);
+    const bool has_zone = plan_load_zone(t->run, a->zone, true, &file, &zone);
     if (has_zone) (void)run_note(t->run, credits_set_allowance(&t->credits, a, t->run->now_ms, &zone));
     buffer_release(&file);
     t->have_changed = true;
@@ -51,6 +53,7 @@ void plan_load(struct terms *t, struct bytes field)
     if (word_take_time(&field, &t->plan.switch_ms) && allowance_decode(&field, &t->plan.other) &&
         t->plan.other.period != PERIOD_NONE && credits_current_period(&t->credits))
         set_stage(t, is_scheduled ? PLAN_SCHEDULED : PLAN_SWITCHED);
+    t->plan.keeps_cycle = bytes_equal(word_take(&field), bytes_of_text(KEPT_CYCLE_WORD));
     t->plan.stored_stage = t->plan.stage;
 }
 
@@ -62,6 +65,7 @@ void plan_store(struct terms *t)
         word_add(text, bytes_of_text(stage_names[t->plan.stage]));
         word_add_integer(text, t->plan.switch_ms);
         allowance_encode(&t->plan.other, text);
+        if (t->plan.keeps_cycle) word_add(text, bytes_of_text(KEPT_CYCLE_WORD));
     }
     run_write_field(t->run, run_key(t->run, t->name, PART_SUMS), bytes_of_text("allowance"), 0);
     t->plan.stored_stage = t->plan.stage;
@@ -78,7 +82,7 @@ static bool advance_to(struct terms *t, int64_t ms, decimal lasting)
     const struct jump_origin origin = credits->origin;
     struct buffer file = { 0 };
     struct time_zone zone = { 0 };
-    const bool has_zone = is_in_period || load_zone(t->run, credits->allowance.zone, true, &file, &zone);
+    const bool has_zone = is_in_period || plan_load_zone(t->run, credits->allowance.zone, true, &file, &zone);
     const struct past_period past = has_zone ? credits_advance(credits, ms, &zone, lasting) : t->past;
     if (past.end_ms > 0) t->past = past;
     t->have_changed = true;
@@ -138,27 +142,29 @@ void plan_advance(struct terms *t, decimal lasting)
 
 /* --- Setting --- */
 
-const struct allowance *plan_latest(const struct terms *t)
+static void store_change(struct terms *t)
 {
-    return t->plan.stage == PLAN_SCHEDULED ? &t->plan.other : &t->credits.allowance;
-}
-
-void plan_set(struct terms *t, const struct allowance *a)
-{
-    struct budget_run *r = t->run;
-    struct credits *credits = &t->credits;
-    struct buffer file = { 0 };
-    struct time_zone zone;
-    credits_cut_period(credits, 0);
-    if (load_zone(r, a->zone, strcmp(a->zone, credits->allowance.zone) == 0, &file, &zone)) {
-        const int64_t start_ms = allowance_start_ms(a, &zone);
-        t->plan = (struct plan){ .switch_ms = start_ms, .other = *a };
-        if (credits->period_start_ms > 0 && start_ms > r->now_ms && start_ms > credits->period_start_ms)
-            set_stage(t, PLAN_SCHEDULED);
-        else
-            (void)run_note(r, credits_set_allowance(credits, a, r->now_ms, &zone));
-    }
-    buffer_release(&file);
     t->exist = t->have_changed = true;
     plan_store(t);
+}
+
+void plan_schedule(struct terms *t, const struct allowance *a, int64_t switch_ms, bool keeps_cycle)
+{
+    REQUIRE(switch_ms > t->run->now_ms && credits_current_period(&t->credits));
+    t->plan = (struct plan){ .switch_ms = switch_ms, .keeps_cycle = keeps_cycle, .other = *a };
+    set_stage(t, PLAN_SCHEDULED);
+    store_change(t);
+}
+
+void plan_replace(struct terms *t, const struct allowance *a, const struct time_zone *zone, int64_t now_ms,
+                  bool begins_period)
+{
+    set_stage(t, PLAN_STEADY);
+    if (begins_period) {
+        const struct past_period past = credits_restart(&t->credits, a, now_ms, zone);
+        if (past.end_ms > 0) t->past = past;
+    } else if (!run_note(t->run, credits_set_allowance(&t->credits, a, now_ms, zone))) {
+        return;
+    }
+    store_change(t);
 }

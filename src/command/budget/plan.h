@@ -14,9 +14,14 @@ void plan_store(struct terms *t);
 /* Ends the credits that are due, and begins the period of the run's time. */
 void plan_advance(struct terms *t, decimal lasting);
 
-/* The allowance that was set last. */
-const struct allowance *plan_latest(const struct terms *t);
-/* It is scheduled if its start is ahead and the current one has started. It replaces one that is scheduled. */
-void plan_set(struct terms *t, const struct allowance *a);
+/* False after an error, or if a step that follows a hold lacks the zone. *file holds the zone's data. */
+bool plan_load_zone(struct budget_run *r, const char *name, bool is_stored, struct buffer *file,
+                    struct time_zone *ret_zone);
+
+/* These two replace a change that is scheduled. plan_change.h decides which of them a call needs. */
+void plan_schedule(struct terms *t, const struct allowance *a, int64_t switch_ms, bool keeps_cycle);
+/* Unless it begins a period, the current one keeps its spending. */
+void plan_replace(struct terms *t, const struct allowance *a, const struct time_zone *zone, int64_t now_ms,
+                  bool begins_period);
 
 #endif

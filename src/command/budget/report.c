@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/budget/report.h"
 
+#include "command/budget/plan_order.h"
 #include "command/meter/calendar.h"
 
 #include <float.h>
@@ -59,12 +60,16 @@ static void add_allowance(struct budget_call *call, const struct credits *t, con
     add_time(call, "period_end", (double)period->end_ms);
 }
 
-static void add_next_allowance(struct budget_call *call, const struct allowance *a)
+static void add_next_allowance(struct budget_call *call, const struct plan *plan)
 {
+    const struct allowance *a = &plan->other;
     add_amount(call, "next_allowance", a->amount);
     add_field(call, "next_period", bytes_of_text(budget_period_names[a->period]));
     add_field(call, "next_tz", bytes_of_text(a->zone));
-    add_field(call, "next_start", bytes_of_text(a->start));
+    if (plan->keeps_cycle)
+        add_time(call, "next_start", (double)plan->switch_ms);
+    else
+        add_field(call, "next_start", bytes_of_text(a->start));
 }
 
 void report_budget(const struct ledger *l, decimal cap)
@@ -77,7 +82,7 @@ void report_budget(const struct ledger *l, decimal cap)
     add_amount(call, "available", ledger_available(l, cap));
     add_amount(call, "cap", cap);
     if (credits_current_period(t)) add_allowance(call, t, credits_current_period(t));
-    if (l->terms.plan.stage == PLAN_SCHEDULED) add_next_allowance(call, &l->terms.plan.other);
+    if (l->terms.plan.stage == PLAN_SCHEDULED) add_next_allowance(call, &l->terms.plan);
     decimal expiring = 0;
     int64_t first_ms = 0;
     for (uint32_t i = t->count; i-- > 0;) {
@@ -88,6 +93,10 @@ void report_budget(const struct ledger *l, decimal cap)
     if (expiring > 0) add_amount(call, "expiring", expiring);
     add_time(call, "expires_at", (double)first_ms);
     if (t->carried.items.len > 0) add_amount(call, "carried", carried_sum(&t->carried));
+    add_amount(call, "purchased", ledger_purchased(l));
+    decimal since;
+    if (ledger_spent_since_topup(l, &since)) add_amount(call, "spent_since_topup", since);
+    if (credits_current_period(t)) add_time(call, "as_of", (double)plan_order_load(&l->terms).as_of_ms);
     end_row(call);
 }
 
@@ -121,7 +130,9 @@ static void report_hold(struct budget_run *r, struct member_value member)
 static void report_credit(struct budget_run *r, struct member_value member)
 {
     struct credit credit;
-    if (history_parse_credit(member.name, &credit)) add_credit(r->call, &credit, member.score, (double)credit.end_ms);
+    if (!history_parse_credit(member.name, &credit)) return;
+    add_credit(r->call, &credit, history_credit_ms(r, r->call->budgets[0].name, &credit, member.score),
+               (double)credit.end_ms);
 }
 
 static bool is_in_history(struct budget_run *r, struct credit credit, const char *kind)

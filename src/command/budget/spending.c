@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/budget/spending.h"
 
-#include "command/budget/ledger.h"
+#include "command/atomic.h"
 #include "command/budget/record.h"
+#include "command/budget/reversal.h"
 #include "command/budget/usage.h"
 
 struct spending {
@@ -223,13 +224,6 @@ static enum budget_state charge(struct spending *s)
 
 /* --- Credits --- */
 
-static void add_credit(struct spending *s, const struct credit *credit)
-{
-    FOR_EACH_LEDGER (s, l) {
-        if (!ledger_has_credit(l, credit)) ledger_add_credit(l, credit);
-    }
-}
-
 static enum budget_state topup(struct spending *s)
 {
     struct budget_run *r = s->run;
@@ -245,7 +239,9 @@ static enum budget_state topup(struct spending *s)
             (void)run_refuse(r, REFUSAL_INVALID, "the budget %.*s has %u expiring top-ups, which is the limit",
                              SHOWN(l->name, 245), GRANTS_MAX);
     }
-    add_credit(s, &credit);
+    FOR_EACH_LEDGER (s, l) {
+        if (!ledger_has_credit(l, &credit)) ledger_add_credit(l, &credit);
+    }
     if (r->has_written) record_end(&s->record, (struct ended_step){ RECORDED_TOPUP, .amount = credit.amount });
     return BUDGET_IS_CREDITED;
 }
@@ -253,7 +249,8 @@ static enum budget_state topup(struct spending *s)
 /* The id may be that of a request, which limits the refund to its cost, or one of the refund's own. */
 static enum budget_state refund(struct spending *s)
 {
-    const struct credit credit = { "refund", s->record.key.name, .amount = s->call->amount };
+    const struct credit credit = { "refund", s->record.key.name, .amount = s->call->amount,
+                                   .is_to_topups = s->call->arguments[ARGUMENT_TO].ptr != NULL };
     const bool is_of_request = has_step(s, RECORDED_RESERVE) || has_ended(s);
     const decimal cost = s->record.steps[RECORDED_SETTLE].amount;
     FOR_EACH_LEDGER (s, l) {
@@ -267,7 +264,9 @@ static enum budget_state refund(struct spending *s)
                              word_of_amount(credit.amount).text, word_of_amount(cost).text);
         run_require_memory(s->run);
     }
-    add_credit(s, &credit);
+    FOR_EACH_LEDGER (s, l) {
+        if (!ledger_has_credit(l, &credit)) reversal_refund(l, &credit);
+    }
     return BUDGET_IS_REFUNDED;
 }
 
@@ -279,11 +278,24 @@ static enum budget_state revoke_topup(struct spending *s)
     FOR_EACH_LEDGER (s, l) {
         if (!ledger_find_credit(l, "topup", s->record.key.name, &topups[l - s->ledgers])) return BUDGET_IS_ABSENT;
     }
-    FOR_EACH_LEDGER (s, l) ledger_revoke(l, topups[l - s->ledgers]);
+    FOR_EACH_LEDGER (s, l) reversal_revoke(l, topups[l - s->ledgers]);
     return BUDGET_IS_REVOKED;
 }
 
 /* --- A step --- */
+
+/* Whether an earlier call has taken this step. Every renewal is a new one. */
+static bool is_replay(struct budget_run *r, const struct record *record)
+{
+    const enum budget_action action = budget_action_of(r->call->step);
+    if (action == BUDGET_RESERVE) return record->steps[RECORDED_RESERVE].exists;
+    if (action == BUDGET_RELEASE) return record->steps[RECORDED_RELEASE].exists;
+    if (action == BUDGET_SETTLE || action == BUDGET_CHARGE) return record->steps[RECORDED_SETTLE].exists;
+    bool is_known = action != BUDGET_RENEW;
+    for (uint32_t i = 0; i < r->call->count && is_known; i++)
+        is_known = ledger_knows_credit(r, r->call->budgets[i].name, r->call->step->name, record->key.name);
+    return is_known;
+}
 
 static enum usage_mode usage_mode_of(struct spending *s)
 {
@@ -305,6 +317,7 @@ static void run_step(struct spending *s)
     struct budget_call *call = s->call;
     const enum usage_mode mode = usage_mode_of(s);
     s->ids = (struct step_ids){ request_id_of(s->record.key.name), .skips_known = call->level == CONSISTENCY_STRICT };
+    call->is_replayed = is_replay(r, &s->record);
     usage_check(r, mode);
     if (r->err == ERR_OK) call->state = handlers[budget_action_of(call->step)](s);
     if (r->err != ERR_OK) return;
@@ -334,6 +347,30 @@ static bool add_others(struct spending *s, struct buffer *names)
     return true;
 }
 
+static lock_set budget_locks(const struct budget_run *r, const struct record *record)
+{
+    lock_set locks = record_locks(record);
+    for (uint32_t i = 1; i < r->call->count; i++)
+        locks |= parts_locks(r->context, r->call->budgets[i].name, PART_ENDED);
+    return locks;
+}
+
+/* No reply shows what it reads, so it waits for neither a claim nor a commit. */
+bool spending_is_known(struct command_context *c, struct budget_call *call)
+{
+    struct budget_run r = { .context = c, .call = call };
+    struct record record;
+    const uint64_t wait_commit = c->wait_commit;
+    record_init(&record, &r);
+    REQUIRE(command_atomic_begin(c, budget_locks(&r, &record), NULL, NULL) == ERR_OK);
+    r.now_ms = (int64_t)keyspace_clock_ms(c->service->keyspace);
+    record_load(&record);
+    const bool is_known = is_replay(&r, &record);
+    record_close(&record);
+    c->wait_commit = wait_commit;
+    return run_end(&r) == ERR_OK && is_known;
+}
+
 /* A section locks its keys at the start, so it starts again once the record has named more. */
 static void begin(struct spending *s, struct buffer *names)
 {
@@ -341,10 +378,7 @@ static void begin(struct spending *s, struct buffer *names)
     do {
         if (r->context->is_atomic) REQUIRE(run_end(r) == ERR_OK);
         record_init(&s->record, r);
-        lock_set locks = record_locks(&s->record) | usage_locks(r);
-        for (uint32_t i = 1; i < s->call->count; i++)
-            locks |= parts_locks(r->context, s->call->budgets[i].name, PART_ENDED);
-        run_begin(r, locks, true);
+        run_begin(r, budget_locks(r, &s->record) | usage_locks(r), true);
         record_load(&s->record);
     } while (add_others(s, names));
 }

@@ -17,14 +17,17 @@ const struct budget_step budget_steps[BUDGET_ACTIONS] = {
     [BUDGET_SETTLE] = { "settle", REQUEST(BIT(AMOUNT)), .has_limits = true, .has_meters = true },
     [BUDGET_CHARGE] = { "charge", REQUEST(BIT(AMOUNT)), .has_caps = true, .has_limits = true, .has_meters = true },
     [BUDGET_TOPUP] = { "topup", REQUEST(BIT(AMOUNT)), .optional = BIT(TTL) },
-    [BUDGET_REFUND] = { "refund", REQUEST(BIT(AMOUNT)), .has_meters = true },
+    [BUDGET_REFUND] = { "refund", REQUEST(BIT(AMOUNT)), .optional = BIT(TO), .has_meters = true },
     [BUDGET_REVOKE] = { "revoke", REQUEST(0) },
     [BUDGET_GET] = { "get", NAMES_ONE, RESULT_ROW, .has_caps = true },
-    [BUDGET_SET] = { "set", NAMES_ONE, RESULT_ROW, BIT(ALLOWANCE) | BIT(PERIOD), BIT(ZONE) | BIT(START),
-                     .writes = true },
+    [BUDGET_SET] = { "set", NAMES_ONE, RESULT_ROW, BIT(ALLOWANCE) | BIT(PERIOD),
+                     BIT(ZONE) | BIT(START) | BIT(RESTART) | BIT(AS_OF), .writes = true },
     [BUDGET_DELETE] = { "delete", NAMES_ONE, RESULT_STATE, .writes = true },
-    [BUDGET_LIST] = { "list", NAMES_NONE, RESULT_PAGE, .optional = BIT(MATCH) | BIT(PREFIX) | PAGING },
+    [BUDGET_LIST] = { "list", NAMES_NONE, RESULT_PAGE, .optional = BIT(BELOW) | BIT(MATCH) | BIT(PREFIX) | PAGING },
     [BUDGET_HISTORY] = { "history", NAMES_ONE, RESULT_PAGE, .optional = PAGING },
+    [BUDGET_IMPORT] = { "import", NAMES_ONE, RESULT_STATE, .writes = true,
+                        .optional = BIT(ALLOWANCE) | BIT(PERIOD) | BIT(ZONE) | BIT(START) | BIT(PERIOD_SPENT) |
+                                    BIT(BALANCE) | BIT(UPDATE) | BIT(DRY_RUN) },
 };
 
 const struct budget_step *budget_step_find(struct bytes name)

@@ -18,6 +18,14 @@
     X(PERIOD, "period")                                                                                                \
     X(ZONE, "tz")                                                                                                      \
     X(START, "start")                                                                                                  \
+    X(RESTART, "restart")                                                                                              \
+    X(AS_OF, "as_of")                                                                                                  \
+    X(TO, "to")                                                                                                        \
+    X(PERIOD_SPENT, "period_spent")                                                                                    \
+    X(BALANCE, "balance")                                                                                              \
+    X(UPDATE, "update")                                                                                                \
+    X(DRY_RUN, "dry_run")                                                                                              \
+    X(BELOW, "below")                                                                                                  \
     X(MATCH, "match")                                                                                                  \
     X(PREFIX, "prefix")                                                                                                \
     X(LIMIT, "limit")                                                                                                  \
@@ -28,6 +36,12 @@ enum budget_argument { BUDGET_ARGUMENT_LIST(X) ARGUMENT_COUNT };
 #undef X
 #define ARGUMENT_BIT(name) (1u << ARGUMENT_##name)
 extern const char *const budget_argument_names[ARGUMENT_COUNT];
+
+/* A flag is a boolean in HTTP, and has no value in RESP. It is true if the call has the argument, with any text. */
+static inline bool budget_argument_is_flag(enum budget_argument argument)
+{
+    return argument == ARGUMENT_RESTART || argument == ARGUMENT_UPDATE || argument == ARGUMENT_DRY_RUN;
+}
 
 enum budget_action {
     BUDGET_RESERVE,
@@ -43,6 +57,7 @@ enum budget_action {
     BUDGET_DELETE,
     BUDGET_LIST,
     BUDGET_HISTORY,
+    BUDGET_IMPORT,
     BUDGET_ACTIONS
 };
 

@@ -38,6 +38,8 @@ struct survey {
     struct budget_name *names;
     uint32_t count, reported;
     bool has_more;
+    bool has_bound;           /* the call has `below` */
+    struct buffer candidates; /* struct budget_name: the budgets of this slice, if their balances must be read */
 };
 
 static struct bytes name_view(const struct budget_name *name)
@@ -57,6 +59,7 @@ void survey_free(struct survey *s)
     if (!s) return;
     buffer_release(&s->prefix);
     buffer_release(&s->pattern);
+    buffer_release(&s->candidates);
     mem_free(s->names);
     mem_free(s);
 }
@@ -132,13 +135,21 @@ static void keep_first_page(struct survey *s, uint32_t limit)
     s->count = (uint32_t)lesser(s->count, limit);
 }
 
+static void keep_name(struct survey *s, struct bytes name)
+{
+    const uint32_t limit = (uint32_t)s->run->call->limit;
+    name_copy(&s->names[s->count++], name);
+    if (s->count == 2 * limit) keep_first_page(s, limit);
+}
+
 static bool collect_budget(void *context, struct bytes key, const struct read_result *reading)
 {
     static const char *const marks[] = { "version", "cap" };
     struct survey *s = context;
     const uint32_t limit = (uint32_t)s->run->call->limit;
     const struct bytes suffix = bytes_of_text(part_suffixes[PART_SUMS]);
-    if (s->match_steps >= SLICE_MATCH_STEPS) return false;
+    if (s->match_steps >= SLICE_MATCH_STEPS || s->candidates.len == SLICE_BUDGETS * sizeof(struct budget_name))
+        return false;
     if (reading->type != KEY_HASH || key.len <= suffix.len) return true;
     const struct bytes name = bytes_of(key.ptr, key.len - suffix.len);
     if (!bytes_equal(bytes_after(key, name.len), suffix) || name.len > BUDGET_NAME_BYTES_MAX ||
@@ -147,9 +158,40 @@ static bool collect_budget(void *context, struct bytes key, const struct read_re
         (s->pattern.len > 0 && !glob_match_measured(buffer_view(&s->pattern), name, &s->match_steps)) ||
         !budget_is_permitted(s->run->context, name) || !has_any_field(s->run, key, marks, 2))
         return true;
-    name_copy(&s->names[s->count++], name);
-    if (s->count == 2 * limit) keep_first_page(s, limit);
+    struct budget_name candidate = { 0 };
+    name_copy(&candidate, name);
+    if (s->has_bound)
+        buffer_bytes(&s->candidates, bytes_of(&candidate, sizeof candidate));
+    else
+        keep_name(s, name);
     return true;
+}
+
+static bool is_damaged(const struct budget_run *r)
+{
+    return r->err == ERR_INVALID || r->err == ERR_WRONG_TYPE;
+}
+
+static bool is_listed(const struct survey *s, const struct ledger *l)
+{
+    return l->run->err == ERR_OK && l->exists && (!s->has_bound || ledger_available(l, l->cap) < l->run->call->amount);
+}
+
+/* A ledger can be opened only in a section, which a scan's visitor cannot have. */
+static void filter_candidates(struct survey *s, struct budget_run *r)
+{
+    const struct budget_name *names = (const void *)s->candidates.ptr;
+    if (!run_note(r, buffer_end(&s->candidates)) || s->candidates.len == 0) return;
+    run_begin(r, LOCKS_ALL, false);
+    for (size_t i = 0; i < s->candidates.len / sizeof *names && r->err == ERR_OK; i++) {
+        struct ledger l;
+        ledger_open(&l, r, name_view(&names[i]));
+        if (is_damaged(r) || is_listed(s, &l)) keep_name(s, l.name);
+        ledger_close(&l);
+        if (is_damaged(r)) r->err = ERR_OK;
+    }
+    r->err = run_end(r);
+    buffer_clear(&s->candidates);
 }
 
 static bool name_parse_hex(struct bytes hex, struct budget_name *ret_name)
@@ -168,6 +210,7 @@ static void begin_list(struct budget_run *r)
     const struct bytes *arguments = r->call->arguments;
     struct survey *s = survey_new(r, arguments[ARGUMENT_PREFIX]);
     if (!s) return;
+    s->has_bound = arguments[ARGUMENT_BELOW].ptr != NULL;
     buffer_bytes(&s->pattern, arguments[ARGUMENT_MATCH]);
     s->names = mem_alloc(2 * (size_t)r->call->limit * sizeof *s->names);
     (void)run_note(r, s->names ? buffer_end(&s->pattern) : ERR_NOMEM);
@@ -182,9 +225,9 @@ static void report_slice(struct survey *s, struct budget_run *r)
     for (uint32_t i = 0; i < SLICE_BUDGETS && s->reported < s->count && r->err == ERR_OK; i++) {
         struct ledger l;
         ledger_open(&l, r, name_view(&s->names[s->reported++]));
-        if (r->err == ERR_OK && l.exists) report_budget(&l, l.cap);
+        if (is_listed(s, &l)) report_budget(&l, l.cap);
         ledger_close(&l);
-        if (r->err != ERR_INVALID && r->err != ERR_WRONG_TYPE) continue;
+        if (!is_damaged(r)) continue;
         report_error(r->call, l.name, r->err == ERR_INVALID ? r->call->detail : "one of its keys holds another type");
         r->err = ERR_OK;
     }
@@ -198,6 +241,7 @@ enum err survey_list(struct budget_run *r)
     if (r->err != ERR_OK) return r->err;
     if (!s->has_scanned) {
         scan_slice(s, r, collect_budget);
+        filter_candidates(s, r);
         if (!s->has_scanned || r->err != ERR_OK) return r->err == ERR_OK ? ERR_PARTIAL : r->err;
         keep_first_page(s, (uint32_t)call->limit);
     }

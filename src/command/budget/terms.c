@@ -6,6 +6,7 @@
 #include "command/budget/plan.h"
 
 #include <math.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #define PAST_PERIODS_MAX 100u
@@ -62,6 +63,46 @@ static void store_past_period(struct terms *t)
     if (count > PAST_PERIODS_MAX) run_remove_first(r, history, count - PAST_PERIODS_MAX);
 }
 
+static void take_score(void *score, struct member_value member)
+{
+    *(double *)score = member.score;
+}
+
+static struct bytes time_field(const char *kind, int64_t hash, struct key_room *room)
+{
+    const int len = snprintf((char *)room->bytes, sizeof room->bytes, "at %s %lld", kind, (long long)hash);
+    return bytes_of(room->bytes, (size_t)len);
+}
+
+/* Rule (3). */
+static void add_history_credit(struct terms *t, const struct credit *credit)
+{
+    struct budget_run *r = t->run;
+    const struct sorted_range last = { RANGE_BY_RANK, .low.rank = -1, .high.rank = -1 };
+    double score = 0;
+    struct key_room room;
+    run_visit(r, run_key(r, t->name, PART_HISTORY), &last, take_score, &score);
+    score = fmax((double)r->now_ms, score < (double)METER_TIME_MAX ? nextafter(score, INFINITY) : 0);
+    history_name_credit(run_text(r), credit);
+    add_history(t, score);
+    if ((int64_t)score == r->now_ms) return;
+    word_add_integer(run_text(r), r->now_ms);
+    run_write_field(r, run_key(r, t->name, PART_SUMS),
+                    time_field(credit->kind, request_key_hash(credit->request), &room), 0);
+}
+
+double history_credit_ms(struct budget_run *r, struct bytes name, const struct credit *credit, double score)
+{
+    struct key_room room;
+    struct buffer text = { 0 };
+    struct field field = { .name = time_field(credit->kind, credit->hash, &room) };
+    int64_t ms;
+    (void)run_read_fields(r, run_key(r, name, PART_SUMS), &field, 1, &text);
+    const bool is_stored = word_take_time(&field.text, &ms);
+    buffer_release(&text);
+    return is_stored ? (double)ms : score;
+}
+
 static void add_later_topup(void *later, struct member_value member)
 {
     struct credit credit;
@@ -82,7 +123,8 @@ decimal terms_sum_later_topups(struct terms *t, const struct credit *topup)
     const struct key history = run_key(r, t->name, PART_HISTORY);
     history_name_credit(run_text(r), topup);
     const struct member_value own = run_find_member(r, history, buffer_view(&r->text));
-    const struct sorted_range range = { RANGE_BY_SCORE, .low.score = own.exists ? own.score + 1 : 1,
+    const struct sorted_range range = { RANGE_BY_SCORE,
+                                        .low = { .score = own.exists ? own.score : 0, .kind = BOUND_EXCLUSIVE },
                                         .high.score = INFINITY };
     struct buffer later = { 0 };
     run_visit(r, history, &range, add_later_topup, &later);
@@ -109,8 +151,7 @@ static void add_grant(struct terms *t, int64_t id, const struct credit *credit)
 void terms_add_credit(struct terms *t, const struct credit *credit)
 {
     struct budget_run *r = t->run;
-    history_name_credit(run_text(r), credit);
-    add_history(t, (double)r->now_ms);
+    add_history_credit(t, credit);
     t->have_changed = true;
     if (credit->end_ms == 0) return;
     t->exist = true;

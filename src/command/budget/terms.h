@@ -5,7 +5,9 @@
  *  (1) Only strict steps write it.
  *  (2) Two regions can still write it at once, when one takes over the other's budgets. So the allowance also has a
  *      field of its own, and the expiring top-ups and their revocations are counted. Loading restores what the
- *      surviving state lacks. */
+ *      surviving state lacks.
+ *  (3) The scores of the credits in the history rise in the order of their steps, whatever the clocks say. A score is
+ *      the step's time if that is high enough. If it is another millisecond, a field of NAME:sums has the time. */
 #ifndef QUIPU_COMMAND_BUDGET_TERMS_H
 #define QUIPU_COMMAND_BUDGET_TERMS_H
 
@@ -16,9 +18,10 @@ struct credit {
     const char *kind;     /* "topup", "refund" or "revoke" */
     struct bytes request; /* the name of its key */
     decimal amount;
-    int64_t end_ms;  /* 0: it does not expire */
-    int64_t hash;    /* of the request; only history_parse_credit sets it */
-    uint32_t meters; /* their digest (usage.h); only ledger_find_credit sets it */
+    int64_t end_ms;    /* 0: it does not expire */
+    int64_t hash;      /* of the request; only history_parse_credit sets it */
+    uint32_t meters;   /* their digest (usage.h); only ledger_find_credit sets it */
+    bool is_to_topups; /* a refund that goes to purchased credit first */
 };
 
 enum plan_stage { PLAN_STEADY, PLAN_SCHEDULED, PLAN_SWITCHED };
@@ -27,6 +30,7 @@ enum plan_stage { PLAN_STEADY, PLAN_SCHEDULED, PLAN_SWITCHED };
 struct plan {
     enum plan_stage stage, stored_stage;
     int64_t switch_ms;
+    bool keeps_cycle;       /* the next allowance's start is not the time of the switch, but an earlier renewal */
     struct allowance other; /* the next or the previous one */
 };
 
@@ -51,8 +55,10 @@ void terms_add_credit(struct terms *t, const struct credit *credit);
 /* Of the lasting top-ups that are later than this one, positive and not revoked. It reads the later history. */
 decimal terms_sum_later_topups(struct terms *t, const struct credit *topup);
 
-/* A credit's member of the history, whose score is its time. Parsing it gives the bare id as the request. */
+/* A credit's member of the history. Parsing it gives the bare id as the request. */
 void history_name_credit(struct buffer *out, const struct credit *credit);
 bool history_parse_credit(struct bytes member, struct credit *ret_credit);
+/* The time of a credit that was parsed from a member with this score. */
+double history_credit_ms(struct budget_run *r, struct bytes name, const struct credit *credit, double score);
 
 #endif

@@ -3,11 +3,17 @@
 
 #define TEXTS_MAX (ARGUMENT_COUNT + 3 * BUDGETS_MAX + 4 * LIMITS_MAX + 2 * STEP_METERS_MAX)
 
+/* The byte before each text. Release 0.8.0 accepts any value, but not a result that is longer than its own. */
+enum text_presence { TEXT_MISSING, TEXT_PRESENT, TEXT_PRESENT_REPORT_REPLAY };
+
 /* Lists the call's texts in the order in which they are sent, and returns their number. */
 static uint32_t list_texts(struct budget_call *call, struct bytes *ret_texts[TEXTS_MAX])
 {
     struct bytes **next = ret_texts;
-    for (enum budget_argument i = ARGUMENT_ID; i <= ARGUMENT_TTL; i++) *next++ = &call->arguments[i];
+    *next++ = &call->arguments[ARGUMENT_ID];
+    *next++ = &call->arguments[ARGUMENT_AMOUNT];
+    /* Release 0.8.0 takes `to` for an invalid TTL, and so leaves that refund to its origin. */
+    *next++ = &call->arguments[budget_step_takes(call->step, ARGUMENT_TO) ? ARGUMENT_TO : ARGUMENT_TTL];
     for (struct named_budget *b = call->budgets; b < call->budgets + call->count; b++) {
         *next++ = &b->name;
         *next++ = &b->cap;
@@ -35,7 +41,9 @@ void transfer_write_step(const struct command_context *c, struct budget_call *ca
     buffer_u8(out, (uint8_t)call->limits_count);
     buffer_u8(out, (uint8_t)call->meters_count);
     for (uint32_t i = 0, count = list_texts(call, texts); i < count; i++) {
-        buffer_u8(out, texts[i]->ptr != NULL);
+        buffer_u8(out, !texts[i]->ptr         ? TEXT_MISSING
+                       : call->reports_replay ? TEXT_PRESENT_REPORT_REPLAY
+                                              : TEXT_PRESENT);
         if (texts[i]->ptr) buffer_string(out, *texts[i]);
     }
     buffer_u8(out, c->user->has_all_names);
@@ -61,7 +69,9 @@ bool transfer_read_step(struct bytes step, struct command_context *c, struct use
     call->meters_count = reader_u8(&r);
     if (!call->step || !budget_step_has_id(call->step) || c->db >= DATABASES || !has_valid_counts(call)) return false;
     for (uint32_t i = 0, count = list_texts(call, texts); i < count; i++) {
-        if (reader_u8(&r)) *texts[i] = reader_string(&r, step.len);
+        const uint8_t presence = reader_u8(&r);
+        if (presence != TEXT_MISSING) *texts[i] = reader_string(&r, step.len);
+        call->reports_replay |= presence == TEXT_PRESENT_REPORT_REPLAY;
     }
     user->has_all_names = reader_u8(&r);
     for (; reader_left(&r) > 0; user->prefixes_count++) {
@@ -87,6 +97,7 @@ void transfer_write_result(const struct budget_call *call, struct buffer *out)
         buffer_signed(out, l->result.remaining);
         buffer_signed(out, l->result.reset_ms);
     }
+    if (call->reports_replay) buffer_u8(out, call->is_replayed);
 }
 
 bool transfer_read_result(struct bytes result, struct budget_call *call)
@@ -108,6 +119,7 @@ bool transfer_read_result(struct bytes result, struct budget_call *call)
         l->result.remaining = (int64_t)reader_signed(&r);
         l->result.reset_ms = (int64_t)reader_signed(&r);
     }
+    call->is_replayed = reader_left(&r) > 0 && reader_u8(&r);
     const bool names_limit = call->batch.count > 0 || call->batch.is_rejected;
     return reader_end(&r) == ERR_OK && call->refused_by < call->count &&
            (!names_limit || call->batch.decisive < call->batch.count);

@@ -10,7 +10,7 @@
 
 #include <stdio.h>
 
-#define PARAMETERS_MAX 4u /* of one step */
+#define PARAMETERS_MAX 5u /* of one step */
 
 /* --- Responses --- */
 
@@ -23,6 +23,15 @@ static void extend_body(struct exchange *x, const char *member, struct bytes val
     if (body->ptr[body->len - 1] != '{') buffer_u8(body, ',');
     json_write_member(body, member, value);
     buffer_u8(body, '}');
+}
+
+/* Adds a member with the value true. */
+static void add_flag(struct exchange *x, const char *member)
+{
+    struct buffer *body = &x->answer->body;
+    if (body->failed) return;
+    body->len--; /* the closing brace */
+    buffer_printf(body, ",\"%s\":true}", member);
 }
 
 static void add_available(struct exchange *x, const struct named_budget *budget)
@@ -61,7 +70,8 @@ static void answer_state(struct exchange *x, const struct budget_call *call)
     else
         buffer_text(body, "{}");
     extend_body(x, "state", bytes_of_text(budget_state_name(call->state)));
-    if (action != BUDGET_DELETE) add_available(x, call->budgets);
+    if (budget_step_has_id(call->step)) add_available(x, call->budgets);
+    if (call->is_replayed) add_flag(x, "replayed");
     if (body->failed) return;
     body->len--;
     for (uint32_t i = 1; i < call->count; i++) {
@@ -87,6 +97,8 @@ static void answer_rows(struct exchange *x, const struct budget_call *call)
         for (uint32_t i = 0; i < row.count; i++) extend_body(x, row.fields[i].name, row.fields[i].value);
         if (reader_left(&rows) > 0) buffer_u8(body, ',');
     }
+    if (call->is_replayed) add_flag(x, "replayed");
+    if (call->is_outdated) add_flag(x, "outdated");
     if (!is_page) return;
     buffer_u8(body, ']');
     if (is_list) exchange_write_shard(x);
@@ -184,6 +196,15 @@ static bool read_scalar(struct key_body *b, const json_t *object, const char *fi
     return !scalar || key_body_scalar(b, scalar, field, text);
 }
 
+static bool read_argument(struct key_body *b, enum budget_argument argument, struct bytes *text)
+{
+    const char *field = budget_argument_names[argument];
+    if (!budget_argument_is_flag(argument)) return read_scalar(b, b->root, field, text);
+    const json_t *flag = json_object_get(b->root, field);
+    if (json_is_true(flag)) *text = bytes_of_text(field);
+    return !flag || json_is_boolean(flag) || key_body_fail(b, "%s must be true or false", field);
+}
+
 /* In an item of "budgets", every step accepts these, so that a client can send them all the same list. */
 static bool read_budget_options(struct key_body *b, json_t *object, struct budget_call *call)
 {
@@ -255,7 +276,7 @@ static bool read_body(struct exchange *x, struct key_body *b, struct budget_call
              step->has_limits ? ", limits" : "", step->has_meters ? ", meters" : "");
     if (!key_body_read(x, fields, b) || !read_budget_options(b, b->root, call)) return false;
     for (enum budget_argument i = 0; i < ARGUMENT_COUNT; i++) {
-        if (!read_scalar(b, b->root, budget_argument_names[i], &call->arguments[i])) return false;
+        if (!read_argument(b, i, &call->arguments[i])) return false;
     }
     for (size_t i = 0; i < sizeof item_lists / sizeof *item_lists; i++) {
         if (!read_list(b, &item_lists[i], call)) return false;
@@ -291,7 +312,8 @@ void route_budget(struct exchange *x)
 {
     struct budget_call call = { .step = step_of(x),
                                 .fails_if_present = !precondition_holds(x->request, true),
-                                .fails_if_absent = !precondition_holds(x->request, false) };
+                                .fails_if_absent = !precondition_holds(x->request, false),
+                                .reports_replay = true };
     struct name name, rooms[PARAMETERS_MAX];
     struct key_body body = { 0 };
     char ttl_ms[INT128_TEXT_BYTES];
@@ -303,7 +325,8 @@ void route_budget(struct exchange *x)
             key_route_add(&x->keys, x->service->shard_table, call.budgets[0].name);
         if (!command_has_forwarded(x->context) && !exchange_owns_keys(x)) return;
     }
-    if (call.step->required ? read_body(x, &body, &call) : read_query(x, rooms, &call)) {
+    const bool has_body = call.step->writes && budget_action_of(call.step) != BUDGET_DELETE;
+    if (has_body ? read_body(x, &body, &call) : read_query(x, rooms, &call)) {
         if (call.arguments[ARGUMENT_TTL].ptr) /* it may have been written as 6e4 */
             call.arguments[ARGUMENT_TTL] = bytes_of_text(int128_text(body.options.ttl_ms, ttl_ms));
         run_call(x, &call);

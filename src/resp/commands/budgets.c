@@ -17,9 +17,18 @@ static uint32_t first_option(const struct command *c)
     return (uint32_t)-c->arity;
 }
 
+/* ARGUMENT_COUNT if the step has no such optional argument. */
+static enum budget_argument find_argument(const struct budget_step *step, struct bytes option)
+{
+    enum budget_argument i = 0;
+    while (i < ARGUMENT_COUNT && !(step->optional >> i & 1 && arg_is(option, budget_argument_names[i]))) i++;
+    return i;
+}
+
 /* With its values. */
 static uint32_t option_words(const struct budget_step *step, struct bytes option)
 {
+    if (budget_argument_is_flag(find_argument(step, option))) return 1;
     return step->has_limits && arg_is(option, "limit") ? 4 : arg_is(option, "meter") ? 3 : 2;
 }
 
@@ -51,10 +60,8 @@ static struct bytes *find_option(struct budget_call *call, struct bytes option, 
     if (arg_is(option, "max_holds") && call->step->has_max_holds) return &call->budgets[call->count - 1].max_holds;
     if (arg_is(option, "cost") && call->limits_count > 0) return &call->limits[call->limits_count - 1].arguments.cost;
     if (arg_is(option, "budget") && call->step->names == NAMES_SEVERAL) return &call->budgets[call->count++].name;
-    for (enum budget_argument i = 0; i < ARGUMENT_COUNT; i++) {
-        if (call->step->optional >> i & 1 && arg_is(option, budget_argument_names[i])) return &call->arguments[i];
-    }
-    return NULL;
+    const enum budget_argument argument = find_argument(call->step, option);
+    return argument < ARGUMENT_COUNT ? &call->arguments[argument] : NULL;
 }
 
 /* These two return an error, or NULL. */
@@ -63,8 +70,9 @@ static const char *read_option(const struct request *q, uint32_t at, struct budg
 {
     const struct bytes option = request_arg(q, at);
     if (call->count == BUDGETS_MAX && arg_is(option, "budget")) return "ERR a call takes at most 16 budgets";
-    if (at + option_words(call->step, option) > q->argc) return "ERR syntax error";
-    const struct bytes first = request_arg(q, at + 1);
+    const uint32_t words = option_words(call->step, option);
+    if (at + words > q->argc) return "ERR syntax error";
+    const struct bytes first = words > 1 ? request_arg(q, at + 1) : option;
     if (arg_is(option, "limit") && call->step->result == RESULT_STATE) {
         if (!call->step->has_limits) return "ERR syntax error: only CHARGE, RESERVE and SETTLE take limits";
         if (call->limits_count == LIMITS_MAX) return "ERR a call takes at most 16 limits";

@@ -1,0 +1,138 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/budget/plan_change.h"
+
+#include "command/budget/plan.h"
+#include "command/meter/calendar.h"
+
+#include <stdio.h>
+
+#define PROVIDER_AHEAD_MS_MAX (5 * (int64_t)MINUTE_MS) /* of the provider's clock */
+
+bool plan_change_is_latest(const struct terms *t, const struct plan_change *c)
+{
+    if (c->start_kind != START_PLAIN || c->keeps_scheduled) return false;
+    if (t->plan.stage != PLAN_SCHEDULED) return allowance_equal(&c->allowance, &t->credits.allowance);
+    return !t->plan.keeps_cycle && allowance_equal(&c->allowance, &t->plan.other);
+}
+
+/* --- Resolving --- */
+
+static bool load_zone(struct terms *t, struct plan_change *c, const char *name)
+{
+    buffer_clear(&c->zone_file);
+    return plan_load_zone(t->run, name, strcmp(name, t->credits.allowance.zone) == 0, &c->zone_file, &c->zone);
+}
+
+static bool start_at_renewal(struct terms *t, struct plan_change *c)
+{
+    struct allowance *a = &c->allowance;
+    if (!c->has_zone) memcpy(a->zone, t->credits.allowance.zone, sizeof a->zone);
+    snprintf(a->start, sizeof a->start, "%s", calendar_format(credits_renewal_ms(&t->credits), 0).text);
+    return calendar_parse(bytes_of_text(a->start), &(struct parsed_time){ 0 }) ||
+           run_refuse(t->run, REFUSAL_INVALID, "the budget does not renew before the year 9999");
+}
+
+/* Rule (2). */
+static bool keep_cycle(struct terms *t, struct plan_change *c)
+{
+    struct allowance kept = c->allowance;
+    memcpy(kept.start, t->credits.allowance.start, sizeof kept.start);
+    if (!c->has_zone) memcpy(kept.zone, t->credits.allowance.zone, sizeof kept.zone);
+    if (!load_zone(t, c, kept.zone)) return false;
+    c->start_ms = allowance_start_ms(&c->allowance, &c->zone);
+    if (allowance_period_start_ms(&kept, &c->zone, c->start_ms) != c->start_ms) return false;
+    c->allowance = kept;
+    return true;
+}
+
+bool plan_change_resolve(struct terms *t, struct plan_change *c)
+{
+    struct budget_run *r = t->run;
+    const bool has_cycle = credits_current_period(&t->credits) != NULL;
+    if (r->err != ERR_OK || (has_cycle && c->start_kind == START_AT_RENEWAL && !start_at_renewal(t, c))) return false;
+    c->keeps_cycle = has_cycle && c->start_kind != START_PLAIN && keep_cycle(t, c);
+    if (r->err != ERR_OK || (!c->keeps_cycle && !load_zone(t, c, c->allowance.zone))) return false;
+    if (!c->keeps_cycle) c->start_ms = allowance_start_ms(&c->allowance, &c->zone);
+    /* Scheduling it would let the event's second change, such as a cancellation, replace it. */
+    const bool provider_has_begun = c->start_kind == START_RESTART && c->start_ms > r->now_ms &&
+                                    c->start_ms <= c->as_of_ms && c->start_ms - r->now_ms <= PROVIDER_AHEAD_MS_MAX;
+    c->now_ms = provider_has_begun ? c->start_ms : r->now_ms;
+    const int64_t current_ms = t->credits.period_start_ms;
+    c->is_scheduled = current_ms > 0 && c->start_ms > c->now_ms && c->start_ms > current_ms;
+    return true;
+}
+
+void plan_change_release(struct plan_change *c)
+{
+    buffer_release(&c->zone_file);
+}
+
+/* --- Applying --- */
+
+/* Rules (3) and (4). */
+bool plan_change_begins_period(const struct terms *t, const struct plan_change *c)
+{
+    /* A move between two time zones is small, except for the shortest periods. */
+    static const int64_t small_moves_ms[PERIOD_COUNT] = {
+        0, 5 * MINUTE_MS, 2 * HOUR_MS, 26 * HOUR_MS, 26 * HOUR_MS, 26 * HOUR_MS, 26 * HOUR_MS
+    };
+    const struct credits *credits = &t->credits;
+    const int64_t start_ms = allowance_period_start_ms(&c->allowance, &c->zone, c->now_ms);
+    const bool has_period = credits->period_start_ms > 0 && credits_current_period(credits);
+    if (c->is_scheduled || !has_period || start_ms <= credits->period_start_ms) return false;
+    if (c->start_kind == START_RESTART) return c->is_new_restart;
+    return credits_renewal_ms(credits) - start_ms <=
+           small_moves_ms[lesser(c->allowance.period, credits->allowance.period)];
+}
+
+bool plan_change_has_effect(const struct terms *t, const struct plan_change *c)
+{
+    const bool has_scheduled = t->plan.stage == PLAN_SCHEDULED;
+    if (allowance_equal(&c->allowance, &t->credits.allowance))
+        return (has_scheduled && !c->keeps_scheduled) || plan_change_begins_period(t, c);
+    return !(c->is_scheduled && has_scheduled && c->start_ms == t->plan.switch_ms &&
+             allowance_equal(&c->allowance, &t->plan.other));
+}
+
+/* An allowance that has not started is the current one, but stays as if it were scheduled. */
+static struct plan scheduled_plan(const struct terms *t)
+{
+    const struct credits *credits = &t->credits;
+    if (credits->period_start_ms > 0 || !credits_current_period(credits)) return t->plan;
+    return (struct plan){ PLAN_SCHEDULED, .switch_ms = credits_renewal_ms(credits), .other = credits->allowance };
+}
+
+static void apply_now(struct terms *t, const struct plan_change *c)
+{
+    const struct plan next = scheduled_plan(t);
+    plan_replace(t, &c->allowance, &c->zone, c->now_ms, plan_change_begins_period(t, c));
+    const bool has_started = t->run->err == ERR_OK && t->credits.period_start_ms > 0;
+    if (c->keeps_scheduled && next.stage == PLAN_SCHEDULED && next.switch_ms > c->now_ms && has_started)
+        plan_schedule(t, &next.other, next.switch_ms, next.keeps_cycle);
+}
+
+static void log_change(struct ledger *l, const struct plan_change *c)
+{
+    const struct allowance *a = &c->allowance;
+    struct budget_run *r = l->run;
+    struct buffer *text = run_text(r);
+    buffer_printf(text, "%s per %s in %s", word_of_amount(a->amount).text, budget_period_names[a->period], a->zone);
+    if (c->keeps_cycle || a->start[0])
+        buffer_printf(text, " from %s", c->keeps_cycle ? calendar_format(c->start_ms, 0).text : a->start);
+    if (c->start_kind == START_RESTART) buffer_text(text, ", with restart");
+    if (run_note(r, buffer_end(text)))
+        command_audit_key(r->context, AUDIT_BUDGET_ALLOWANCE, r->context->db, l->name, buffer_view(text));
+}
+
+void plan_change_apply(struct ledger *l, const struct plan_change *c)
+{
+    struct terms *t = &l->terms;
+    if (l->run->err != ERR_OK || !plan_change_has_effect(t, c)) return;
+    ledger_prepare_allowance(l);
+    if (c->is_scheduled && !allowance_equal(&c->allowance, &t->credits.allowance))
+        plan_schedule(t, &c->allowance, c->start_ms, c->keeps_cycle);
+    else
+        apply_now(t, c);
+    ledger_divide(l);
+    log_change(l, c);
+}

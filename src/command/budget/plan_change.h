@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* plan_change: when a new allowance takes effect, and whether it begins a period. Private to this folder.
+ *
+ *  (1) It is scheduled if its start is ahead and the current allowance has started. Otherwise it applies at once.
+ *  (2) A restart, or a change at the renewal, keeps the stored start if that cycle has a period that begins then.
+ *  (3) A new restart begins a period, unless the current one began no earlier. All its spending then belongs to the
+ *      new allowance.
+ *  (4) Any other change begins a period only if it moves the coming renewal a little, and into the past. */
+#ifndef QUIPU_COMMAND_BUDGET_PLAN_CHANGE_H
+#define QUIPU_COMMAND_BUDGET_PLAN_CHANGE_H
+
+#include "command/budget/ledger.h"
+
+enum start_kind {
+    START_PLAIN,
+    START_RESTART,
+    START_AT_RENEWAL, /* the allowance has no start yet */
+};
+
+struct plan_change {
+    /* The request. plan_change_resolve may replace the allowance's start and zone. */
+    struct allowance allowance;
+    enum start_kind start_kind;
+    bool has_zone;    /* the client has named one */
+    int64_t as_of_ms; /* 0: there is none */
+
+    /* Set by plan_change_resolve. */
+    int64_t start_ms; /* when it takes effect */
+    int64_t now_ms;   /* the run's time, or the start if the provider has seen that pass */
+    bool is_scheduled, keeps_cycle;
+    struct time_zone zone;
+    struct buffer zone_file;
+
+    /* The caller decides these. */
+    bool is_new_restart;
+    bool keeps_scheduled; /* a change that is scheduled stays, unless this one is scheduled itself */
+};
+
+/* Whether it is a plain repetition of the latest change. That needs no zone, unlike resolving it. */
+bool plan_change_is_latest(const struct terms *t, const struct plan_change *c);
+/* Writes nothing. False if the run has failed. Call plan_change_release in any case. */
+bool plan_change_resolve(struct terms *t, struct plan_change *c);
+void plan_change_release(struct plan_change *c);
+
+bool plan_change_begins_period(const struct terms *t, const struct plan_change *c);
+bool plan_change_has_effect(const struct terms *t, const struct plan_change *c);
+/* Stores and logs the change, if it has an effect. */
+void plan_change_apply(struct ledger *l, const struct plan_change *c);
+
+#endif

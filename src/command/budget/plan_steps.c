@@ -1,0 +1,185 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/budget/plan_steps.h"
+
+#include "command/budget/plan_order.h"
+#include "command/budget/spending.h"
+#include "command/meter/calendar.h"
+#include "command/meter/usage_range.h"
+
+#define TIME_MS_MIN INT64_C(31536000000)     /* 1971; an earlier time was given in seconds */
+#define TIME_MS_MAX INT64_C(253370764800000) /* 9999; in any zone, an earlier time can be stored */
+#define IMPORTED_TOPUP REQUEST_INFIX "import"
+
+/* --- Arguments. One that is missing leaves the result as it is. --- */
+
+/* False unless the text can be stored as one word. */
+static bool copy_word(struct bytes text, char ret_word[ALLOWANCE_WORD_BYTES])
+{
+    if (text.len == 0 || text.len >= ALLOWANCE_WORD_BYTES || memchr(text.ptr, ' ', text.len) ||
+        memchr(text.ptr, 0, text.len))
+        return false;
+    memcpy(ret_word, text.ptr, text.len);
+    ret_word[text.len] = '\0';
+    return true;
+}
+
+static bool parse_time(struct bytes text, int64_t *ret_ms)
+{
+    struct parsed_time time = { 0 };
+    const bool is_valid = calendar_parse(text, &time) && time.ms >= TIME_MS_MIN && time.ms < TIME_MS_MAX;
+    *ret_ms = time.ms;
+    return is_valid;
+}
+
+static void read_period(struct budget_run *r, struct bytes text, enum budget_period *period)
+{
+    if (!text.ptr) return;
+    *period = budget_period_find(text);
+    if (*period == PERIOD_NONE)
+        (void)run_refuse(r, REFUSAL_INVALID, "the period must be hour, day, week, month, quarter or year, not \"%.*s\"",
+                         SHOWN(text, 40));
+    const atomic_bool *has_old_member = r->context->service->has_legacy_limits;
+    if (*period > PERIOD_MONTH && has_old_member && atomic_load(has_old_member))
+        (void)run_refuse(r, REFUSAL_INVALID,
+                         "release 0.7.0 cannot read the period %.*s, and a member may still run it; upgrade and start "
+                         "all members first",
+                         SHOWN(text, 40));
+}
+
+static void read_start(struct budget_run *r, struct bytes text, struct plan_change *c)
+{
+    if (!text.ptr) return;
+    if (bytes_equal_folded(text, "renewal")) {
+        c->start_kind = START_AT_RENEWAL;
+        c->allowance.start[0] = '\0';
+    } else if (!copy_word(text, c->allowance.start) || !parse_time(text, &(int64_t){ 0 })) {
+        (void)run_refuse(r, REFUSAL_INVALID,
+                         "the start must be " TIME_ALLOWED ", from 1971 to 9998, or renewal, not \"%.*s\"",
+                         SHOWN(text, 70));
+    }
+}
+
+/* A time that is far ahead would make every later event outdated. */
+static void read_as_of(struct budget_run *r, struct bytes text, int64_t *as_of_ms)
+{
+    if (text.ptr && !parse_time(text, as_of_ms))
+        (void)run_refuse(r, REFUSAL_INVALID, "as_of must be " TIME_ALLOWED ", from 1971 on, not \"%.*s\"",
+                         SHOWN(text, 70));
+    if (*as_of_ms > r->now_ms + (int64_t)DAY_MS)
+        (void)run_refuse(r, REFUSAL_INVALID, "as_of must be the time of the event, but %.*s is more than a day ahead",
+                         SHOWN(text, 70));
+}
+
+/* `base` gives the arguments that are missing. */
+static struct plan_change read_change(struct budget_run *r, const struct allowance *base)
+{
+    const struct bytes *arguments = r->call->arguments;
+    const struct bytes zone = arguments[ARGUMENT_ZONE];
+    struct plan_change c = { *base, .has_zone = zone.ptr != NULL };
+    if (arguments[ARGUMENT_ALLOWANCE].ptr) c.allowance.amount = r->call->amount;
+    if (arguments[ARGUMENT_RESTART].ptr) c.start_kind = START_RESTART;
+    read_period(r, arguments[ARGUMENT_PERIOD], &c.allowance.period);
+    if (zone.ptr && !copy_word(zone, c.allowance.zone))
+        (void)run_refuse(r, REFUSAL_INVALID, "the time zone must be a name such as Europe/Berlin, not \"%.*s\"",
+                         SHOWN(zone, 70));
+    read_start(r, arguments[ARGUMENT_START], &c);
+    if (arguments[ARGUMENT_RESTART].ptr && !arguments[ARGUMENT_START].ptr)
+        (void)run_refuse(r, REFUSAL_INVALID,
+                         "restart needs a start, such as that of the paid period, so that a resend is recognized");
+    read_as_of(r, arguments[ARGUMENT_AS_OF], &c.as_of_ms);
+    return c;
+}
+
+static const struct allowance no_allowance = { .zone = "UTC" };
+
+/* --- set --- */
+
+/* An application may set the same allowance at each login, so only a change is stored and logged. */
+void plan_steps_set(struct ledger *l)
+{
+    struct budget_run *r = l->run;
+    struct plan_change c = read_change(r, &no_allowance);
+    spending_require_terms(r);
+    run_check_precondition(r, l->exists);
+    if (!l->terms.exist) run_require_memory(r);
+    if (r->err == ERR_OK) plan_order_apply(l, &c);
+    plan_change_release(&c);
+}
+
+/* --- import --- */
+
+struct imported_row {
+    bool has_plan, updates, is_dry_run;
+    struct plan_change request, plan; /* before and after it was resolved */
+    decimal period_spent;
+    struct credit balance;
+    struct key_room room; /* for balance.request */
+};
+
+static void read_row(struct ledger *l, struct imported_row *row)
+{
+    struct budget_run *r = l->run;
+    const struct bytes *arguments = r->call->arguments;
+    const bool has_stored_plan = credits_current_period(&l->terms.credits) != NULL;
+    row->updates = arguments[ARGUMENT_UPDATE].ptr != NULL;
+    row->is_dry_run = arguments[ARGUMENT_DRY_RUN].ptr != NULL;
+    row->balance = (struct credit){ "topup", .request = name_join(l->name, IMPORTED_TOPUP, &row->room) };
+    run_read_amount(r, arguments[ARGUMENT_PERIOD_SPENT], "value of period_spent", false, &row->period_spent);
+    run_read_amount(r, arguments[ARGUMENT_BALANCE], "balance", true, &row->balance.amount);
+    for (enum budget_argument i = ARGUMENT_ALLOWANCE; i <= ARGUMENT_START; i++)
+        row->has_plan |= arguments[i].ptr != NULL;
+    if (!row->has_plan) return;
+    row->plan = read_change(r, has_stored_plan ? &l->terms.credits.allowance : &no_allowance);
+    for (enum budget_argument i = ARGUMENT_ALLOWANCE; i <= ARGUMENT_PERIOD && !has_stored_plan; i++) {
+        if (!arguments[i].ptr)
+            (void)run_refuse(r, REFUSAL_INVALID, "the %s is missing, and the budget has no plan yet",
+                             budget_argument_names[i]);
+    }
+    row->plan.keeps_scheduled = l->terms.plan.stage == PLAN_SCHEDULED;
+    row->request = row->plan;
+    (void)plan_change_resolve(&l->terms, &row->plan);
+}
+
+static enum budget_state create(struct ledger *l, const struct imported_row *row)
+{
+    struct budget_run *r = l->run;
+    if (row->period_spent > 0 && (!row->has_plan || row->plan.start_ms > r->now_ms))
+        (void)run_refuse(r, REFUSAL_INVALID, "period_spent needs an allowance whose start has passed");
+    run_require_memory(r);
+    if (r->err != ERR_OK || row->is_dry_run) return BUDGET_IS_CREATED;
+    ledger_create(l);
+    if (row->has_plan) plan_change_apply(l, &row->plan);
+    if (row->period_spent > 0) ledger_add_imported_cost(l, row->period_spent);
+    if (row->balance.amount != 0) ledger_add_credit(l, &row->balance);
+    return BUDGET_IS_CREATED;
+}
+
+static enum budget_state update(struct ledger *l, struct imported_row *row)
+{
+    if (!row->has_plan || !plan_change_has_effect(&l->terms, &row->plan)) return BUDGET_IS_UNCHANGED;
+    if (row->plan.is_scheduled && l->terms.plan.stage == PLAN_SCHEDULED) return BUDGET_IS_SKIPPED;
+    if (!l->terms.exist) run_require_memory(l->run);
+    if (!row->is_dry_run) plan_order_apply(l, &row->request);
+    return BUDGET_IS_UPDATED;
+}
+
+static enum budget_state import_row(struct ledger *l, struct imported_row *row)
+{
+    if (!l->exists && l->cost == 0 && l->topups == 0) return create(l, row); /* release 0.6.0 may store only those */
+    if (row->updates) return update(l, row);
+    const bool lacks_balance =
+        row->balance.amount != 0 && !ledger_knows_credit(l->run, l->name, "topup", row->balance.request);
+    return lacks_balance ? BUDGET_IS_UNCREDITED : BUDGET_IS_UNCHANGED;
+}
+
+enum budget_state plan_steps_import(struct ledger *l)
+{
+    struct imported_row row = { 0 };
+    if (l->run->call->level != CONSISTENCY_STRICT)
+        (void)run_refuse(l->run, REFUSAL_INVALID, "import needs the level strict");
+    read_row(l, &row);
+    const enum budget_state state = l->run->err == ERR_OK ? import_row(l, &row) : BUDGET_IS_UNCHANGED;
+    plan_change_release(&row.request);
+    plan_change_release(&row.plan);
+    return state;
+}
