@@ -67,7 +67,7 @@ def test_page_is_what_its_source_gives(tmp_path):
                    env=clean_environment({"NODE_PATH": str(modules)}))
     served = (ROOT / "src" / "http" / "routes" / "dashboard.html").read_bytes()
     assert made.read_bytes() == served, "run ./dev web, and commit src/http/routes/dashboard.html with its source"
-    assert len(served) < 140_000
+    assert len(served) < 145_000
     assert (modules / "uplot" / "LICENSE").read_text().strip() in served.decode()
     assert "://" not in (ROOT / "web" / "package-lock.json").read_text()
 
@@ -159,6 +159,7 @@ def test_scheduled_plan_and_revoked_top_up_are_shown(cluster, browser):
 def test_most_rejected_leads_to_the_budget_that_refuses(cluster, browser):
     [node] = wait_strict(cluster.start(1, "--data-dir", "none"))
     browser.open(node)
+    browser("page.evaluate(() => { location.hash = 'below=0'; })")  # this filter would hide the budget
     choose(browser, "#order", "Most rejected")
     run_steps(node.redis(), "TOPUP a[1] pay 1", "TOPUP a1 pay 1", *["CHARGE a[1] r 2"] * 3, "CHARGE unknown r 1")
     browser.sees("no such key or budget", row("unknown"))
@@ -200,6 +201,54 @@ def test_thousands_of_budgets_are_paged_sorted_and_searched(cluster, browser):
     browser.sees("only the first 10,000 names", "#budget-summary")
     browser.fill("Filter by name or pattern", "*:9999")
     eventually(lambda: budgets(browser) == ["other:9999"], 15)
+
+
+def test_budgets_are_filtered_by_what_is_available(cluster, browser):
+    [node] = wait_strict(cluster.start(1, "--data-dir", "none"))
+    run_steps(node.redis(), *(f"TOPUP rich:{number} pay 1000" for number in range(10_001)), "TOPUP z:low pay 9.5",
+              "TOPUP z:ten pay 10", "SETTLE z:debt r 3", "TOPUP z:held pay 50", "RESERVE z:held r 45 600000")
+    browser.open(node)
+    browser.press("Budgets")
+    browser.sees("only the first 10,000 names", "#budget-summary")
+    browser.press("Next", "#budgets")
+    for amount, names in (("10", ["z:debt", "z:held", "z:low"]), ("-2.5", ["z:debt"]), ("9.5", ["z:debt", "z:held"]),
+                          ("0", ["z:debt"]), (" 1,000 ", ["z:debt", "z:held", "z:low", "z:ten"])):
+        browser.fill("Available below", amount)
+        eventually(lambda: budgets(browser) == names, 15)
+    browser.misses("only the first", "#budget-summary")
+    browser.fill("Filter by name or pattern", "*:t*")
+    eventually(lambda: budgets(browser) == ["z:ten"], 15)
+    browser.fill("Available below", "10")
+    message = 'No budgets with the pattern "*:t*" have less than 10 available.'
+    browser.sees(message, "#budget-message")
+    assert browser("page.url()").endswith("#show=budgets&budgets=*:t*&below=10")
+    browser("page.reload().then(() => null)")
+    browser.sees(message, "#budget-message")
+    assert browser("page.getByLabel('Available below').inputValue()") == "10"
+    browser.fill("Available below", "")
+    eventually(lambda: budgets(browser) == ["z:ten"], 15)
+
+
+def test_filter_by_amount_explains_an_empty_list(cluster, browser):
+    [node] = wait_strict(cluster.start(1, "--data-dir", "none"))
+    run_steps(node.redis(), "TOPUP acme pay 5000")
+    browser.open(node)
+    browser.press("Budgets")
+    browser.sees("acme", "#budget-rows")
+    is_invalid = "page.getByLabel('Available below').getAttribute('aria-invalid')"
+    for text in ("ten", "1,5", "1&prefix=a", "0.0000000000001", HOSTILE[:30]):
+        browser.fill("Available below", text)
+        browser.sees(f'"{text}" is not an amount', "#budget-message")
+        assert (budgets(browser), browser(is_invalid)) == ([], "true")
+    for width in (1280, 700, 320):
+        browser("page.setViewportSize({ width: %, height: 800 })", width)
+        assert browser("page.evaluate(() => document.documentElement.scrollWidth)") == width
+    browser.fill("Available below", "5000")
+    browser.sees("No budgets have less than 5,000 available.", "#budget-message")
+    assert browser(is_invalid) == "false"
+    browser("page.goBack().then(() => null)")
+    browser.sees("acme", "#budget-rows")
+    assert browser("page.getByLabel('Available below').inputValue()") == ""
 
 
 def test_history_is_paged_and_names_and_ids_stay_text(cluster, browser):

@@ -5,7 +5,7 @@ import { BudgetRow, NEARLY_PERCENT, budgetOf, type Budget } from './budget_row';
 import { isPattern } from './catalog';
 import { arrange, at, onTyped, setText, tell } from './dom';
 import { byName, escaped, shown } from './names';
-import { grouped } from './numbers';
+import { grouped, typedDecimal } from './numbers';
 import { changeView, databaseOptions, select, view } from './view';
 import { Failure } from './wire';
 
@@ -24,13 +24,10 @@ const STATES = {
   nearly: `with at most ${100 - NEARLY_PERCENT}% left`,
 };
 
-const filter = at<HTMLInputElement>('budget-filter');
 const menus = { db: at<HTMLSelectElement>('budget-database'), budget_sort: at<HTMLSelectElement>('budget-order') };
 const body = at('budget-rows');
 const balances = new Balances();
-const isTyping = onTyped(filter, () => {
-  changeView({ ...NEW_SEARCH, budgets: filter.value }, view.budgets ? 'replace' : 'push');
-});
+const filters = [bindFilter('budget-filter', 'budgets'), bindFilter('budget-below', 'below')];
 
 let listed: { budgets: Budget[]; isCut: boolean; inShard: string; time: string } | undefined;
 let error = '';
@@ -40,12 +37,32 @@ let searched = ''; // identifies the search
 let shownPage = '';
 let shownBudget = '';
 
+/** Typing in the input changes the view. Returns a function that copies the view to the input. */
+function bindFilter(id: string, field: 'budgets' | 'below'): () => void {
+  const input = at<HTMLInputElement>(id);
+  const isTyping = onTyped(input, () => {
+    changeView({ ...NEW_SEARCH, [field]: input.value }, view[field] ? 'replace' : 'push');
+  });
+  return () => {
+    if (!isTyping()) input.value = view[field];
+  };
+}
+
+/** The amount that budgets must be below. It is empty without that filter, and undefined if the text is no amount. */
+const threshold = (): string | undefined => view.below.trim() && typedDecimal(view.below);
+
 function messageText(): string {
+  const below = threshold();
+  if (below === undefined) {
+    return `"${shown({ name: view.below })}" is not an amount. In "Available below", type a number such as 10 or 0.5.`;
+  }
   if (error) return `Cannot list the budgets: ${error}.`;
   if (!listed) return 'Reading …';
   if (listed.budgets.length > 0) return '';
   const [text, none] = [shown({ name: view.budgets }), `No budgets${listed.inShard}`];
-  if (isPattern(view.budgets)) return `${none} match the pattern "${text}".`;
+  const kind = isPattern(view.budgets) ? 'pattern' : 'prefix';
+  if (below) return `${none}${text && ` with the ${kind} "${text}"`} have less than ${grouped(below)} available.`;
+  if (kind === 'pattern') return `${none} match the pattern "${text}".`;
   if (text) return `${none} match the prefix "${text}". To search anywhere in the name, type *${text}*`;
   if (menus.db.value !== '0') return `Database ${menus.db.value} has no budgets${listed.inShard}.`;
   return `${none} yet. Run: quipu budget topup ${listed.inShard ? '{acme}' : 'acme'} 100 --id payment-1`;
@@ -89,6 +106,7 @@ function render(holdsOrder: boolean): void {
   at('budget-list').hidden = rows.size === 0;
   setText(at('budget-held'), page.some((budget, i) => budget !== visible[i]) ? '(order paused)' : '');
   setText(at('budget-total'), listed ? total + listed.inShard : '');
+  at('budget-below').ariaInvalid = String(threshold() === undefined);
   tell(at('budget-message'), messageText());
   tell(at('budget-summary'), summaryText());
   at('budget-pages').hidden = budgets.length <= PAGE;
@@ -99,13 +117,16 @@ function render(holdsOrder: boolean): void {
 
 /** Call about once a second while the page is shown and the node responds, and when the view has changed. */
 export function updateBudgets(): void {
-  const search = JSON.stringify([view.budgets, select(menus.db, view.db)]);
+  const search = JSON.stringify([view.budgets, view.below, select(menus.db, view.db)]);
   const page = JSON.stringify([search, select(menus.budget_sort, view.budget_sort), view.budget_page]);
-  if (!isTyping()) filter.value = view.budgets;
+  filters.forEach((refresh) => refresh());
   if (search !== searched) closeBudgets();
   if (page !== shownPage || view.budget !== shownBudget) render(page === shownPage);
   [searched, shownPage, shownBudget] = [search, page, view.budget];
-  void balances.poll(`${isPattern(view.budgets) ? 'match' : 'prefix'}=${escaped({ name: view.budgets })}`, (answer) => {
+  const below = threshold();
+  if (below === undefined) return;
+  const names = `${isPattern(view.budgets) ? 'match' : 'prefix'}=${escaped({ name: view.budgets })}`;
+  void balances.poll(below ? `${names}&below=${below}` : names, (answer) => {
     error = answer instanceof Failure ? answer.message : '';
     if (!(answer instanceof Failure)) {
       listed = {

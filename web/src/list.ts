@@ -161,7 +161,7 @@ at('back').addEventListener('click', () => turn(-1));
 at('next').addEventListener('click', () => turn(1));
 at('to-budgets').addEventListener('click', () => {
   const budgets = at('left-out').textContent ? '' : view.filter; // a filter that matches keys may not match the names
-  changeView({ show: 'budgets', budgets, budget: '', budget_page: '1' });
+  changeView({ show: 'budgets', budgets, below: '', budget: '', budget_page: '1' });
 });
 onViewChange(showView);
 showView();

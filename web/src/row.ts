@@ -77,7 +77,7 @@ export class Row {
 
   private showBudget(): void {
     const { entry, label } = this.key;
-    changeView({ show: 'budgets', budgets: literal(entry.name ?? ''), budget: label, budget_page: '1' });
+    changeView({ show: 'budgets', budgets: literal(entry.name ?? ''), below: '', budget: label, budget_page: '1' });
   }
 
   private showState(): void {

@@ -16,7 +16,8 @@ const DEFAULTS = {
   from: '',
   to: '',
   step: '',
-  budgets: '', // this filter and the next three: of the Budgets page
+  budgets: '', // this filter and the next four: of the Budgets page
+  below: '', // an amount, as it was typed
   budget_sort: 'name',
   budget_page: '1',
   budget: '', // the label of the open row
