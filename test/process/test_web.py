@@ -15,6 +15,8 @@ from npm_clients import node_js
 from programs import needs_npm
 from power import PoweredNode
 from sharding import start_shards
+from support.budgets import HOUR, wait_equal
+from support.budgets import clock  # noqa: F401 (fixture)
 from support.levels import wait_strict
 from test_cli_options import NAMES, PATTERNS
 from test_tokens import quipu
@@ -135,6 +137,28 @@ def test_budget_is_one_row_with_its_balance(cluster, browser):
     run_steps(client, "RELEASE acme r2")
     browser.sees("month46.25", "#budget-rows tr")
     browser.sees("No open holds", ".history")
+
+
+def budget_use(browser: Browser) -> dict[str, tuple[str, str]]:
+    return {name: (used, mark) for mark, name, _, used, *_ in budget_cells(browser)}
+
+
+def test_use_is_measured_since_the_latest_top_up_or_renewal(cluster, clock, browser):
+    [node] = wait_strict(cluster.start(1, "--data-dir", "none", environment=clock.environment))
+    client = node.redis()
+    run_steps(client, "SET renewed 100 hour", "TOPUP renewed pay 10", "CHARGE renewed r1 100")
+    clock.advance(HOUR)
+    run_steps(client, "CHARGE renewed r2 11",
+              "TOPUP prepaid pay1 11000", "CHARGE prepaid r1 11000", "TOPUP prepaid pay2 1000",
+              "SET plan 1000 month", "CHARGE plan r1 1000", "TOPUP plan pay 100 TTL_MS 600000", "CHARGE plan r2 5",
+              "SETTLE repaid r 40", "TOPUP repaid pay 40", "CHARGE capped r 95 CAP 100")
+    browser.open(node)
+    browser.press("Budgets")
+    expected = {"capped": ("95%", "uneasy"), "plan": ("5%", ""), "prepaid": ("0%", ""), "renewed": ("10%", ""),
+                "repaid": ("used up", "uneasy")}
+    wait_equal(lambda: budget_use(browser), expected)
+    run_steps(client, "CHARGE prepaid r2 850", "RESERVE prepaid r3 50 600000", "REFUND plan r1 500")
+    wait_equal(lambda: budget_use(browser), expected | {"prepaid": ("90%", "uneasy"), "plan": ("0%", "")})
 
 
 def test_scheduled_plan_and_revoked_top_up_are_shown(cluster, browser):

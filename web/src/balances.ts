@@ -16,6 +16,7 @@ export interface Balance extends Named {
   held?: string;
   available?: string;
   cap?: string;
+  spent_since_topup?: string; // absent if the node knows of no top-up
   allowance?: string;
   period?: string;
   tz?: string;

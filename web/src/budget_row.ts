@@ -14,16 +14,20 @@ export interface Budget {
   label: string;
   available: bigint; // this and the next: in units()
   spent: bigint;
-  /** What is spent and held, of that and what is available. With an allowance, only this period's spending counts. */
+  /** What is spent and held, of that and what is available. Only spending since the latest top-up counts, and with an
+   * allowance only this period's. */
   percent: number;
   state: 'unreadable' | 'overdrawn' | 'used up' | 'nearly' | '';
 }
 
 export function budgetOf(balance: Balance): Budget {
   const [available, spent] = [units(balance.available ?? '0'), units(balance.spent ?? '0')];
-  const used = (balance.period_spent ? units(balance.period_spent) : spent) + units(balance.held ?? '0');
+  const [inPeriod, held] = [balance.period_spent ? units(balance.period_spent) : spent, units(balance.held ?? '0')];
+  const sinceTopup = balance.spent_since_topup ? units(balance.spent_since_topup) : inPeriod;
+  const used = (sinceTopup < inPeriod ? sinceTopup : inPeriod) + held;
   const share = used > 0n && available > 0n ? Number((10_000n * used) / (used + available)) / 100 : 0;
-  const state = balance.error ? 'unreadable' : available < 0n ? 'overdrawn' : available === 0n && used > 0n ? 'used up'
+  const isUsedUp = available === 0n && inPeriod + held > 0n; // also if the latest top-up only paid a debt
+  const state = balance.error ? 'unreadable' : available < 0n ? 'overdrawn' : isUsedUp ? 'used up'
     : share >= NEARLY_PERCENT ? 'nearly' : '';
   const percent = state === 'overdrawn' || state === 'used up' ? 100 : share;
   return { balance, id: escaped(balance), label: shown(balance), available, spent, percent, state };
