@@ -180,6 +180,24 @@ def test_scheduled_plan_and_revoked_top_up_are_shown(cluster, browser):
         assert browser("page.evaluate(() => document.documentElement.scrollWidth)") == width
 
 
+def test_details_show_purchased_credit_and_the_time_of_a_change(cluster, clock, browser):
+    [node] = wait_strict(cluster.start(1, "--data-dir", "none", environment=clock.environment))
+    starts = {"renewal": "2031-01-31 09:30 UTC", "2031-03-01T00:15:00.5+02:00": "2031-02-28 22:15 UTC",
+              "2031-03-01T08:00": "2031-03-01T08:00", "2031-06-30T23:59:60Z": "2031-06-30T23:59:60Z"}
+    for number, start in enumerate(starts):
+        run_steps(node.redis(), f"SET b{number} 100 month START 2030-12-31T09:30:00Z",
+                  f"SET b{number} 200 month START {start}")
+    run_steps(node.redis(), "TOPUP b0 pay 2000", "CHARGE b0 r 100.5", "RESERVE b0 h 7 600000")
+    browser.open(node)
+    browser.press("Budgets")
+    for number, time in enumerate(starts.values()):
+        browser.press(f"b{number}")
+        browser.sees(f"On {time} it changes to 200 per month", "tr.detail")
+    assert "purchased" not in browser("page.locator('tr.detail').innerText()")
+    browser.press("b0")
+    browser.sees("1,999.5 of purchased credit is left.", "tr.detail")
+
+
 def test_most_rejected_leads_to_the_budget_that_refuses(cluster, browser):
     [node] = wait_strict(cluster.start(1, "--data-dir", "none"))
     browser.open(node)

@@ -16,6 +16,7 @@ export interface Balance extends Named {
   held?: string;
   available?: string;
   cap?: string;
+  purchased?: string;
   spent_since_topup?: string; // absent if the node knows of no top-up
   allowance?: string;
   period?: string;
@@ -27,7 +28,7 @@ export interface Balance extends Named {
   next_allowance?: string;
   next_period?: string;
   next_tz?: string;
-  next_start?: string; // as it was set: a date, a time or Unix milliseconds
+  next_start?: string; // a date, a time with or without an offset, or Unix milliseconds
   expiring?: string;
   expires_at?: string;
   carried?: string;

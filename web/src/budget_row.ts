@@ -43,7 +43,11 @@ function nextText({ next_allowance, next_period }: Balance): string {
   return next_allowance ? `, later ${grouped(next_allowance)}/${next_period}` : '';
 }
 
-const startText = (start = ''): string => (/^\d+$/.test(start) ? `${moment(new Date(+start).toJSON())} UTC` : start);
+/** A date or a time without an offset is in the plan's time zone, and stays as it is. */
+function startText(start = ''): string {
+  const time = new Date(/^\d+$/.test(start) ? +start : /(z|[+-]\d\d:\d\d)$/i.test(start) ? start : NaN);
+  return isNaN(+time) ? start : `${moment(time.toJSON())} UTC`;
+}
 
 function termsText(b: Balance): string {
   if (b.error) return `Cannot read this budget: ${b.error}.`;
@@ -54,6 +58,7 @@ function termsText(b: Balance): string {
     b.allowance && `The allowance is ${grouped(b.allowance)} per ${b.period} in the time zone ${b.tz}. ${period}`,
     b.next_allowance && `On ${startText(b.next_start)} it changes to ${grouped(b.next_allowance)} per ${b.next_period}`
       + ` in the time zone ${b.next_tz}.`,
+    b.purchased && b.purchased !== '0' && `${grouped(b.purchased)} of purchased credit is left.`,
     b.carried && `Open holds keep ${grouped(b.carried)} of credit that has ended.`,
     b.expiring && `Top-ups worth ${grouped(b.expiring)} will expire, the first on ${moment(b.expires_at)} UTC.`,
     b.cap !== '0' && `The cap is ${grouped(b.cap ?? '')}, as in the latest reservation or charge.`,
