@@ -167,6 +167,21 @@ def ask_to_revoke(http: Http, query: str, **headers: str) -> int:
     return http.post(f"/v1/budgets/b/revoke?{query}", {"id": "pay"}, **headers).status
 
 
+def ask_to_import(http: Http, query: str, **headers: str) -> int:
+    return http.post(f"/v1/budgets/b/import?{query}", {"balance": 1}, **headers).status
+
+
+def ask_about_imports(http: Http) -> None:
+    for body, state in (
+            ({**ALLOWANCE, "tz": "UTC", "period_spent": 4, "balance": "2.5", "dry_run": True}, "created"),
+            (ALLOWANCE, "created"), (ALLOWANCE, "unchanged"), ({"balance": 1}, "uncredited"),
+            ({"allowance": 20, "start": "renewal", "update": True}, "updated"),
+            ({"allowance": 30, "start": "2999-01-01", "update": True}, "skipped")):
+        assert http.post("/v1/budgets/moved/import", body).json == {"state": state}
+    assert [ask_to_import(http, f"db={db}") for db in (10, 16)] == [409, 400]
+    assert ask_to_import(http, "db=9", If_Match='"x"') == 412
+
+
 def ask_about_admission(http: Http) -> None:
     """Also provokes the fields of a scheduled plan and of carried credit."""
     path, hold = "/v1/budgets/plan", {"ttl_ms": 600_000}
@@ -194,6 +209,7 @@ def ask_about_budgets(http: Http) -> None:
         assert http.post(f"/v1/budgets/empty/{step}", BUDGET_STEPS[step]).status == 402
     assert [http.get(f"/v1/budgets?db={db}").status for db in (9, 16)] == [200, 400]
     ask_about_admission(http)
+    ask_about_imports(http)
     assert [ask_to_revoke(http, f"db={db}") for db in (9, 8, 10, 16)] == [200, 404, 409, 400]
     assert ask_to_revoke(http, "db=9", If_Match='"x"') == 412
     for method, body in ("PUT", ALLOWANCE), ("DELETE", None):
@@ -291,7 +307,7 @@ def ask_without_room(cluster: Cluster, contract: Contract) -> None:
     gone.kill()
     eventually(lambda: node.members()[gone.id]["state"] == "down", 10)
     assert ask_budget_steps(http, "") + ask_about_a_budget(http, "") == [503] * 11
-    assert http.get("/v1/budgets").status == ask_to_revoke(http, "") == 503
+    assert http.get("/v1/budgets").status == ask_to_revoke(http, "") == ask_to_import(http, "") == 503
     for step in "topup", "reserve":
         assert http.post(f"/v1/budgets/b/{step}?consistency=local", BUDGET_STEPS[step]).status == 200
     assert http.post("/v1/budgets/b/settle?consistency=local", {"id": "cost", "amount": 1}).status == 200
