@@ -45,6 +45,14 @@
     X(BUDGET_CANCELLED, "... unless that is replaced or cancelled")                                                    \
     X(BUDGET_REVOKED, "a revocation takes what is left of its top-up")                                                 \
     X(BUDGET_CAP, "a lower cap does not take back what the cap has paid")                                              \
+    X(BUDGET_CAP_REPAID, "... but a top-up pays for it")                                                               \
+    X(BUDGET_RESTARTED, "a restart, or a small move of the start, begins a period")                                    \
+    X(BUDGET_KEPT_CYCLE, "a start on which the cycle renews anyway keeps that cycle")                                  \
+    X(BUDGET_OUTDATED, "an outdated plan changes nothing")                                                             \
+    X(BUDGET_LAPSED, "the refund of revoked money lapses")                                                             \
+    X(BUDGET_TO_TOPUPS, "a refund to top-ups restores what they paid in an earlier period")                            \
+    X(BUDGET_REPLAYED, "a resent step says so")                                                                        \
+    X(BUDGET_IMPORTED, "an import creates a budget with its spending and balance")                                     \
     X(BUDGET_LATE, "a hold that spans the end of its credit is settled below strict")                                  \
     X(BUDGET_DUPLICATE, "a duplicate that is corrected in a later period counts as if it had never existed")           \
     X(BUDGET_MINORITY, "a cost that is settled several times, also below strict, counts once")                         \

@@ -24,6 +24,7 @@ struct client_request {
     decimal cost;
     int64_t remembered_until_ms; /* at least; 0: no step has run */
     uint32_t steps_before;       /* that had run when it was drawn */
+    uint32_t attempts;           /* of all its steps */
     bool was_held, may_have_ended;
 };
 
@@ -74,6 +75,7 @@ struct budget_clients {
     uint32_t deleted_by[MODEL_BUDGETS];     /* the latest step that may have */
     int64_t latest_ms, granted_ms;          /* when a step last ran, and a top-up with a TTL */
     struct model_plan plans[MODEL_BUDGETS]; /* the latest that was drawn with a start in the past */
+    bool has_plan[MODEL_BUDGETS];           /* a `set` has been acknowledged */
     struct minority minority;
     uint32_t minority_checked; /* its requests */
 
@@ -187,6 +189,7 @@ static struct budget_step_sent draw_request(struct budget_clients *c, enum budge
     if (action == BUDGET_RESERVE) step.ttl_ms = 1 + sim_random(s, c->hold_ms_max);
     if (action == BUDGET_TOPUP && sim_random(s, 1) == 0) step.ttl_ms = 1 + sim_random(s, GRANT_TTL_MS_MAX);
     if (action == BUDGET_TOPUP) step.amount *= step.ttl_ms == 0 && sim_random(s, 4) == 0 ? -2 : 3;
+    step.is_to_topups = sim_random(s, 1) == 0;
     draw_usage(c, &step);
     c->requests = sim_grow(c->requests, &c->requests_cap, step.request, sizeof *c->requests);
     c->requests[step.request] =
@@ -217,6 +220,48 @@ static struct budget_step_sent draw_allowance(struct budget_clients *c)
     if (sim_random(s, 2) == 0) return step;
     step.plan.start_ms -= step.plan.period_ms * (1 + sim_random(s, 6));
     *current = step.plan;
+    return step;
+}
+
+/* As a webhook may send it: with a restart, at the renewal, or with one of a few recent times of events. Only a budget
+ * that is never deleted is known to have a plan. */
+static struct budget_step_sent draw_plan_change(struct budget_clients *c)
+{
+    struct sim *s = c->sim;
+    struct budget_step_sent step = draw_allowance(c);
+    const struct model_plan *current = &c->plans[step.budgets[0]];
+    const int64_t now_ms = (int64_t)sim_true_ms(s);
+    if (sim_random(s, 2) == 0) return step;
+    if (sim_random(s, 1) == 0) step.as_of_ms = (now_ms - (int64_t)HOUR_MS - sim_random(s, 3000)) / 2000 * 2000;
+    step.start = sim_random(s, 3) > 0 ? MODEL_START_RESTART : MODEL_START_PLAIN;
+    if (sim_random(s, 1) == 0) step.plan.start_ms = (now_ms + 1000 - sim_random(s, 4000)) / 500 * 500;
+    if (current->period_ms > 0 && sim_random(s, 3) == 0)
+        step.plan.start_ms =
+            current->start_ms +
+            current->period_ms * ((now_ms - current->start_ms) / current->period_ms + sim_random(s, 1));
+    if (!c->has_plan[step.budgets[0]] || c->deletes || sim_random(s, 3) > 0) return step;
+    step.start = MODEL_START_AT_RENEWAL;
+    step.plan.start_ms = 0;
+    return step;
+}
+
+static struct budget_step_sent draw_import(struct budget_clients *c)
+{
+    struct sim *s = c->sim;
+    struct budget_step_sent step = draw_allowance(c);
+    step.action = BUDGET_IMPORT;
+    step.updates = sim_random(s, 1) == 0;
+    step.is_dry_run = sim_random(s, 3) == 0;
+    step.period_spent = DECIMAL_ONE * 10 * sim_random(s, 3);
+    step.amount = DECIMAL_ONE * 5 * sim_random(s, 3) - 5 * DECIMAL_ONE;
+    return step;
+}
+
+static struct budget_step_sent draw_listing(struct sim *s)
+{
+    struct budget_step_sent step = draw_budgets(s, sim_random(s, 1) == 0 ? BUDGET_LIST : BUDGET_HISTORY);
+    step.has_bound = sim_random(s, 1) == 0;
+    step.amount = DECIMAL_ONE * sim_random(s, 30);
     return step;
 }
 
@@ -272,6 +317,7 @@ static struct budget_step_sent draw_step(struct budget_clients *c)
         return c->steps[i].sent;
     }
     const uint32_t percent = sim_random(s, 99);
+    if (occurs(s, c->steps_count < 4 ? 4 : 100)) return draw_import(c);
     if (percent < 20 || c->requests_count == 0 || (c->hoards && sim_random(s, 3) > 0))
         return draw_request(c, BUDGET_RESERVE);
     if (percent < 55) return draw_sequel(c);
@@ -279,9 +325,9 @@ static struct budget_step_sent draw_step(struct budget_clients *c)
     if (percent < 68) return draw_request(c, BUDGET_CHARGE);
     if (percent < 76) return draw_request(c, BUDGET_TOPUP);
     if (percent < 78) return draw_request(c, BUDGET_REFUND);
-    if (percent < 82) return draw_allowance(c);
+    if (percent < 84) return draw_plan_change(c);
     if (percent < 90 || c->steps_count == 0) return draw_read(c);
-    if (percent < 91) return draw_budgets(s, sim_random(s, 1) == 0 ? BUDGET_LIST : BUDGET_HISTORY);
+    if (percent < 91) return draw_listing(s);
     if (percent < 92 && c->deletes && sim_random(s, 1) == 0) return draw_budgets(s, BUDGET_DELETE);
     struct budget_step_sent again = c->steps[draw_recent(s, c->steps_count)].sent;
     if (sim_random(s, 7) == 0) again.amount += QUARTER;
@@ -321,6 +367,7 @@ static void note_step(struct budget_clients *c, const struct budget_step_sent *s
 static void acknowledge(struct budget_clients *c, struct logged_step *step)
 {
     step->run.is_acknowledged = true;
+    c->has_plan[step->sent.budgets[0]] |= step->sent.action == BUDGET_SET;
     if (strncmp(step->reply, "held", 4) != 0) return;
     struct client_request *q = &c->requests[step->sent.request];
     const int64_t until_ms = step->now_ms + step->sent.ttl_ms + c->retention_ms;
@@ -337,6 +384,14 @@ static uint32_t swap_link(struct command_context *context, uint32_t number)
     REQUIRE(command_peek(context, key, &link) == ERR_OK);
     if (number > 0) REQUIRE(command_apply(context, key, &change, &(struct changed){ 0 }) == ERR_OK);
     return (uint32_t)link.value;
+}
+
+/* A node that runs a recalled step finds the record of its copy, but the client has not resent anything. */
+static void check_first_attempt(const struct budget_clients *c, uint32_t node, uint32_t attempt, const char *reply)
+{
+    const uint32_t request = c->attempts.items[attempt].sent.request;
+    if (request > 0 && c->requests[request].attempts == 1 && strstr(reply, REPLAYED_WORD))
+        oracle_fail(c->sim, node, "BUDGET", "attempt %u is the first of its request, but is called a replay", attempt);
 }
 
 /* Takes over the reply, and returns the step's number. A turn without writes does not get one for the link. */
@@ -360,6 +415,8 @@ static uint32_t log_step(struct budget_clients *c, struct sim_session *session, 
     const struct attempt_run run = attempts_note_run(&c->attempts, attempt, session);
     c->steps = sim_grow(c->steps, &c->steps_cap, number, sizeof *c->steps);
     c->steps[number] = (struct logged_step){ *step, reply, now_ms, run, link, .is_linked = is_linked };
+    c->steps[number].sent.is_recalled = session->context.forward.state == FORWARD_UNKNOWN;
+    check_first_attempt(c, session->node, attempt, reply);
     note_step(c, step, now_ms);
     sim_trace(c->sim, session->node, "budget step: number, attempt", number, attempt);
     return number;
@@ -540,6 +597,7 @@ static void send_next(struct budget_clients *c, uint32_t node, struct budget_cli
     }
     budget_session_open(&client->session, s, node);
     if (occurs(s, c->habits.mark_one_in)) client->mark = attempts_write_mark(&c->attempts, &client->session);
+    if (client->step.request > 0 && !minority_has_step(&client->step)) c->requests[client->step.request].attempts++;
     client->step.may_forward = !is_older(c, node);
     client->attempt =
         attempts_add(&c->attempts, (struct attempt){ client->step, node, s->now_ms, .mark = client->mark });

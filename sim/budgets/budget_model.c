@@ -20,7 +20,7 @@ struct model_request {
     struct model_amount reserved, cost;
     bool is_released;
     struct {
-        struct model_amount topup, refund, revoked;
+        struct model_amount topup, refund, revoked, lapsed;
     } in[MODEL_BUDGETS];
 };
 
@@ -179,7 +179,7 @@ static bool renew(struct spending *s)
 
 static bool release(struct spending *s)
 {
-    s->request->is_released = true;
+    s->request->is_released |= !s->request->cost.exists;
     FOR_EACH_BUDGET(s, b) credit_model_settle(credit_of(s, *b), s->step->request, 0);
     return report_end(s);
 }
@@ -247,7 +247,8 @@ static bool refund(struct spending *s)
     }
     FOR_EACH_BUDGET(s, b)
     {
-        credit_model_refund(&s->model->budgets[*b].credit, s->step->amount);
+        const decimal lapsed = credit_model_refund(credit_of(s, *b), s->step->amount, s->step->is_to_topups);
+        q->in[*b].lapsed = (struct model_amount){ lapsed > 0, -lapsed, .at_ms = s->now_ms };
         s->model->budgets[*b].exists = true;
         q->in[*b].refund = amount_of(s);
     }
@@ -269,6 +270,24 @@ static bool is_valid(struct spending *s)
     return false;
 }
 
+static bool is_replay(const struct spending *s)
+{
+    const struct model_request *q = s->request;
+    const enum budget_action action = s->step->action;
+    if (action == BUDGET_RESERVE) return q->reserved.exists;
+    if (action == BUDGET_RELEASE) return q->is_released;
+    if (action == BUDGET_SETTLE || action == BUDGET_CHARGE) return q->cost.exists;
+    bool has_run = action != BUDGET_RENEW;
+    FOR_EACH_BUDGET(s, b)
+    {
+        has_run &= (action == BUDGET_TOPUP    ? q->in[*b].topup
+                    : action == BUDGET_REFUND ? q->in[*b].refund
+                                              : q->in[*b].revoked)
+                       .exists;
+    }
+    return has_run;
+}
+
 static void spend(struct budget_model *m, const struct budget_step_sent *step, int64_t now_ms, struct buffer *reply)
 {
     static bool (*const handlers[])(struct spending *) = {
@@ -283,9 +302,46 @@ static void spend(struct budget_model *m, const struct budget_step_sent *step, i
         s.budgets = q->budgets;
         s.count = q->count;
     }
+    const bool is_replayed = is_replay(&s);
     if (!is_valid(&s) || !handlers[step->action](&s)) return;
     for (uint32_t i = 0; i < step->count; i++)
         add_available(&s, step->budgets[i], credit_model_available(credit_of(&s, step->budgets[i])));
+    if (is_replayed) buffer_text(reply, REPLAYED_WORD);
+    m->tally->checks[CHECK_BUDGET_REPLAYED] += is_replayed;
+}
+
+/* --- Plans --- */
+
+static struct model_plan_call plan_call_of(const struct budget_step_sent *step)
+{
+    return (struct model_plan_call){ step->plan, step->start, step->as_of_ms };
+}
+
+static enum budget_state create_budget(struct model_budget *b, const struct budget_step_sent *step)
+{
+    if (step->is_dry_run) return BUDGET_IS_CREATED;
+    (void)plan_model_set(&b->plans, &b->credit, plan_call_of(step));
+    credit_model_import_cost(&b->credit, step->period_spent);
+    credit_model_purchase(&b->credit, 0, step->amount);
+    b->unmetered += step->period_spent;
+    b->imported = step->amount;
+    b->imported_ms = b->credit.now_ms;
+    b->exists = true;
+    return BUDGET_IS_CREATED;
+}
+
+static const char *import_budget(struct budget_model *m, const struct budget_step_sent *step)
+{
+    struct model_budget *b = &m->budgets[step->budgets[0]];
+    if (!b->exists && step->period_spent > 0 && step->plan.start_ms > b->credit.now_ms) return "ERR";
+    m->tally->checks[CHECK_BUDGET_IMPORTED] += !b->exists && !step->is_dry_run;
+    if (!b->exists) return budget_state_name(create_budget(b, step));
+    if (!step->updates)
+        return budget_state_name(step->amount != 0 && b->imported == 0 ? BUDGET_IS_UNCREDITED : BUDGET_IS_UNCHANGED);
+    const enum plan_outcome outcome = plan_model_update(&b->plans, &b->credit, plan_call_of(step), step->is_dry_run);
+    return budget_state_name(outcome == PLAN_CHANGED   ? BUDGET_IS_UPDATED
+                             : outcome == PLAN_SKIPPED ? BUDGET_IS_SKIPPED
+                                                       : BUDGET_IS_UNCHANGED);
 }
 
 /* --- Reading and deleting --- */
@@ -294,8 +350,12 @@ static void report_plan(const char *prefix, const struct model_plan *plan, struc
 {
     buffer_text(reply, prefix);
     reply_add_amount(reply, "allowance", plan->amount);
-    buffer_printf(reply, "%speriod=%s %stz=UTC %sstart=%lld ", prefix, plan_period_name(plan), prefix, prefix,
-                  (long long)plan->start_ms);
+    buffer_printf(reply, "%speriod=%s %stz=UTC %s", prefix, plan_period_name(plan), prefix, prefix);
+    const int64_t start_ms = prefix[0] ? plan->switch_ms : plan->start_ms;
+    if (plan->has_dated_start || start_ms != plan->start_ms)
+        reply_add_time(reply, "start", start_ms);
+    else
+        buffer_printf(reply, "start=%lld ", (long long)start_ms);
 }
 
 static void report_budget(const struct budget_model *m, uint32_t budget, struct model_cap cap, struct buffer *reply)
@@ -320,16 +380,25 @@ static void report_budget(const struct budget_model *m, uint32_t budget, struct 
     if (expiring > 0) reply_add_amount(reply, "expiring", expiring);
     reply_add_time(reply, "expires_at", end_ms);
     if (credit->carries_count > 0) reply_add_amount(reply, "carried", credit_model_carried(credit));
+    reply_add_amount(reply, "purchased", credit_model_purchased(credit));
+    const decimal since = credit->spent - credit->spent_at_topup;
+    if (credit->has_had_topup) reply_add_amount(reply, "spent_since_topup", since > 0 ? since : 0);
+    reply_add_time(reply, "as_of", m->budgets[budget].plans.as_of_ms);
+    buffer_u8(reply, '\n');
+}
+
+static void report_amount(const struct model_amount *item, struct buffer *reply)
+{
+    reply_add_amount(reply, "amount", item->amount);
+    reply_add_time(reply, "at", item->at_ms);
+    reply_add_time(reply, "expires_at", item->end_ms);
     buffer_u8(reply, '\n');
 }
 
 static void report_item(const char *type, uint32_t request, const struct model_amount *item, struct buffer *reply)
 {
     buffer_printf(reply, "type=%s id=" REQUEST_ID_FORMAT " ", type, request);
-    reply_add_amount(reply, "amount", item->amount);
-    reply_add_time(reply, "at", item->at_ms);
-    reply_add_time(reply, "expires_at", item->end_ms);
-    buffer_u8(reply, '\n');
+    report_amount(item, reply);
 }
 
 static void report_history(const struct budget_model *m, uint32_t budget, struct buffer *reply)
@@ -342,6 +411,15 @@ static void report_history(const struct budget_model *m, uint32_t budget, struct
         if (q->in[budget].revoked.exists) report_item("revoke", i, &q->in[budget].revoked, reply);
         if (q->in[budget].topup.exists) report_item("topup", i, &q->in[budget].topup, reply);
         if (q->in[budget].refund.exists) report_item("refund", i, &q->in[budget].refund, reply);
+        if (!q->in[budget].lapsed.exists) continue;
+        buffer_printf(reply, "type=revoke id=" REQUEST_ID_FORMAT ":lapsed ", i);
+        report_amount(&q->in[budget].lapsed, reply);
+    }
+    if (m->budgets[budget].imported != 0) {
+        buffer_text(reply, "type=topup id=import ");
+        report_amount(
+            &(struct model_amount){ true, m->budgets[budget].imported, .at_ms = m->budgets[budget].imported_ms },
+            reply);
     }
     for (uint32_t i = 0; i < lesser(credit->past_count, MODEL_PERIODS_MAX); i++) {
         buffer_text(reply, "type=period ");
@@ -375,7 +453,22 @@ static void check_budget(struct budget_model *m, uint32_t budget)
     checks[CHECK_BUDGET_SCHEDULED] += b->credit.events.plan_starts;
     checks[CHECK_BUDGET_CANCELLED] += b->credit.events.cancellations;
     checks[CHECK_BUDGET_CAP] += b->credit.events.kept_caps;
+    checks[CHECK_BUDGET_RESTARTED] += b->credit.events.restarts;
+    checks[CHECK_BUDGET_KEPT_CYCLE] += b->credit.events.kept_cycles;
+    checks[CHECK_BUDGET_CAP_REPAID] += b->credit.events.repaid_caps;
+    checks[CHECK_BUDGET_LAPSED] += b->credit.events.lapsed_refunds;
+    checks[CHECK_BUDGET_TO_TOPUPS] += b->credit.events.directed_refunds;
     b->credit.events = (struct model_events){ 0 };
+}
+
+static void set_plan(struct budget_model *m, const struct budget_step_sent *step, struct buffer *reply)
+{
+    struct model_budget *b = &m->budgets[step->budgets[0]];
+    const enum plan_outcome outcome = plan_model_set(&b->plans, &b->credit, plan_call_of(step));
+    b->exists = true;
+    report_budget(m, step->budgets[0], step->cap, reply);
+    buffer_text(reply, outcome == PLAN_OUTDATED ? "outdated " : outcome == PLAN_REPLAYED ? REPLAYED_WORD : "");
+    m->tally->checks[CHECK_BUDGET_OUTDATED] += outcome == PLAN_OUTDATED;
 }
 
 char *budget_model_apply(struct budget_model *m, const struct budget_step_sent *step, int64_t now_ms)
@@ -384,14 +477,13 @@ char *budget_model_apply(struct budget_model *m, const struct budget_step_sent *
     const uint32_t first = step->budgets[0];
     for (uint32_t i = 0; i < MODEL_BUDGETS; i++) {
         credit_model_advance(&m->budgets[i].credit, now_ms);
-        if (step->action == BUDGET_LIST && m->budgets[i].exists) report_budget(m, i, step->cap, &reply);
+        const bool is_selected = !step->has_bound || credit_model_available(&m->budgets[i].credit) < step->amount;
+        if (step->action == BUDGET_LIST && m->budgets[i].exists && is_selected) report_budget(m, i, step->cap, &reply);
     }
     if (step->request > 0) spend(m, step, now_ms, &reply);
-    if (step->action == BUDGET_SET) {
-        credit_model_set_plan(&m->budgets[first].credit, step->plan);
-        m->budgets[first].exists = true;
-    }
-    if (step->action == BUDGET_SET || step->action == BUDGET_GET) report_budget(m, first, step->cap, &reply);
+    if (step->action == BUDGET_SET) set_plan(m, step, &reply);
+    if (step->action == BUDGET_IMPORT) buffer_printf(&reply, "%s ", import_budget(m, step));
+    if (step->action == BUDGET_GET) report_budget(m, first, step->cap, &reply);
     if (step->action == BUDGET_HISTORY) report_history(m, first, &reply);
     if (step->action == BUDGET_DELETE) {
         const bool has_existed = m->budgets[first].exists;
@@ -413,6 +505,9 @@ void budget_model_check(struct budget_model *m, struct sim *s, uint32_t node, co
         printf("budget step at %lld: %s " REQUEST_ID_FORMAT " %s, cap %s, ttl %lld: %s\n", (long long)now_ms, name,
                step->request, word_of_amount(step->amount).text, word_of_amount(step->cap.amount).text,
                (long long)step->ttl_ms, reply);
+    char *replayed =
+        expected && step->is_recalled && !strstr(reply, REPLAYED_WORD) ? strstr(expected, REPLAYED_WORD) : NULL;
+    if (replayed) memmove(replayed, replayed + strlen(REPLAYED_WORD), strlen(replayed + strlen(REPLAYED_WORD)) + 1);
     if (expected && strcmp(expected, reply) != 0) {
         fprintf(stderr, "expected: %s\nreturned: %s\n", expected, reply);
         oracle_fail(s, node, "BUDGET", "the reply to %s at %lld is not the reference's", name, (long long)now_ms);

@@ -16,6 +16,9 @@ struct budget_model {
         bool exists;
         decimal unmetered; /* `spent` less the meter: from deletions, and steps that gave the meter another amount */
         struct credit_model credit;
+        struct plan_model plans;
+        decimal imported; /* its balance */
+        int64_t imported_ms;
     } budgets[MODEL_BUDGETS];
     struct usage_model usage;
     struct model_request *requests; /* by number */

@@ -68,6 +68,8 @@ static void add_result(struct buffer *reply, const struct budget_call *call)
             buffer_printf(reply, "%s=%.*s ", row.fields[i].name, (int)row.fields[i].value.len,
                           (const char *)row.fields[i].value.ptr);
     }
+    if (call->is_outdated) buffer_text(reply, "outdated ");
+    if (call->is_replayed && call->step->result == RESULT_ROW) buffer_text(reply, REPLAYED_WORD);
     if (call->step->result != RESULT_STATE) return;
     buffer_printf(reply, "%s ", budget_state_name(call->state));
     if (call->state == BUDGET_IS_LIMITED)
@@ -81,6 +83,7 @@ static void add_result(struct buffer *reply, const struct budget_call *call)
         if (call->state == BUDGET_IS_REFUSED && i != call->refused_by) continue;
         reply_add_amount(reply, (const char *)call->budgets[i].name.ptr, call->budgets[i].available);
     }
+    if (call->is_replayed && call->state != BUDGET_IS_REFUSED) buffer_text(reply, REPLAYED_WORD);
 }
 
 static enum step_outcome outcome_of(const struct budget_call *call, enum err err)
@@ -161,6 +164,17 @@ struct words {
     } limits[STEP_LIMITS];
 };
 
+static void write_plan_options(const struct budget_step_sent *step, char arguments[ARGUMENT_COUNT][WORD_BYTES])
+{
+    if (step->start == MODEL_START_AT_RENEWAL) snprintf(arguments[ARGUMENT_START], WORD_BYTES, "renewal");
+    if (step->start == MODEL_START_RESTART) snprintf(arguments[ARGUMENT_RESTART], WORD_BYTES, "true");
+    if (step->as_of_ms > 0) snprintf(arguments[ARGUMENT_AS_OF], WORD_BYTES, "%lld", (long long)step->as_of_ms);
+    if (step->updates) snprintf(arguments[ARGUMENT_UPDATE], WORD_BYTES, "true");
+    if (step->is_dry_run) snprintf(arguments[ARGUMENT_DRY_RUN], WORD_BYTES, "true");
+    snprintf(arguments[ARGUMENT_PERIOD_SPENT], WORD_BYTES, "%.40s", word_of_amount(step->period_spent).text);
+    snprintf(arguments[ARGUMENT_BALANCE], WORD_BYTES, "%.40s", word_of_amount(step->amount).text);
+}
+
 static void write_words(const struct budget_step_sent *step, struct words *w)
 {
     snprintf(w->arguments[ARGUMENT_ID], WORD_BYTES, REQUEST_ID_FORMAT, step->request);
@@ -169,6 +183,9 @@ static void write_words(const struct budget_step_sent *step, struct words *w)
     snprintf(w->arguments[ARGUMENT_ALLOWANCE], WORD_BYTES, "%.40s", word_of_amount(step->plan.amount).text);
     snprintf(w->arguments[ARGUMENT_PERIOD], WORD_BYTES, "%s", plan_period_name(&step->plan));
     snprintf(w->arguments[ARGUMENT_START], WORD_BYTES, "%lld", (long long)step->plan.start_ms);
+    write_plan_options(step, w->arguments);
+    if (step->is_to_topups) snprintf(w->arguments[ARGUMENT_TO], WORD_BYTES, "topups");
+    if (step->has_bound) memcpy(w->arguments[ARGUMENT_BELOW], w->arguments[ARGUMENT_AMOUNT], WORD_BYTES);
     snprintf(w->arguments[ARGUMENT_MATCH], WORD_BYTES, STRICT_KEY_PREFIX "b[0-%u]", MODEL_BUDGETS - 1);
     snprintf(w->arguments[ARGUMENT_LIMIT], WORD_BYTES, "%u", step->page_rows);
     for (uint32_t i = 0; i < step->count; i++) snprintf(w->names[i], WORD_BYTES, BUDGET_NAME_FORMAT, step->budgets[i]);
@@ -216,7 +233,9 @@ static void add_parts(struct budget_call *call, const struct budget_step_sent *s
 
 static struct budget_call call_of(const struct budget_step_sent *step, struct words *w)
 {
-    struct budget_call call = { .step = &budget_steps[step->action], .level = step->level, .count = step->count };
+    struct budget_call call = {
+        .step = &budget_steps[step->action], .level = step->level, .count = step->count, .reports_replay = true
+    };
     for (enum budget_argument i = 0; i < ARGUMENT_COUNT; i++) {
         if (budget_step_takes(call.step, i) && w->arguments[i][0]) call.arguments[i] = bytes_of_text(w->arguments[i]);
     }

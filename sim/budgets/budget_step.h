@@ -6,13 +6,14 @@
 #include "command/budget/call.h"
 #include "command/limit.h"
 #include "node/meters.h"
-#include "sim/budgets/credit_model.h"
+#include "sim/budgets/plan_model.h"
 #include "sim/oracle/registry.h"
 #include "sim/world/session.h"
 
 #define MODEL_BUDGETS 3u /* they are numbered from 0; minority.h has the others */
 #define BUDGET_NAME_FORMAT STRICT_KEY_PREFIX "b%u"
 #define REQUEST_ID_FORMAT "r%u"
+#define REPLAYED_WORD "replayed "
 #define STEP_LIMITS 2u
 #define REQUESTS_PER_LIMIT 16u /* with consecutive numbers */
 
@@ -28,11 +29,18 @@ struct budget_step_sent {
     uint32_t request;                       /* the number in its id; 0: the step has none */
     uint32_t budgets[MODEL_BUDGETS], count; /* that it names */
     decimal amount;
-    struct model_cap cap;   /* of each budget */
-    uint32_t max_holds;     /* of each budget; 0: none */
-    int64_t ttl_ms;         /* 0: none */
-    struct model_plan plan; /* of `set`: an hour, a day or a week */
-    uint32_t page_rows;     /* of `list` and `history` */
+    struct model_cap cap;     /* of each budget */
+    uint32_t max_holds;       /* of each budget; 0: none */
+    int64_t ttl_ms;           /* 0: none */
+    struct model_plan plan;   /* of `set`: an hour, a day or a week */
+    enum model_start start;   /* likewise */
+    int64_t as_of_ms;         /* 0: none */
+    bool is_to_topups;        /* of `refund` */
+    bool has_bound;           /* of `list`: `amount` is its `below` */
+    bool updates, is_dry_run; /* of `import`, which also has a plan. `amount` is its balance */
+    decimal period_spent;     /* likewise */
+    bool is_recalled;         /* a peer may have run its copy, so the node may not know that it is a resend */
+    uint32_t page_rows;       /* of `list` and `history` */
 
     uint32_t limits_count; /* of step_limits */
     int64_t limit_costs[STEP_LIMITS];

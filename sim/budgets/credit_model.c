@@ -100,21 +100,42 @@ decimal credit_model_available(const struct credit_model *m)
     return left - held;
 }
 
-/* Top-ups pay before the cap, but not for what it had paid before them. */
+static decimal lasting_paid(const struct credit_model *m)
+{
+    return m->paid_recently + m->paid_earlier;
+}
+
+/* For a revocation, top-ups pay before the cap, but not for what it had paid before them. */
 static decimal paid_by_cap(const struct credit_model *m)
 {
-    const decimal earlier = least(m->cap_paid, m->paid_recently + m->paid_earlier);
-    return most(least(m->cap, most(earlier, -purchased_left(m))), 0);
+    return most(least(m->cap, most(least(m->cap_paid, lasting_paid(m)), -purchased_left(m))), 0);
 }
 
 static void keep_cap_paid(struct credit_model *m, decimal paid_before)
 {
-    m->cap_paid = least(paid_before, m->paid_recently + m->paid_earlier);
+    m->cap_paid = least(paid_before, lasting_paid(m));
+    m->cap_forgiven = least(m->cap_forgiven, lasting_paid(m));
+}
+
+static decimal forgiven(const struct credit_model *m)
+{
+    return most(least(m->cap_forgiven, lasting_paid(m)), 0);
+}
+
+/* What the cap has paid, and no top-up has repaid. */
+static decimal cap_in_use(const struct credit_model *m)
+{
+    return least(m->cap, most(forgiven(m), -purchased_left(m)));
 }
 
 static decimal effective_cap(const struct credit_model *m, decimal cap)
 {
-    return m->has_had_grant ? most(cap, paid_by_cap(m)) : cap;
+    return m->has_had_grant ? most(cap, cap_in_use(m)) : cap;
+}
+
+decimal credit_model_purchased(const struct credit_model *m)
+{
+    return most(purchased_left(m) + forgiven(m), 0);
 }
 
 decimal credit_model_available_with(const struct credit_model *m, decimal cap)
@@ -158,9 +179,39 @@ static void pay_debt(struct credit_model *m)
     m->paid_earlier -= paid;
 }
 
-void credit_model_refund(struct credit_model *m, decimal amount)
+/* Returns the rest of the amount. What an earlier period has spent does not lower this period's spending. */
+static decimal refund_to_topups(struct credit_model *m, decimal amount)
+{
+    const decimal part = most(least(amount, lasting_paid(m) - forgiven(m)), 0);
+    decimal earlier = part;
+    (void)give_back(&m->paid_recently, &earlier);
+    m->paid_earlier -= earlier;
+    m->period.spent -= least(part - least(earlier, m->spent - m->period.spent), m->period.spent);
+    m->spent -= part;
+    m->events.directed_refunds += earlier > 0;
+    return amount - part;
+}
+
+/* Rule (5), after a refund that found this much paid by lasting credit. */
+static decimal lapse_revoked(struct credit_model *m, decimal paid_before)
 {
     const decimal cap_paid = paid_by_cap(m);
+    const decimal lapsed = most(least(m->revoked_paid, least(paid_before, m->paid_at_revocation) - lasting_paid(m)), 0);
+    if (lapsed == 0) return 0;
+    m->paid_at_revocation = lasting_paid(m);
+    m->revoked_paid = least(m->revoked_paid - lapsed, m->paid_at_revocation);
+    m->purchased -= lapsed;
+    m->lapsed += lapsed;
+    m->events.lapsed_refunds++;
+    pay_debt(m);
+    keep_cap_paid(m, cap_paid);
+    return lapsed;
+}
+
+decimal credit_model_refund(struct credit_model *m, decimal amount, bool is_to_topups)
+{
+    const decimal cap_paid = paid_by_cap(m), paid = lasting_paid(m), available = credit_model_available(m);
+    if (is_to_topups) amount = refund_to_topups(m, amount);
     m->spent -= amount;
     m->period.spent -= least(amount, m->period.spent);
     (void)give_back(&m->paid_recently, &amount);
@@ -173,6 +224,18 @@ void credit_model_refund(struct credit_model *m, decimal amount)
     m->lapsed += amount;
     pay_debt(m);
     keep_cap_paid(m, cap_paid);
+    const decimal lapsed = lapse_revoked(m, paid);
+    REQUIRE(credit_model_available(m) >= available);
+    return lapsed;
+}
+
+void credit_model_import_cost(struct credit_model *m, decimal cost)
+{
+    const decimal purchased = credit_model_purchased(m);
+    m->spent += cost;
+    m->period.spent += cost;
+    m->granted += pay_from_grants(m, cost);
+    REQUIRE(credit_model_purchased(m) == purchased && debt_of(m) == 0);
 }
 
 /* --- Holds --- */
@@ -281,11 +344,19 @@ void credit_model_admit(struct credit_model *m, decimal amount, struct model_cap
 
 /* --- Top-ups --- */
 
+static void note_topup(struct credit_model *m, decimal amount)
+{
+    m->has_had_topup |= amount > 0;
+    if (amount > 0) m->spent_at_topup = m->spent;
+}
+
 void credit_model_purchase(struct credit_model *m, uint32_t id, decimal amount)
 {
     const decimal cap_paid = paid_by_cap(m);
     REQUIRE(m->purchases_count < MODEL_PURCHASES_MAX);
-    if (amount > 0) m->purchases[m->purchases_count++] = (struct model_purchase){ id, m->now_ms, amount };
+    if (amount > 0) m->purchases[m->purchases_count++] = (struct model_purchase){ id, amount };
+    note_topup(m, amount);
+    m->events.repaid_caps += amount > 0 && m->has_had_grant && cap_in_use(m) > forgiven(m);
     m->granted += amount;
     m->purchased += amount;
     pay_debt(m);
@@ -333,6 +404,7 @@ static void note_beginning(struct credit_model *m)
 void credit_model_grant(struct credit_model *m, uint32_t id, decimal amount, int64_t end_ms)
 {
     const decimal cap_paid = paid_by_cap(m);
+    note_topup(m, amount);
     note_beginning(m);
     add_grant(m, (struct model_grant){ end_ms, amount, 0, id });
     keep_cap_paid(m, cap_paid);
@@ -342,12 +414,16 @@ void credit_model_grant(struct credit_model *m, uint32_t id, decimal amount, int
 static decimal revoke_purchase(struct credit_model *m, struct model_purchase *p)
 {
     decimal left = purchased_left(m) + paid_by_cap(m);
-    for (uint32_t i = 0; i < m->purchases_count; i++)
-        left -= m->purchases[i].at_ms > p->at_ms ? m->purchases[i].amount : 0;
+    for (const struct model_purchase *later = p + 1; later < m->purchases + m->purchases_count; later++)
+        left -= later->amount;
     const decimal available = credit_model_available(m), grants = all_grants_left(m), debt = debt_of(m);
     const decimal taken = most(least(p->amount, left), 0);
-    p->amount = 0;
     m->purchased -= taken;
+    if (taken < p->amount) {
+        m->paid_at_revocation = most(least(lasting_paid(m), m->purchased + m->cap), 0);
+        m->revoked_paid = least(m->revoked_paid + p->amount - taken, m->paid_at_revocation);
+    }
+    p->amount = 0;
     m->lapsed += taken;
     carry_over(m, needed_of(m, least(taken, -credit_model_available(m))), false);
     REQUIRE(all_grants_left(m) == grants && debt_of(m) == debt); /* (2) */
@@ -355,11 +431,22 @@ static decimal revoke_purchase(struct credit_model *m, struct model_purchase *p)
     return taken;
 }
 
+/* The grant stays without credit, so that a refund of what it has paid lapses. */
+static decimal revoke_grant(struct credit_model *m, struct model_grant *g)
+{
+    const decimal available = credit_model_available(m), left = left_of(m, g);
+    g->amount = 0;
+    m->lapsed += left;
+    carry_over(m, needed_of(m, left), false);
+    require_holds_covered(m, available);
+    return left;
+}
+
 decimal credit_model_revoke(struct credit_model *m, uint32_t id)
 {
     const decimal cap_paid = paid_by_cap(m);
     const uint32_t at = find_grant(m, id);
-    decimal taken = at < m->count ? end_grant(m, at) : 0;
+    decimal taken = at < m->count ? revoke_grant(m, &m->grants[at]) : 0;
     for (uint32_t i = 0; i < m->purchases_count; i++) {
         if (m->purchases[i].id == id) taken = revoke_purchase(m, &m->purchases[i]);
     }
@@ -377,8 +464,8 @@ static void apply_plan(struct credit_model *m, decimal paid, decimal needed)
     const int64_t start_ms = m->now_ms - (m->now_ms - plan->start_ms) % plan->period_ms;
     if (has_started && m->period.start_ms == 0) m->period.start_ms = start_ms;
     m->period.end_ms = has_started ? start_ms + plan->period_ms : plan->start_ms;
-    m->is_cut = next->period_ms > 0 && next->start_ms < m->period.end_ms;
-    if (m->is_cut) m->period.end_ms = next->start_ms;
+    m->is_cut = next->period_ms > 0 && next->switch_ms < m->period.end_ms;
+    if (m->is_cut) m->period.end_ms = next->switch_ms;
     m->period.allowance = has_started ? plan->amount : 0;
     const struct model_grant g = { m->period.end_ms, m->period.allowance, paid, MODEL_ALLOWANCE };
     if (left_of(m, &g) < needed) carry_over(m, needed, true);
@@ -390,7 +477,8 @@ static void begin_period(struct credit_model *m)
     if (m->period.start_ms > 0 && m->period.spent > 0) m->past[m->past_count++ % MODEL_PERIODS_MAX] = m->period;
     m->period = (struct model_period){ 0 };
     for (uint32_t i = 0; i < m->carries_count; i++) m->carries[i].is_in_allowance = false;
-    if (m->next_plan.period_ms > 0 && m->next_plan.start_ms == m->now_ms) {
+    if (m->next_plan.period_ms > 0 && m->next_plan.switch_ms == m->now_ms) {
+        m->switched_ms = m->now_ms;
         m->plan = m->next_plan;
         m->next_plan = (struct model_plan){ 0 };
         m->events.plan_starts++;
@@ -399,24 +487,42 @@ static void begin_period(struct credit_model *m)
     apply_plan(m, 0, 0);
 }
 
-void credit_model_set_plan(struct credit_model *m, struct model_plan plan)
+static void continue_period(struct credit_model *m)
 {
-    const struct model_plan *latest = m->next_plan.period_ms > 0 ? &m->next_plan : &m->plan;
-    if (plan.amount == latest->amount && plan.start_ms == latest->start_ms && plan.period_ms == latest->period_ms)
-        return;
-    const decimal available = credit_model_available(m), common = common_left(m);
     const uint32_t at = find_grant(m, MODEL_ALLOWANCE);
-    const bool is_scheduled = m->period.start_ms > 0 && plan.start_ms > m->now_ms;
+    const decimal paid = m->grants[at].paid;
+    apply_plan(m, paid, needed_of(m, remove_grant(m, at)));
+}
+
+static void set_next_plan(struct credit_model *m, struct model_plan next)
+{
     m->events.cancellations += m->next_plan.period_ms > 0;
-    m->next_plan = (struct model_plan){ 0 };
-    *(is_scheduled ? &m->next_plan : &m->plan) = plan;
-    if (is_scheduled && !m->is_cut && plan.start_ms >= m->period.end_ms) return; /* the period stays as it is */
-    if (at < m->count) {
-        const decimal paid = m->grants[at].paid;
-        apply_plan(m, paid, needed_of(m, remove_grant(m, at)));
-    } else {
-        begin_period(m);
+    m->next_plan = next;
+    m->switched_ms = 0;
+}
+
+void credit_model_schedule_plan(struct credit_model *m, struct model_plan next)
+{
+    const decimal available = credit_model_available(m), common = common_left(m);
+    set_next_plan(m, next);
+    if (m->is_cut || next.switch_ms < m->period.end_ms) continue_period(m);
+    REQUIRE(common_left(m) == common); /* (2) */
+    require_holds_covered(m, available);
+}
+
+void credit_model_replace_plan(struct credit_model *m, struct model_plan plan, struct model_plan next,
+                               bool begins_period)
+{
+    const decimal available = credit_model_available(m), common = common_left(m);
+    const bool is_first = m->plan.period_ms == 0;
+    if (is_first) m->cap_forgiven = cap_in_use(m);
+    set_next_plan(m, next);
+    m->plan = plan;
+    if (begins_period) {
+        (void)end_grant(m, find_grant(m, MODEL_ALLOWANCE));
+        m->period.end_ms = m->now_ms - (m->now_ms - plan.start_ms) % plan.period_ms;
     }
+    (is_first || begins_period ? begin_period : continue_period)(m);
     if (plan.start_ms > m->now_ms) REQUIRE(common_left(m) == common); /* (2) */
     require_holds_covered(m, available);
 }

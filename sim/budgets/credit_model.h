@@ -8,7 +8,8 @@
  *      the end of a hold take none of it.
  *  (3) A cost within its hold never makes a debt: it does not lower the available amount, and no end of credit,
  *      revocation or change of plan turns that amount negative.
- *  (4) A step is admitted exactly if a read with its cap shows enough. */
+ *  (4) A step is admitted exactly if a read with its cap shows enough.
+ *  (5) A refund that gives purchased credit back the money of a revoked top-up lapses. */
 #ifndef QUIPU_SIM_BUDGETS_CREDIT_MODEL_H
 #define QUIPU_SIM_BUDGETS_CREDIT_MODEL_H
 
@@ -31,7 +32,6 @@ struct model_grant {
 /* A positive top-up without a TTL. */
 struct model_purchase {
     uint32_t id;
-    int64_t at_ms;
     decimal amount; /* 0 once it is revoked */
 };
 
@@ -51,6 +51,8 @@ struct model_carry {
 struct model_plan {
     decimal amount;
     int64_t start_ms, period_ms; /* period_ms 0: there is no such plan */
+    int64_t switch_ms;           /* when a scheduled plan takes effect; later than start_ms if it has kept the cycle */
+    bool has_dated_start;        /* the start is stored in RFC 3339, not as a number */
 };
 
 struct model_period {
@@ -66,22 +68,27 @@ struct model_cap {
 /* Starts as zeroes. */
 struct credit_model {
     int64_t now_ms;
-    struct model_grant grants[MODEL_GRANTS_MAX];   /* in the order in which they pay */
-    struct model_carry carries[MODEL_CARRIES_MAX]; /* the oldest first */
-    struct model_hold holds[MODEL_HOLDS_MAX];      /* the open ones, the oldest first */
-    struct model_purchase purchases[MODEL_PURCHASES_MAX];
+    struct model_grant grants[MODEL_GRANTS_MAX];          /* in the order in which they pay */
+    struct model_carry carries[MODEL_CARRIES_MAX];        /* the oldest first */
+    struct model_hold holds[MODEL_HOLDS_MAX];             /* the open ones, the oldest first */
+    struct model_purchase purchases[MODEL_PURCHASES_MAX]; /* in the order of their steps */
     uint32_t count, purchases_count, carries_count, holds_count, serial;
-    decimal purchased, cap;              /* the lasting credit */
-    decimal paid_recently, paid_earlier; /* by lasting credit; what exceeds it is the debt */
-    decimal cap_paid;                    /* at the latest top-up, refund or revocation */
-    bool has_had_grant;
-    bool is_cut; /* the next plan ends the current period early */
+    decimal purchased, cap;                   /* the lasting credit */
+    decimal paid_recently, paid_earlier;      /* by lasting credit; what exceeds it is the debt */
+    decimal cap_paid;                         /* at the latest top-up, refund or revocation */
+    decimal cap_forgiven;                     /* what the cap had paid when the first plan was set */
+    decimal revoked_paid, paid_at_revocation; /* by revoked purchases, and by all lasting credit */
+    decimal spent_at_topup;
+    bool has_had_grant, has_had_topup;
+    int64_t switched_ms; /* when the current plan took effect, if it was scheduled */
+    bool is_cut;         /* the next plan ends the current period early */
     struct model_plan plan, next_plan;
     struct model_period period, past[MODEL_PERIODS_MAX]; /* a ring of those that had spending */
     uint32_t past_count;
     decimal granted, spent, lapsed; /* since the beginning */
     struct model_events {
         uint32_t carried_costs, crowded_carries, lowerings, plan_starts, cancellations, kept_caps;
+        uint32_t restarts, kept_cycles, repaid_caps, lapsed_refunds, directed_refunds;
     } events; /* how often the rare cases have occurred */
 };
 
@@ -98,19 +105,27 @@ void credit_model_resend_cap(struct credit_model *m, decimal cap);
 void credit_model_hold(struct credit_model *m, uint32_t id, decimal amount, int64_t end_ms);
 /* Ends the hold with this id, if it is open, and pays the cost. A release has a cost of 0. */
 void credit_model_settle(struct credit_model *m, uint32_t id, decimal cost);
-void credit_model_refund(struct credit_model *m, decimal amount);
+/* Returns what has lapsed by rule (5). */
+decimal credit_model_refund(struct credit_model *m, decimal amount, bool is_to_topups);
+/* For a new budget whose plan has begun. */
+void credit_model_import_cost(struct credit_model *m, decimal cost);
 
 /* A top-up without a TTL. It may be negative. */
 void credit_model_purchase(struct credit_model *m, uint32_t id, decimal amount);
 void credit_model_grant(struct credit_model *m, uint32_t id, decimal amount, int64_t end_ms);
 /* Returns what it has taken of the top-up, including what the holds keep. */
 decimal credit_model_revoke(struct credit_model *m, uint32_t id);
-void credit_model_set_plan(struct credit_model *m, struct model_plan plan);
+/* plan_model.h decides which of these a call needs. Both replace the scheduled plan. */
+void credit_model_schedule_plan(struct credit_model *m, struct model_plan next);
+void credit_model_replace_plan(struct credit_model *m, struct model_plan plan, struct model_plan next,
+                               bool begins_period);
 
 /* NULL unless it is open. */
 const struct model_hold *credit_model_find_hold(const struct credit_model *m, uint32_t id);
 decimal credit_model_held(const struct credit_model *m);
 decimal credit_model_carried(const struct credit_model *m);
+/* What is left of the top-ups without a TTL. */
+decimal credit_model_purchased(const struct credit_model *m);
 /* As a read shows it, without a cap and with one. */
 decimal credit_model_available(const struct credit_model *m);
 decimal credit_model_available_with(const struct credit_model *m, decimal cap);

@@ -12,6 +12,7 @@ sim_sources += files(
   'minority.c',
   'paid_traffic.c',
   'period_ends.c',
+  'plan_model.c',
   'resend_client.c',
   'resends.c',
   'usage_model.c',

@@ -94,7 +94,7 @@ static void spend(struct round *r)
         const enum budget_action action = actions[sim_random(s, 3 + sim_random(s, 1))];
         const uint32_t request = action == BUDGET_SETTLE ? FIRST_HOLD + 1 + sim_random(s, r->holds - 2) : ++r->requests;
         struct budget_step_sent step = step_of(action, action == BUDGET_SET ? 0 : request, sim_random(s, 30));
-        step.plan = (struct model_plan){ step.amount, r->end_ms - (int64_t)DAY_MS, DAY_MS };
+        step.plan = (struct model_plan){ step.amount, r->end_ms - (int64_t)DAY_MS, .period_ms = DAY_MS };
         step.ttl_ms = action == BUDGET_RESERVE ? (int64_t)HOUR_MS : 0;
         check(r, step);
     }
@@ -109,7 +109,7 @@ static void grant(struct round *r, bool is_allowance)
     struct budget_step_sent step = step_of(is_allowance ? BUDGET_SET : BUDGET_TOPUP, is_allowance ? 0 : ++r->requests,
                                            100 + sim_random(r->sim, 100));
     r->end_ms = (int64_t)sim_true_ms(r->sim) + CREDIT_MS;
-    step.plan = (struct model_plan){ step.amount, r->end_ms - (int64_t)DAY_MS, DAY_MS };
+    step.plan = (struct model_plan){ step.amount, r->end_ms - (int64_t)DAY_MS, .period_ms = DAY_MS };
     step.ttl_ms = CREDIT_MS;
     check(r, step);
 }
@@ -265,7 +265,7 @@ static void postpone_plan(struct round *r)
 {
     struct budget_step_sent step = step_of(BUDGET_SET, 0, 10);
     grant(r, true);
-    step.plan = (struct model_plan){ step.amount, r->end_ms - CREDIT_MS / 2, DAY_MS };
+    step.plan = (struct model_plan){ step.amount, r->end_ms - CREDIT_MS / 2, .period_ms = DAY_MS };
     check(r, step);
     step.plan.start_ms += 1 + sim_random(r->sim, CREDIT_MS);
     check(r, step);

@@ -4,7 +4,8 @@ unit_tests = {
   'admission': { 'link': config, 'threaded': false },
   'command': { 'link': resp, 'threaded': false },
   'credits': { 'link': command, 'threaded': false,
-    'needs': declare_dependency(sources: files('../../../sim/budgets/credit_model.c')) },
+    'needs': declare_dependency(sources: files('../../../sim/budgets/credit_model.c',
+                                               '../../../sim/budgets/plan_model.c')) },
   'feed': { 'link': command, 'threaded': true },
   'limit': { 'link': resp, 'threaded': false },
 }

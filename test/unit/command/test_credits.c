@@ -10,7 +10,7 @@
 #include "crdt/replicas.h"
 #include "keyspace/replica.h"
 #include "node/meters.h"
-#include "sim/budgets/credit_model.h"
+#include "sim/budgets/plan_model.h"
 
 #include <stdio.h>
 
@@ -348,7 +348,8 @@ struct trial_step {
     decimal amount;
     int64_t ttl_ms;
     struct model_cap cap;
-    struct model_plan plan;
+    struct model_plan_call set;
+    bool is_to_topups;
 };
 
 /* Steps run on a keyspace, since a budget finds its holds there. Unlike in the simulator, whole periods pass. */
@@ -357,6 +358,7 @@ struct trial {
     struct random random;
     struct command_context context;
     struct credit_model model;
+    struct plan_model plans;
     struct trial_step open[TRIAL_STEPS]; /* reservations that are not settled, and top-ups that are not revoked */
     uint32_t steps, open_count;
 };
@@ -390,6 +392,21 @@ static struct trial_step draw_sequel(struct trial *t, decimal cost)
     return s;
 }
 
+/* Some starts are a minute off the grid, which is a small move. */
+static struct model_plan_call draw_plan(struct trial *t, decimal amount)
+{
+    const int64_t now_ms = t->model.now_ms;
+    struct model_plan_call call = { .plan = { amount, .period_ms = draw(t, 8) == 0 ? 24 * HOUR : HOUR } };
+    call.plan.start_ms = now_ms + TICK_MS * (20 - (int64_t)draw(t, 50)) + (draw(t, 4) == 0 ? HOUR / 60 : 0);
+    if (t->seed % 4 == 0) return call;
+    if (draw(t, 2) == 0) call.as_of_ms = (now_ms - HOUR * draw(t, 3)) / HOUR * HOUR;
+    if (draw(t, 2) == 0) call.start = MODEL_START_RESTART;
+    if (t->model.plan.period_ms == 0 || draw(t, 6) > 0) return call;
+    call.start = MODEL_START_AT_RENEWAL;
+    call.plan.start_ms = 0;
+    return call;
+}
+
 static struct trial_step draw_step(struct trial *t)
 {
     static const enum budget_action actions[] = { BUDGET_GET,    BUDGET_RESERVE, BUDGET_RESERVE, BUDGET_RESERVE,
@@ -402,15 +419,16 @@ static struct trial_step draw_step(struct trial *t)
     if (s.action == BUDGET_RESERVE || draw(t, 3) > 0) s.ttl_ms = TICK_MS * (1 + draw(t, 8u << draw(t, 4)));
     if (s.action == BUDGET_REFUND && s.amount > t->model.spent) s.amount = t->model.spent;
     if (s.action == BUDGET_TOPUP && s.ttl_ms == 0 && may_overdraw(t) && draw(t, 3) == 0) s.amount = -s.amount;
-    s.plan = (struct model_plan){ s.amount, .period_ms = draw(t, 8) == 0 ? 24 * HOUR : HOUR };
-    s.plan.start_ms = t->model.now_ms + TICK_MS * (20 - (int64_t)draw(t, 50));
+    s.set = draw_plan(t, s.amount);
+    s.is_to_topups = draw(t, 2) == 0;
     if (s.action == BUDGET_RESERVE || s.action == BUDGET_TOPUP) t->open[t->open_count++] = s;
     return s;
 }
 
 /* False if the step is refused. */
-static bool apply_to_model(struct credit_model *m, const struct trial_step *s)
+static bool apply_to_model(struct trial *t, const struct trial_step *s)
 {
+    struct credit_model *m = &t->model;
     if (s->action == BUDGET_RESERVE && credit_model_find_hold(m, s->id)) {
         if (s->cap.is_given) credit_model_resend_cap(m, s->cap.amount);
     } else if (s->action == BUDGET_RESERVE || s->action == BUDGET_CHARGE) {
@@ -419,11 +437,11 @@ static bool apply_to_model(struct credit_model *m, const struct trial_step *s)
     }
     if (s->action == BUDGET_RESERVE) credit_model_hold(m, s->id, s->amount, m->now_ms + s->ttl_ms);
     if (s->action == BUDGET_CHARGE || s->action == BUDGET_SETTLE) credit_model_settle(m, s->id, s->amount);
-    if (s->action == BUDGET_REFUND) credit_model_refund(m, s->amount);
+    if (s->action == BUDGET_REFUND) (void)credit_model_refund(m, s->amount, s->is_to_topups);
     if (s->action == BUDGET_TOPUP && s->ttl_ms == 0) credit_model_purchase(m, s->id, s->amount);
     if (s->action == BUDGET_TOPUP && s->ttl_ms > 0) credit_model_grant(m, s->id, s->amount, m->now_ms + s->ttl_ms);
     if (s->action == BUDGET_REVOKE) (void)credit_model_revoke(m, s->id);
-    if (s->action == BUDGET_SET) credit_model_set_plan(m, s->plan);
+    if (s->action == BUDGET_SET) (void)plan_model_set(&t->plans, m, s->set);
     return true;
 }
 
@@ -436,9 +454,13 @@ static void run_call(struct trial *t, const struct trial_step *s, struct budget_
         [ARGUMENT_AMOUNT] = word_of_amount(s->amount),
         [ARGUMENT_ALLOWANCE] = word_of_amount(s->amount),
         [ARGUMENT_PERIOD] = { "day" },
-        [ARGUMENT_START] = word_of_amount(decimal_make(s->plan.start_ms, 0)),
+        [ARGUMENT_START] = word_of_amount(decimal_make(s->set.plan.start_ms, 0)),
     };
-    if (s->plan.period_ms == HOUR) words[ARGUMENT_PERIOD] = (struct sum_text){ "hour" };
+    if (s->set.start == MODEL_START_AT_RENEWAL) words[ARGUMENT_START] = (struct sum_text){ "renewal" };
+    if (s->set.start == MODEL_START_RESTART) words[ARGUMENT_RESTART] = (struct sum_text){ "true" };
+    if (s->set.as_of_ms > 0) words[ARGUMENT_AS_OF] = word_of_amount(decimal_make(s->set.as_of_ms, 0));
+    if (s->is_to_topups) words[ARGUMENT_TO] = (struct sum_text){ "topups" };
+    if (s->set.plan.period_ms == HOUR) words[ARGUMENT_PERIOD] = (struct sum_text){ "hour" };
     if (s->ttl_ms > 0) words[ARGUMENT_TTL] = word_of_amount(decimal_make(s->ttl_ms, 0));
     *call = (struct budget_call){ .step = &budget_steps[s->action], .level = CONSISTENCY_STRICT, .count = 1 };
     for (enum budget_argument i = 0; i < ARGUMENT_COUNT; i++) {
@@ -476,6 +498,7 @@ static void assert_read(struct trial *t, struct model_cap cap)
     assert_field(t, &row, "allowance_left", word_of_amount(credit_model_grants_left(m, true, NULL)).text);
     assert_field(t, &row, "expiring", word_of_amount(credit_model_grants_left(m, false, NULL)).text);
     assert_field(t, &row, "available", word_of_amount(available).text);
+    assert_field(t, &row, "purchased", word_of_amount(credit_model_purchased(m)).text);
     assert_field(t, &row, "next_allowance", word_of_amount(m->next_plan.amount).text);
     if (m->period.start_ms > 0) assert_field(t, &row, "period_start", calendar_format(m->period.start_ms, 0).text);
     if (m->period.end_ms > 0) assert_field(t, &row, "period_end", calendar_format(m->period.end_ms, 0).text);
@@ -512,7 +535,7 @@ static void take_step(struct trial *t)
     const bool stays_covered = !may_overdraw(t) && m->has_had_grant && credit_model_available(m) >= 0;
     assert_read(t, (struct model_cap){ true, s.cap.amount });
     run_call(t, &s, &call);
-    assert_int_equal(call.state != BUDGET_IS_REFUSED, apply_to_model(m, &s));
+    assert_int_equal(call.state != BUDGET_IS_REFUSED, apply_to_model(t, &s));
     budget_call_release(&call);
     assert_read(t, (struct model_cap){ 0 });
     assert_true(!stays_covered || credit_model_available(m) >= 0);
@@ -547,7 +570,7 @@ static void test_late_division_equals_paying_each_cost_at_once(void **state)
     (void)state;
     static struct trial t;
     uint32_t periods = 0;
-    for (uint64_t seed = 1; seed <= 200; seed++) {
+    for (uint64_t seed = 1; seed <= 400; seed++) {
         t = (struct trial){ .seed = seed, .model = { .now_ms = EPOCH_MS, .events = t.model.events } };
         run_trial(&t);
         periods += t.model.past_count;
@@ -555,6 +578,8 @@ static void test_late_division_equals_paying_each_cost_at_once(void **state)
     const struct model_events e = t.model.events;
     assert_true(periods > 1000 && e.carried_costs > 200 && e.lowerings > 40);
     assert_true(e.plan_starts > 200 && e.cancellations > 200 && e.kept_caps > 40);
+    assert_true(e.restarts > 50 && e.kept_cycles > 50 && e.repaid_caps > 5 && e.lapsed_refunds > 5 &&
+                e.directed_refunds > 20);
 }
 
 int main(void)
