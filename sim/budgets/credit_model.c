@@ -199,7 +199,7 @@ static decimal lapse_revoked(struct credit_model *m, decimal paid_before)
     const decimal lapsed = most(least(m->revoked_paid, least(paid_before, m->paid_at_revocation) - lasting_paid(m)), 0);
     if (lapsed == 0) return 0;
     m->paid_at_revocation = lasting_paid(m);
-    m->revoked_paid = least(m->revoked_paid - lapsed, m->paid_at_revocation);
+    m->revoked_paid -= lapsed;
     m->purchased -= lapsed;
     m->lapsed += lapsed;
     m->events.lapsed_refunds++;
@@ -420,8 +420,8 @@ static decimal revoke_purchase(struct credit_model *m, struct model_purchase *p)
     const decimal taken = most(least(p->amount, left), 0);
     m->purchased -= taken;
     if (taken < p->amount) {
-        m->paid_at_revocation = most(least(lasting_paid(m), m->purchased + m->cap), 0);
-        m->revoked_paid = least(m->revoked_paid + p->amount - taken, m->paid_at_revocation);
+        m->paid_at_revocation = least(lasting_paid(m), m->purchased + m->cap);
+        m->revoked_paid += p->amount - taken;
     }
     p->amount = 0;
     m->lapsed += taken;

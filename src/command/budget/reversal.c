@@ -21,9 +21,16 @@ static struct revoked load_revoked(struct ledger *l)
 
 static void store_revoked(struct ledger *l, decimal paid, decimal lasting_paid)
 {
-    word_add_amount(run_text(l->run), amount_within(paid, lasting_paid));
+    word_add_amount(run_text(l->run), paid);
     word_add_amount(&l->run->text, lasting_paid);
     run_write_field(l->run, run_key(l->run, l->name, PART_SUMS), bytes_of_text("revoked"), 0);
+}
+
+/* It is negative if a grant has paid the debt of a negative top-up. */
+static decimal lasting_paid_up_to(const struct ledger *l, decimal limit)
+{
+    const decimal paid = ledger_paid_by_lasting_credit(l);
+    return paid < limit ? paid : limit;
 }
 
 /* The oldest lasting top-up pays first, so what is left belongs to the latest ones. */
@@ -43,14 +50,13 @@ void reversal_revoke(struct ledger *l, struct credit topup)
     if (topup.end_ms > 0) return;
     carried_add(&credits->carried, amount_within(left, -ledger_available(l, l->cap)), false);
     if (topup.amount <= left) return;
-    const decimal paid_without_debt = amount_within(ledger_paid_by_lasting_credit(l), l->topups + l->cap);
-    store_revoked(l, load_revoked(l).paid + topup.amount - left, paid_without_debt);
+    store_revoked(l, load_revoked(l).paid + topup.amount - left, lasting_paid_up_to(l, l->topups + l->cap));
 }
 
 void reversal_refund(struct ledger *l, const struct credit *refund)
 {
     const struct revoked revoked = load_revoked(l);
-    const decimal before = amount_within(revoked.lasting_paid, ledger_paid_by_lasting_credit(l));
+    const decimal before = lasting_paid_up_to(l, revoked.lasting_paid);
     ledger_add_credit(l, refund);
     const decimal after = ledger_paid_by_lasting_credit(l), lapsed = amount_within(revoked.paid, before - after);
     if (lapsed == 0) return;

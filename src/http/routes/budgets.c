@@ -294,6 +294,8 @@ static bool read_query(struct exchange *x, struct name rooms[PARAMETERS_MAX], st
             !exchange_decode_parameter(x, budget_argument_names[i], rooms++, &call->arguments[i]))
             return false;
     }
+    struct bytes *below = &call->arguments[ARGUMENT_BELOW];
+    if (!below->ptr && exchange_parameter(x, "below").times > 0) *below = bytes_of_text(""); /* an error, not "all" */
     return true;
 }
 
