@@ -8,8 +8,9 @@ CARRIED = "src/command/budget/carried.c"
 CARRIED_HOLDS = "src/command/budget/carried_holds.c"
 CREDITS = "src/command/budget/credits.c"
 LEDGER = "src/command/budget/ledger.c"
-PLAN = "src/command/budget/plan.c"
+PLAN_CHANGE = "src/command/budget/plan_change.c"
 RECORD = "src/command/budget/record.c"
+REVERSAL = "src/command/budget/reversal.c"
 SPENDING = "src/command/budget/spending.c"
 SURVEY = "src/command/budget/survey.c"
 TERMS = "src/command/budget/terms.c"
@@ -23,7 +24,7 @@ ORDERED = tuple(Mutant(*fields, scenario="SIM-90") for fields in (
     ("budget_debt_stays", "the next credit pays a debt", CREDITS,
      "    (void)take(&t->recent, pay(t, spent - t->covered - lasting)); /* rule (2) */\n", "    (void)lasting;\n"),
     ("budget_refund_skips_purchase", "a refund goes first to the purchased credit that has just paid", CREDITS,
-     "    t->recent -= take(&amount, t->recent);\n", ""),
+     "    t->recent -= take(&amount, t->recent);\n    t->covered", "    t->covered"),
     ("budget_set_forgets_spending", "a change of the allowance keeps the period's spending", CREDITS,
      "insert_period(t, period, used);", "insert_period(t, period, used * 0);"),
     ("budget_allowance_before_start", "there is no allowance before its start", CREDITS,
@@ -58,14 +59,22 @@ ORDERED = tuple(Mutant(*fields, scenario="SIM-90") for fields in (
      "check_meter(r, i, mode);", "check_meter(r, 0, mode);"),
     ("budget_refund_skips_meter", "a refund subtracts from its meters", USAGE,
      "is_refund(call) ? -meter->amount : meter->amount", "is_refund(call) ? 0 : meter->amount"),
-    ("budget_schedules_at_once", "a plan runs until the start of the next", PLAN,
-     "credits->period_start_ms > 0 && start_ms", "credits->period_start_ms < 0 && start_ms"),
+    ("budget_schedules_at_once", "a plan runs until the start of the next", PLAN_CHANGE,
+     "c->is_scheduled = current_ms > 0 &&", "c->is_scheduled = current_ms < 0 &&"),
     ("budget_later_hold_is_carried", "only the holds that were open at its end use a credit", CARRIED,
      "o->number > mark ? amount", "o->number >= mark ? amount"),
     ("budget_lowering_uncovers", "open holds keep their part of an allowance that is lowered", CREDITS,
      "carried_add(&t->carried, needed, true);", "carried_add(&t->carried, 0, true);"),
-    ("budget_topup_repays_cap", "a top-up does not pay for what the cap had paid before it", LEDGER,
-     "earlier = amount_within(l->cap_paid, paid)", "earlier = 0"),
+    ("budget_topup_spares_cap", "a top-up pays for what the cap has paid beside an allowance", LEDGER,
+     "l->terms.exist ? cap_use(l, l->cap_forgiven) : 0;", "l->terms.exist ? cap_use(l, l->cap_paid) : 0;"),
+    ("budget_topup_repays_cap", "... but not for what it had paid before the first allowance", LEDGER,
+     "set_cap_paid(l, l->cap_paid, cap_use(l, l->cap_forgiven));", "set_cap_paid(l, l->cap_paid, 0);"),
+    ("budget_move_skips_renewal", "a small move of the start does not skip a renewal", PLAN_CHANGE,
+     "0, 5 * MINUTE_MS, 2 * HOUR_MS, 26 * HOUR_MS,", "0, 0, 0, 0,"),
+    ("budget_refund_ignores_to", "a refund to top-ups goes to purchased credit first", LEDGER,
+     "if (is_new && credit->is_to_topups)", "if (!is_new && credit->is_to_topups)"),
+    ("budget_import_uses_balance", "imported spending never uses purchased credit", CREDITS,
+     "    t->spent += amount;\n    t->covered += amount;", "    t->spent += amount;\n    t->covered += period->used;"),
     ("budget_unreserved_gives_back", "only a request that was reserved gives a cost back to a limit", USAGE,
      " || (mode == USAGE_NEW && *cost < 0)", ""),
     ("budget_cap_takes_back", "a lower cap does not take back what the cap has paid", LEDGER,
@@ -100,9 +109,9 @@ REVERSALS = tuple(Mutant(*fields, scenario="SIM-90g") for fields in (
      "part < PARTS && is_whole; part++", "part < PART_ENDED && is_whole; part++"),
     ("budget_cancelled_cut_stays", "replacing a scheduled plan restores the period's end", CREDITS,
      "    if (t->uncut_end_ms > 0) move_period_end(t, t->uncut_end_ms);\n", ""),
-    ("budget_revokes_spent_credit", "a revocation takes only what is left", LEDGER,
-     "l->topups + paid_by_cap(l) - paid_by_lasting_credit(l);", "l->topups;"),
-    ("budget_revokes_later_topup", "a revocation leaves later purchases alone", LEDGER,
+    ("budget_revokes_spent_credit", "a revocation takes only what is left", REVERSAL,
+     "l->topups + ledger_paid_by_cap(l) - ledger_paid_by_lasting_credit(l);", "l->topups;"),
+    ("budget_revokes_later_topup", "a revocation leaves later purchases alone", REVERSAL,
      "left - terms_sum_later_topups(&l->terms, topup)", "left"),
 ))
 
