@@ -138,7 +138,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct bytes amount;
     check_file((struct event_reader){ 0 }, input);
     check_file((struct event_reader){ .times = { .zone = &berlin, .order = (enum date_order)(size % 4) },
-                                      .decimal_mark = mark,
+                                      .amounts.decimal_mark = mark,
                                       .default_amount = bytes_of_text("1"),
                                       .default_time = bytes_of_text("2030-01-31"),
                                       .source = bytes_of_text("web") },

@@ -10,7 +10,6 @@
 #include <stdio.h>
 
 #define ROUNDED "was rounded by a spreadsheet; open the original with this column as text"
-#define NOT_A_NUMBER "is not a number such as 1250 or -0.25"
 #define LOOKS_LIKE_SUM "has no time and looks like a sum of other rows; remove it, or give it a time"
 #define IDLE_HINT "if such rows mean no usage, pass --amount 0"
 #define SUM_TOLERANCE 0.01 /* a report rounds its rows and its totals separately */
@@ -21,10 +20,8 @@ struct event_room {
     struct row_cells row;
     struct bytes cells[ROLES]; /* an absent one has a NULL pointer */
     uint8_t name[NAME_BYTES_MAX], id[NAME_BYTES_MAX];
-    struct cell_number money, amount;
-    struct bytes currency; /* in the amount's cell */
-    bool has_time;         /* of its own */
-    struct decimal_text exact;
+    struct amount_room amount;
+    bool has_time; /* of its own */
 };
 
 static struct event_reader *event_reader_of(struct input *in)
@@ -167,16 +164,6 @@ static bool read_titles(struct input *in, struct row_cells row)
     return !r->title_hashes.failed || input_fail(in, "%s", err_text(ERR_NOMEM));
 }
 
-/* SQL dumps write an absent value as \N or NULL. */
-static struct bytes cell_value(const struct input *in, struct bytes text)
-{
-    if (in->format == FILE_JSONL) return text;
-    text = text_trim(text);
-    const bool is_null =
-        text.len <= strlen("null") && (bytes_equal(text, bytes_of_text("\\N")) || bytes_equal_folded(text, "null"));
-    return is_null ? bytes_of_text("") : text;
-}
-
 static bool is_header(struct input *in, struct row_cells row)
 {
     struct event_reader *r = event_reader_of(in);
@@ -283,33 +270,6 @@ static void warn_of_lookalike(struct event_reader *r, struct bytes name, uint64_
 
 /* Amounts and times */
 
-/* Spreadsheets in regions with a decimal comma write 1.234 for 1234, in files with semicolons or tabs. */
-static const char *read_table_amount(struct event_reader *r, struct bytes cell, bool is_money, struct cell_number *room,
-                                     struct bytes *ret_amount)
-{
-    if (r->decimal_mark) {
-        const char *reason = cell_read_grouped(cell, r->decimal_mark, room, ret_amount);
-        return reason && !cell_is_numeric(cell) ? NOT_A_NUMBER : reason;
-    }
-    const bool points_may_group =
-        is_money || r->input.has_semicolons || r->input.format == FILE_TSV || r->has_decimal_commas;
-    const char *reason = cell_read_decimal(cell, points_may_group, room, ret_amount);
-    r->has_decimal_commas |= !reason && memchr(cell.ptr, ',', cell.len);
-    if (reason && (!cell_read_grouped(cell, '.', room, ret_amount) || !cell_read_grouped(cell, ',', room, ret_amount)))
-        return "may have a thousands separator; pass --decimal point or --decimal comma";
-    return reason && !cell_is_numeric(cell) ? NOT_A_NUMBER : reason;
-}
-
-/* JSON has one spelling in all regions, and its exponents are exact. */
-static const char *read_json_amount(struct bytes cell, struct decimal_text *room, struct bytes *ret_amount)
-{
-    decimal amount;
-    const enum err err = decimal_parse(text_trim(cell), &amount);
-    if (err != ERR_OK) return err == ERR_RANGE ? "does not fit a signed 64-bit integer" : NOT_A_NUMBER;
-    *ret_amount = decimal_format(amount, room);
-    return NULL;
-}
-
 static bool read_amount(struct event_reader *r, struct bytes cell, struct event_room *room, struct event_row *row)
 {
     struct input *in = &r->input;
@@ -318,11 +278,7 @@ static bool read_amount(struct event_reader *r, struct bytes cell, struct event_
         return row->amount.len > 0 ||
                input_fail(with_columns(r), "the amount is missing; %s",
                           cell.ptr ? IDLE_HINT : "fill in a column titled amount, or pass --amount-column or --amount");
-    const struct bytes number = cell_strip_money(cell, &room->money, &room->currency);
-    const bool is_money = number.ptr != cell.ptr;
-    const char *reason = in->format == FILE_JSONL && !is_money
-                             ? read_json_amount(cell, &room->exact, &row->amount)
-                             : read_table_amount(r, number, is_money, &room->amount, &row->amount);
+    const char *reason = cell_value_amount(in, &r->amounts, cell, &room->amount, &row->amount);
     return !reason || input_reject(in, "the amount", cell, "%s", reason);
 }
 
@@ -404,7 +360,7 @@ static bool check_currency(struct event_reader *r, const struct event_room *room
     struct input *in = &r->input;
     const size_t column = r->layout.currency;
     const struct bytes code = column < room->row.count ? cell_value(in, room->row.items[column].text) : bytes_of("", 0);
-    const uint32_t by_amount = other_currency_line(r, meter, room->currency);
+    const uint32_t by_amount = other_currency_line(r, meter, room->amount.currency);
     const uint32_t line = by_amount > 0 ? by_amount : other_currency_line(r, meter + 1, code);
     if (line == 0) return true;
     char reason[160];
@@ -412,7 +368,7 @@ static bool check_currency(struct event_reader *r, const struct event_room *room
              "differs from this meter's in %s %" PRIu32 "; convert the amounts, or give each currency its own meter",
              row_unit(in->has_items), line);
     if (by_amount == 0) input_warn(in, WARN_CURRENCY, "the currency", code, "%s", reason);
-    return by_amount == 0 || input_reject(in, "the currency", room->currency, "%s", reason);
+    return by_amount == 0 || input_reject(in, "the currency", room->amount.currency, "%s", reason);
 }
 
 /* Totals */
@@ -529,7 +485,7 @@ static bool read_event(struct input *in, struct row_cells cells)
     r->has_contradiction = false;
     if (!select_cells(r, &room)) return false;
     row.id = room.cells[ROLE_ID];
-    room.currency = bytes_of_text("");
+    room.amount.currency = bytes_of_text("");
     room.has_time = room.cells[ROLE_TIME].len > 0 || room.cells[ROLE_DATE].len > 0;
     if (!build_name(r, &room, &row.name) || !read_text(in, "the id", room.id, &row.id) ||
         !read_time(r, room.cells, &row) || !read_amount(r, room.cells[ROLE_AMOUNT], &room, &row)) {
@@ -601,8 +557,15 @@ static bool refuse_row(struct input *in)
 
 void event_reader_start(struct event_reader *r)
 {
-    static const struct event_handlers handlers = { is_header,   read_titles, refuse_header, read_event,
-                                                    read_object, refuse_row,  is_event,      warn_of_empty_columns };
+    static const struct event_handlers handlers = { .is_header = is_header,
+                                                    .read_header = read_titles,
+                                                    .refuse_header = refuse_header,
+                                                    .read_row = read_event,
+                                                    .read_object = read_object,
+                                                    .refuse = refuse_row,
+                                                    .is_event = is_event,
+                                                    .finish = warn_of_empty_columns,
+                                                    .usual_titles = "name, amount, time and id" };
     REQUIRE(r->source.len <= EVENT_SOURCE_BYTES_MAX);
     r->input.events = &handlers;
     r->input.reads_all_types = true; /* allows longer rows */

@@ -16,6 +16,7 @@
 
 #include "cli/meters/event_columns.h"
 #include "cli/meters/event_time.h"
+#include "cli/transfer/cell_value.h"
 #include "cli/transfer/row_table.h"
 
 #define EVENT_SOURCE_BYTES_MAX 128
@@ -38,14 +39,14 @@ struct event_reader {
     void (*omit)(void *context, const struct event_row *row);            /* a valid row that is left out; may be NULL */
     struct column_options options;
     struct time_rules times;
+    struct amount_rules amounts;
     int64_t from_ms;                           /* earlier events are left out */
-    uint8_t decimal_mark;                      /* a point or a comma; 0: not given */
     struct bytes default_amount, default_time; /* for rows without one; may be empty */
     struct bytes source;
     uint64_t seed; /* random, so that a hash collision does not recur */
 
     bool has_two_times, has_contradiction; /* the last row with a valid time: it also has a date, which disagrees */
-    bool has_decimal_commas, has_listed_columns;
+    bool has_listed_columns;
     struct row_table
         earlier; /* by meter, id and minute, a hash of the amount; without an id, the number of identical rows */
     struct row_table names; /* and their lower-case forms and currencies, and labels that are no totals */

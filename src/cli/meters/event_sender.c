@@ -2,12 +2,8 @@
 #include "cli/meters/event_sender.h"
 
 #include "base/alloc.h"
-#include "cli/nodes.h"
-#include "cli/shard_set.h"
-#include "cli/transfer/cluster_pipeline.h"
 #include "cli/transfer/meter_commands.h"
 #include "os/clock.h"
-#include "resp/commands/counter.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -66,7 +62,7 @@ static bool connect_node(struct event_sender *s)
     const struct options *o = s->options;
     pipeline_close(&s->node);
     buffer_clear(&s->awaits_peer);
-    if (!cluster_pipeline_open(&s->node, o, s->report->out, &s->address, reply_timeout_ms(s)) ||
+    if (!cluster_pipeline_open(&s->node, o, s->report->out, &s->address.node, reply_timeout_ms(s)) ||
         (o->db > 0 && !pipeline_select(&s->node, o->db)))
         return false;
     for (size_t i = 0; i < pipeline_shard_count(&s->node); i++) inspect_node(s, i);
@@ -75,10 +71,7 @@ static bool connect_node(struct event_sender *s)
 
 bool event_sender_reconnect(struct event_sender *s)
 {
-    if (spans_shards(s->options))
-        s->options->shards->items[s->node.last_shard].preferred++;
-    else if (s->options->nodes_count > 1)
-        s->address = nodes_at(s->options, ++s->address_index);
+    failover_next(&s->address, s->options, &s->node);
     return connect_node(s);
 }
 
@@ -113,9 +106,8 @@ static void send_due(struct event_sender *s)
 /* Whether the error is about the node's state or version, not about the event. */
 static bool is_node_error(const redisReply *reply)
 {
-    return redis_reply_is_error(reply, "LOADING") || redis_reply_is_error(reply, "MISCONF") ||
-           redis_reply_is_error(reply, "ERR unknown command") || redis_reply_is_error(reply, "ERR syntax") ||
-           strstr(reply->str, refusal_text(ERR_CLOSED)) || strstr(reply->str, refusal_text(ERR_FENCED));
+    return failover_is_due(reply) || redis_reply_is_error(reply, "ERR unknown command") ||
+           redis_reply_is_error(reply, "ERR syntax");
 }
 
 const char *event_sender_refusal(const redisReply *reply)
@@ -287,10 +279,7 @@ bool event_sender_open(struct event_sender *s)
 {
     if (!allocate(&s->filling) || !allocate(&s->sent)) return fail_without_memory(s);
     s->id_retention_ms = ID_RETENTION_MS_DEFAULT;
-    s->address = s->options->node;
-    while (s->address_index + 1 < s->options->nodes_count &&
-           strcmp(nodes_at(s->options, s->address_index).text, s->address.text) != 0)
-        s->address_index++;
+    s->address = failover_start(s->options);
     bool is_connected = connect_node(s);
     for (uint32_t i = 1; !is_connected && i < s->options->nodes_count; i++) is_connected = event_sender_reconnect(s);
     if (is_connected) return true;

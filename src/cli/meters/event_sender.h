@@ -17,7 +17,7 @@
 #include "cli/meters/event_reader.h"
 #include "cli/meters/event_report.h"
 #include "cli/options.h"
-#include "cli/transfer/pipeline.h"
+#include "cli/transfer/cluster_pipeline.h"
 
 #define EVENT_ID_REUSED "the id was recorded with another amount; record the difference with a new id"
 
@@ -36,8 +36,7 @@ struct event_sender {
     void *context;
     uint64_t failure_timeout_ms, room_timeout_ms; /* how long to try (2) and (3) without progress */
 
-    struct endpoint address;
-    uint32_t address_index; /* in options->nodes */
+    struct failover address;
     struct pipeline node;
     struct buffer awaits_peer; /* a byte for each shard: whether its node has a peer to wait for */
     bool is_offline;           /* a dry run without a node */

@@ -7,6 +7,7 @@
 #include "command/meter/time_zone.h"
 
 enum date_order { DATE_ORDER_UNKNOWN, DATE_ORDER_DMY, DATE_ORDER_MDY, DATE_ORDER_YMD };
+#define DATE_ORDERS "dmy, mdy, ymd" /* in the same order */
 
 struct time_rules {
     const struct time_zone *zone; /* of times without an offset; NULL rejects them */

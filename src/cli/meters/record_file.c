@@ -20,7 +20,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define DATE_ORDERS "dmy, mdy, ymd" /* as in enum date_order */
 #define CHUNK_BYTES (64u << 10)
 #define HOLD_MS_MAX 250 /* for rows from a slow pipe */
 #define FAILURE_TIMEOUT_MS 60000
@@ -86,10 +85,7 @@ static bool read_amount_options(struct recording *r)
 {
     const struct option_flags *a = r->arguments;
     decimal amount;
-    if (a->decimal) {
-        r->reader.decimal_mark = strcmp(a->decimal, "point") == 0 ? '.' : strcmp(a->decimal, "comma") == 0 ? ',' : 0;
-        if (!r->reader.decimal_mark) return output_refuse(r->out, "--decimal", a->decimal, "point, comma");
-    }
+    if (!amount_rules_read(a, r->out, &r->reader.amounts)) return false;
     if (!a->amount) return true;
     if (decimal_parse(bytes_of_text(a->amount), &amount) != ERR_OK)
         return output_refuse(r->out, "--amount", a->amount, AMOUNT_ALLOWED);

@@ -2,8 +2,10 @@
 #include "cli/transfer/cluster_pipeline.h"
 
 #include "cli/ask.h"
+#include "cli/nodes.h"
 #include "cli/shard_set.h"
 #include "cli/transfer/redis_status.h"
+#include "resp/commands/counter.h"
 
 #define PROXY_TIMEOUT_MS 2000
 
@@ -31,4 +33,26 @@ bool cluster_pipeline_open(struct pipeline *p, const struct options *o, const st
             return pipeline_fail(p, "cannot find the shards of %s", node->text);
     }
     return pipeline_open_shards(p, o, reply_timeout_ms);
+}
+
+struct failover failover_start(const struct options *o)
+{
+    struct failover f = { .node = o->node };
+    while (f.index + 1 < o->nodes_count && strcmp(nodes_at(o, f.index).text, f.node.text) != 0) f.index++;
+    return f;
+}
+
+void failover_next(struct failover *f, const struct options *o, const struct pipeline *failed)
+{
+    if (spans_shards(o))
+        o->shards->items[failed->last_shard].preferred++;
+    else if (o->nodes_count > 1)
+        f->node = nodes_at(o, ++f->index);
+}
+
+bool failover_is_due(const redisReply *reply)
+{
+    if (!redis_reply_is_error(reply, "")) return false;
+    return redis_reply_is_error(reply, "LOADING") || redis_reply_is_error(reply, "MISCONF") ||
+           strstr(reply->str, refusal_text(ERR_CLOSED)) || strstr(reply->str, refusal_text(ERR_FENCED));
 }

@@ -11,4 +11,15 @@
 MUST_USE bool cluster_pipeline_open(struct pipeline *p, const struct options *o, const struct output *out,
                                     const struct endpoint *node, uint32_t reply_timeout_ms);
 
+/* The address in --node that a client uses, while it tries them in turn. */
+struct failover {
+    struct endpoint node;
+    uint32_t index;
+};
+struct failover failover_start(const struct options *o);
+/* Call it before closing the pipeline that has failed. With shards, it moves on within the shard that has failed. */
+void failover_next(struct failover *f, const struct options *o, const struct pipeline *failed);
+/* Whether the reply says that the node takes no writes at present. */
+bool failover_is_due(const redisReply *reply);
+
 #endif

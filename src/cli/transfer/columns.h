@@ -55,7 +55,7 @@ enum input_warning {
 #define INPUT_TYPES_HINT "for other values than integers, pass --types all"
 
 struct input;
-/* For a file of events instead of keys. It needs a header, and an invalid row does not end it. */
+/* For a file of events or budgets instead of keys. It needs a header, and an invalid row does not end it. */
 struct event_handlers {
     bool (*is_header)(struct input *in, struct row_cells row);
     bool (*read_header)(struct input *in, struct row_cells row);
@@ -66,6 +66,8 @@ struct event_handlers {
     bool (*refuse)(struct input *in);                                               /* reports in->error; false stops */
     bool (*is_event)(struct input *in, struct bytes json, struct row_cells object); /* or else it may be a wrapper */
     void (*finish)(struct input *in);                                               /* after the last row */
+    const char *usual_titles;                                                       /* for a message */
+    const char *cut_off_advice; /* for a last line without a line end; NULL: that for events */
 };
 
 /* The state that the parsers of all formats share. */

@@ -392,9 +392,10 @@ static bool detect_event_header(struct delimited *d, struct bytes line)
     }
     if (!may_be_event || in->line <= in->skip) return skip_title(d, line);
     if (d->likeliest.cells > 0 && d->likeliest.line < in->line) return fail_event_header(d);
-    return input_reject(in, "the row", line,
-                        "has no known header above it; add a header that names the columns, such as name, amount, time "
-                        "and id, or omit a title with --skip");
+    return input_reject(
+        in, "the row", line,
+        "has no known header above it; add a header that names the columns, such as %s, or omit a title with --skip",
+        in->events->usual_titles);
 }
 
 /* The semicolon is tried before the comma, so that a;1,5 is a fraction and not the name "a;1". The bar comes last,

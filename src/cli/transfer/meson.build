@@ -2,6 +2,7 @@
 cli_sources += files(
   'budget_set.c',
   'cell.c',
+  'cell_value.c',
   'cluster_pipeline.c',
   'collection_reader.c',
   'columns.c',

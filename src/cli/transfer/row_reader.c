@@ -135,6 +135,7 @@ static bool read_unended_line(struct row_reader *r, struct bytes line)
         "has no line end; if the file is still being written, pass --growing, or the row may count again "
         "when it is complete";
     if (in->must_be_whole) risk = "has no line end; if the file was cut off, repeat the command with the whole file";
+    if (in->events->cut_off_advice) risk = in->events->cut_off_advice;
     if (is_left_out) risk = "has no line end yet, and is left out";
     input_warn(next_line(r), WARN_LINE_END, "the last line", line, "%s", risk);
     in->line--;
