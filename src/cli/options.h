@@ -32,7 +32,8 @@ struct option_flags {
     const char *name, *amount_column, *time_column, *id_column;
     bool dry_run, growing, replace, complete, set, single_shard;
     /* budget */
-    const char *cap, *consistency, *start, *max_holds;
+    const char *cap, *consistency, *start, *max_holds, *as_of, *below;
+    bool restart;
     const char *limits[OPTION_REPEATS_MAX + 1], *meters[OPTION_REPEATS_MAX + 1];
     /* bench */
     const char *connections, *pipeline, *counters, *seconds;

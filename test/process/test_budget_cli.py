@@ -19,6 +19,7 @@ from support.levels import wait_strict
 from waiting import eventually
 
 COLUMNS = "name,spent,held,available,cap,allowance,period,period_spent,period_end,expiring,expires_at".split(",")
+LIST_CSV_COLUMNS = COLUMNS + "purchased,tz,start,next_allowance,next_period,next_tz,next_start".split(",")
 
 
 @pytest.fixture
@@ -106,6 +107,9 @@ def test_bad_arguments_are_usage_errors(node):
             ("get a --start 2027-01-01", "--start does not apply"), ("delete a --match a", "--match does not apply"),
             ("delete a --format csv", "--format does not apply"), ("list --format xml", "table, csv, json"),
             ("list --format csv --json", "since --json"), ("topup a \udcff 1 --id r", "UTF-8"),
+            ("set a 5 day --restart", "--restart needs --start"), ("get a --restart", "--restart does not apply"),
+            ("list --as-of 2027-01-01", "--as-of does not apply"), ("get a --below 1", "--below does not apply"),
+            ("charge a 1 --id r --to topups", "--to does not apply"),
             ("revoke a", "revoke needs --id"), ("topup a 1 --id r --meter m=1", "--meter does not apply"),
             ("refund a 1 --id r --limit l=1/1s", "--limit does not apply"),
             ("charge a 1 --id r --max-holds 1", "--max-holds does not apply"),
@@ -181,18 +185,85 @@ def test_revoke_is_in_the_history(node):
 def test_scheduled_plan_is_shown_without_changing_the_columns_of_scripts(node):
     budget(node, "set a 100 quarter")
     budget(node, "set a 900 year --start 2100-01-01")
-    for words, columns in (("get a", COLUMNS[1:]), ("list", COLUMNS)):
+    for words, columns, csv_columns in (("get a", COLUMNS[1:], COLUMNS[1:]), ("list", COLUMNS, LIST_CSV_COLUMNS)):
         titles, row = (line.split() for line in on_terminal(node, *words.split()).splitlines())
         assert titles[-3:] + row[-3:] == "NEXT_ALLOWANCE NEXT_PERIOD NEXT_START 900 year 2100-01-01".split()
         info = json.loads(budget(node, f"{words} --json"))
         assert (info["period"], info["next_period"]) == ("quarter", "year")
         assert cells(budget(node, words)) == [[info.get(column, "-") for column in columns]]
-        assert budget(node, f"{words} --format csv").splitlines()[0] == ",".join(columns)
+        assert budget(node, f"{words} --format csv").splitlines()[0].split(",") == csv_columns
+
+
+def test_restart_grants_once_and_reports_replayed_and_outdated_plans(node):
+    def set_plan(allowance, as_of):
+        run = run_at(node, "budget", "set", "a", allowance, "year", "--restart", "--start", now_ms, "--as-of", as_of)
+        assert (run.returncode, run.stdout) == (0, budget(node, "get a"))
+        return cells(run.stdout)[0][2], run.stderr
+
+    budget(node, f"set a 500 year --start {node.redis().time()[0] * 1000 - 3_600_000}")
+    budget(node, "charge a 500 --id trial")
+    now_ms = node.redis().time()[0] * 1000
+    assert set_plan(500, now_ms) == ("500", "")
+    budget(node, "charge a 100 --id paid")
+    assert set_plan(500, now_ms) == ("400", "quipu budget: already applied\n")
+    available, message = set_plan(900, now_ms - 1000)
+    assert available == "400" and message.startswith("quipu budget: outdated: ")
+
+
+def test_start_renewal_schedules_for_the_end_of_the_period(node):
+    budget(node, "set a 100 year --start 2020-01-31")
+    info = json.loads(budget(node, "set a 200 year --start renewal --json"))
+    assert (info["allowance"], info["next_allowance"], info["next_start"]) == ("100", "200", info["period_end"])
+
+
+def test_replayed_step_is_reported_on_standard_error(node):
+    for words, state in ("topup a 5 --id pay", "credited\n"), ("charge a 1 --id job", "charged\n"):
+        runs = [run_at(node, "budget", *words.split()) for _ in range(2)]
+        assert [(run.returncode, run.stdout, run.stderr) for run in runs] == [
+            (0, state, ""), (0, state, "quipu budget: already applied\n")]
+
+
+def test_refund_goes_to_purchased_credit_on_request(node):
+    budget(node, "topup a 100 --id pay")
+    budget(node, "charge a 70 --id before")
+    budget(node, "set a 50 year")
+    budget(node, "charge a 50 --id after")
+    assert "topups" in budget(node, "refund a 20 --id back --to bank", 1)
+    assert budget(node, "refund a 20 --id back --to topups") == "refunded\n"
+    info = json.loads(budget(node, "get a --json"))
+    assert (info["purchased"], info["allowance_left"]) == ("50", "0")
+
+
+def test_purchased_credit_is_shown_on_a_terminal_unless_it_is_zero(node):
+    budget(node, "set a 100 year")
+    assert "PURCHASED" not in on_terminal(node, "list")
+    budget(node, "topup b 7 --id pay")
+    titles, *rows = (line.split() for line in on_terminal(node, "list").splitlines())
+    assert [row[-1] for row in (titles, *rows)] == ["PURCHASED", "0", "7"]
+    assert on_terminal(node, "get", "b").split() == "SPENT HELD AVAILABLE CAP PURCHASED 0 0 7 0 7".split()
+    assert budget(node, "get b") == "0\t0\t7\t0\n"
+
+
+def test_csv_of_a_list_ends_with_purchased_credit_and_plans(node):
+    budget(node, "set a 100 year --tz +02:00 --start 1580459400000")
+    budget(node, "set a 900 week --tz Asia/Tokyo --start 2100-01-01")
+    budget(node, "topup a 7 --id pay")
+    _, row = csv.reader(io.StringIO(budget(node, "list --format csv")))
+    assert [cell or "-" for cell in row[:len(COLUMNS)]] == cells(budget(node, "list"))[0]
+    assert row[len(COLUMNS):] == ["7", "'+02:00", "'1580459400000", "900", "week", "Asia/Tokyo", "2100-01-01"]
+
+
+def test_list_selects_by_available_amount(node):
+    for name, amount in ("a:1", -2), ("a:2", 10), ("b", 9.5):
+        budget(node, f"topup {name} {amount} --id pay")
+    for words, names in ("--below 10", ["a:1", "b"]), ("a: --below 11", ["a:1", "a:2"]), ("--below -1", ["a:1"]):
+        assert [row[0] for row in cells(budget(node, f"list {words}"))] == names
+    assert "below" in budget(node, "list --below few", 1)
 
 
 def test_list_selects_by_prefix_or_pattern(node):
     assert budget(node, "list") == budget(node, "list --json") == ""
-    assert budget(node, "list --format csv") == ",".join(COLUMNS) + "\n"
+    assert budget(node, "list --format csv") == ",".join(LIST_CSV_COLUMNS) + "\n"
     top_up(node, ["b:2", "a:1", "b:1", "a&b+c"])
     for words, names in [("", ["a&b+c", "a:1", "b:1", "b:2"]), ("b", ["b:1", "b:2"]), ("b:*", ["b:1", "b:2"]),
                          ("*:1", ["a:1", "b:1"]), ("--match ?:[2-3]", ["b:2"]), ("a&b+", ["a&b+c"]), ("--db 1", [])]:

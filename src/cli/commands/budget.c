@@ -15,8 +15,9 @@
 
 /* A required argument that has no option is an operand after the names. */
 static const char *const option_names[ARGUMENT_COUNT] = {
-    [ARGUMENT_ID] = "--id",       [ARGUMENT_TTL] = "--ttl",     [ARGUMENT_ZONE] = "--tz",
-    [ARGUMENT_START] = "--start", [ARGUMENT_MATCH] = "--match",
+    [ARGUMENT_ID] = "--id",       [ARGUMENT_TTL] = "--ttl",         [ARGUMENT_ZONE] = "--tz",
+    [ARGUMENT_START] = "--start", [ARGUMENT_RESTART] = "--restart", [ARGUMENT_AS_OF] = "--as-of",
+    [ARGUMENT_TO] = "--to",       [ARGUMENT_BELOW] = "--below",     [ARGUMENT_MATCH] = "--match",
 };
 
 struct order {
@@ -90,6 +91,7 @@ static bool read_options(const struct options *o, const struct output *out, stru
         !check_option(out, step, "--format", o->flags.format, step->result != RESULT_STATE, false) ||
         !report_read_format(out, o->flags.format, &order->format))
         return false;
+    if (o->flags.restart && !o->flags.start) return output_error(out, "--restart needs --start");
     if (caps && count_items(caps) != order->names_count)
         return output_refuse(out, "--cap", caps, "one number for each budget, separated by commas");
     if (holds && (count_items(holds) != order->names_count || !holds[strspn(holds, ",")]))
@@ -174,6 +176,7 @@ static const char *path_of(const struct options *o, const struct order *order, c
         buffer_text(ret_path, "&prefix=");
         client_escape(ret_path, selector_prefix(&s));
         ask_parameter(ret_path, "match", s.pattern);
+        ask_parameter(ret_path, "below", order->arguments[ARGUMENT_BELOW]);
     }
     return ask_path(ret_path);
 }
@@ -197,7 +200,9 @@ static json_t *body_of(const struct options *o, const struct order *order)
     if (is_whole && order->names_count > 1) is_whole = json_object_set_new(body, "budgets", json_array()) == 0;
     for (enum budget_argument i = 0; is_whole && i < ARGUMENT_COUNT; i++) {
         if (!order->arguments[i]) continue;
-        json_t *value = i == ARGUMENT_TTL ? json_integer(order->ttl_ms) : json_string(order->arguments[i]);
+        json_t *value = i == ARGUMENT_TTL            ? json_integer(order->ttl_ms)
+                        : budget_argument_is_flag(i) ? json_true()
+                                                     : json_string(order->arguments[i]);
         is_whole = json_object_set_new(body, budget_argument_names[i], value) == 0;
     }
     for (int i = 1; is_whole && i < order->names_count; i++) {
@@ -289,6 +294,9 @@ static int show(const struct options *o, struct output *out, const struct order 
                !budget_rows_print(order->step, rows, count, order->format, out)) {
         return ask_report_unexpected(out, &o->node);
     }
+    if (json_is_true(json_object_get(first, "replayed"))) output_error(out, "already applied");
+    if (json_is_true(json_object_get(first, "outdated")))
+        output_error(out, "outdated: the budget has a later plan, so nothing was changed");
     int status = EXIT_OK;
     for (size_t i = 0; i < count; i++) {
         const char *error = ask_text(rows[i], "error"), *name = ask_text(rows[i], "name");
@@ -307,6 +315,10 @@ int subcommand_budget(const struct options *o, struct output *out)
                                           [ARGUMENT_TTL] = o->ttl,
                                           [ARGUMENT_ZONE] = o->flags.zone,
                                           [ARGUMENT_START] = o->flags.start,
+                                          [ARGUMENT_RESTART] = o->flags.restart ? "true" : NULL,
+                                          [ARGUMENT_AS_OF] = o->flags.as_of,
+                                          [ARGUMENT_TO] = o->flags.to,
+                                          [ARGUMENT_BELOW] = o->flags.below,
                                           [ARGUMENT_MATCH] = o->flags.match } };
     if (!order.step) (void)output_refuse(out, "STEP", o->words[0], STEP_NAMES);
     if (!order.step || !read_operands(o, out, &order) || !read_options(o, out, &order)) return EXIT_USAGE;

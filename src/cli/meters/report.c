@@ -91,19 +91,10 @@ struct report_row {
     const char *amount;
 };
 
-/* A spreadsheet would turn it into a number or a date, even in quotes: 007 becomes 7. */
-static bool looks_like_number(struct bytes name)
-{
-    for (size_t i = 0; i < name.len; i++) {
-        if (name.ptr[i] == '\0' || !strchr("0123456789.,:/ eE%+-", name.ptr[i])) return false;
-    }
-    return name.len > 0 && name.ptr[0] != 'e' && name.ptr[0] != 'E';
-}
-
 void report_put_csv_text(struct output *out, struct bytes text)
 {
     const bool is_verbatim = !out->table && !cell_is_binary(text);
-    buffer_text(&out->text, looks_like_number(text) || cell_is_formula(text) ? "\"'" : "\"");
+    buffer_text(&out->text, cell_looks_like_number(text) || cell_is_formula(text) ? "\"'" : "\"");
     while (text.len > 0) {
         char shown[TEXT_CHARACTER_BYTES_MAX];
         const uint8_t *first = text.ptr;

@@ -110,6 +110,21 @@ bool cell_is_formula(struct bytes text)
     return at < text.len && is_one_of(text.ptr[at], "=+-@");
 }
 
+bool cell_looks_like_number(struct bytes text)
+{
+    for (size_t i = 0; i < text.len; i++) {
+        if (text.ptr[i] == '\0' || !strchr("0123456789.,:/ eE%+-", text.ptr[i])) return false;
+    }
+    return text.len > 0 && text.ptr[0] != 'e' && text.ptr[0] != 'E';
+}
+
+bool cell_is_guarded(struct bytes text)
+{
+    if (!bytes_starts_with(text, "'")) return false;
+    while (bytes_starts_with(text, "'")) text = bytes_after(text, 1);
+    return cell_is_formula(text) || cell_looks_like_number(text);
+}
+
 /* The zero-width joiners are part of ordinary Persian words and of emoji. */
 bool cell_is_binary(struct bytes text)
 {

@@ -31,6 +31,10 @@ enum total_label { TOTAL_NONE, TOTAL_IN_NAME, TOTAL_ALONE };
 enum total_label cell_total_label(struct bytes text);
 /* Whether a spreadsheet could evaluate the text, once leading apostrophes and spaces are removed. */
 bool cell_is_formula(struct bytes text);
+/* Whether a spreadsheet would turn it into a number or a date, even in quotes: 007 becomes 7. */
+bool cell_looks_like_number(struct bytes text);
+/* Whether it is one of those two after apostrophes, the first of which protects it from a spreadsheet. */
+bool cell_is_guarded(struct bytes text);
 /* Whether the text is not UTF-8, or has control characters that a CSV file must not hold as they are. */
 bool cell_is_binary(struct bytes text);
 
