@@ -8,6 +8,7 @@ fuzz_targets = {
   'beacon': server,
   'block': keyspace,
   'budget': resp,
+  'budget_file': cli,
   'cursor': resp,
   'decimal': keyspace,
   'event_file': cli,

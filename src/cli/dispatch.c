@@ -86,14 +86,16 @@ static const struct subcommand subcommands[] = {
       "command only declares them final, in every shard. It needs the admin role.",
       "  quipu accept-usage\n" },
     { "budget", "get NAME | STEP NAME... [AMOUNT]", subcommand_budget, 1, INT_MAX, ON_KEYS | TAKES_ID | TAKES_TTL,
-      "read, list, set or delete budgets, or top up and spend them",
+      "read, list, set, import or delete budgets; top up and spend",
       "Get prints the amounts that are spent, held and available, and the cap, then any allowance and expiring credit. "
-      "A terminal and --json name them, and add any scheduled plan and carried credit. STEP is topup, revoke, reserve, "
-      "renew, release, settle, charge or refund. Each step needs --id, and applies to all the named budgets, limits "
-      "and meters or to none. Reserve and renew need --ttl, and exit with 1 unless the amount is held; so does charge "
-      "unless it is spent. A top-up with --ttl expires, and revoke takes back what is left of the top-up with that id. "
-      "Set gives a budget an allowance per hour, day, week, month, quarter or year; the current plan runs until a "
-      "future --start. List takes a prefix or pattern.",
+      "A terminal and --json name them, and add any scheduled plan, purchased credit and carried credit. STEP is "
+      "topup, revoke, reserve, renew, release, settle, charge or refund. Each step needs --id, and applies to all the "
+      "named budgets, limits and meters or to none. Reserve and renew need --ttl, and exit with 1 unless the amount is "
+      "held; so does charge unless it is spent. A top-up with --ttl expires, and revoke takes back what is left of the "
+      "top-up with that id. Set gives a budget an allowance per hour, day, week, month, quarter or year; the current "
+      "plan runs until a future --start. List takes a prefix or pattern. Import creates budgets from a CSV, TSV or "
+      "JSON Lines file, or - for standard input, with the columns name, allowance, period, tz, start, period_spent and "
+      "balance. It writes nothing if a row is invalid, and is safe to repeat.",
       "  quipu budget topup acme 100 --id payment-1\n"
       "  quipu budget reserve acme acme:2026-12 3.50 --cap 0,50 --id job-1 --ttl 60s\n"
       "  quipu budget settle acme 2.75 --id job-1\n"
@@ -101,7 +103,11 @@ static const struct subcommand subcommands[] = {
       "  quipu budget refund acme 2.75 --id ticket-1 --meter cost:acme=2.75\n"
       "  quipu budget get acme\n"
       "  quipu budget set acme 1000 month --tz Europe/Berlin --start 2027-01-15\n"
+      "  quipu budget set acme 2000 month --start renewal\n"
+      "  quipu budget set acme 500 month --restart --start 2027-01-15T09:00:05Z\n"
       "  quipu budget list 'team:*' --format csv\n"
+      "  quipu budget list --below 10\n"
+      "  quipu budget import customers.csv --dry-run\n"
       "  quipu budget history acme\n"
       "  quipu budget delete acme\n" },
     { "drain", "NAME", subcommand_drain, 1, 1, ON_KEYS | NEEDS_ONE_NODE,

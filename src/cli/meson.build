@@ -20,6 +20,7 @@ cli_sources = files(
   'dispatch.c',
 )
 main_source = files('main.c')
+subdir('budgets')
 subdir('commands')
 subdir('meters')
 subdir('transfer')

@@ -33,7 +33,7 @@ struct option_flags {
     bool dry_run, growing, replace, complete, set, single_shard;
     /* budget */
     const char *cap, *consistency, *start, *max_holds, *as_of, *below;
-    bool restart;
+    bool restart, update;
     const char *limits[OPTION_REPEATS_MAX + 1], *meters[OPTION_REPEATS_MAX + 1];
     /* bench */
     const char *connections, *pipeline, *counters, *seconds;

@@ -27,6 +27,7 @@ enum subcommand_trait {
     NEEDS_URL = 1 << 15,     /* it applies only if the input is a Redis URL */
     NEEDS_REPLACE = 1 << 16, /* it applies only with record --replace */
     REPEATS = 1 << 17,       /* its field is an array of all its values, which ends with NULL */
+    NEEDS_NO_FILE = 1 << 18, /* it does not apply to budget import */
 };
 
 struct subcommand {

@@ -2,15 +2,18 @@
 /* The subcommand budget, a client of /v1/budgets. The node checks the amounts. */
 #include "base/consistency.h"
 #include "cli/ask.h"
+#include "cli/budgets/budget_import.h"
 #include "cli/commands/budget_rows.h"
 #include "cli/dispatch.h"
 #include "cli/fan_out.h"
 #include "cli/nodes.h"
 #include "cli/selection.h"
+#include "cli/subcommand.h"
 #include "cli/transfer/cell.h"
 #include "config/spelling.h"
 
-#define STEP_NAMES "get, topup, revoke, reserve, renew, release, settle, charge, refund, set, delete, list or history"
+#define STEP_NAMES                                                                                                     \
+    "get, topup, revoke, reserve, renew, release, settle, charge, refund, set, delete, list, history or import"
 #define STRAY_PUNCTUATION "-+$%*=.:;'\""
 
 /* A required argument that has no option is an operand after the names. */
@@ -79,6 +82,8 @@ static bool read_options(const struct options *o, const struct output *out, stru
 {
     const struct budget_step *step = order->step;
     const char *caps = o->flags.cap, *holds = o->flags.max_holds, *level = o->flags.consistency;
+    const char *misplaced = options_find_given(o, NEEDS_FILE);
+    if (misplaced) return output_error(out, "%s does not apply to %s", misplaced, step->name);
     for (enum budget_argument i = 0; i < ARGUMENT_COUNT; i++) {
         if (option_names[i] && !check_option(out, step, option_names[i], order->arguments[i],
                                              budget_step_takes(step, i), step->required >> i & 1))
@@ -320,6 +325,7 @@ int subcommand_budget(const struct options *o, struct output *out)
                                           [ARGUMENT_TO] = o->flags.to,
                                           [ARGUMENT_BELOW] = o->flags.below,
                                           [ARGUMENT_MATCH] = o->flags.match } };
+    if (order.step == &budget_steps[BUDGET_IMPORT]) return budget_import(o, out);
     if (!order.step) (void)output_refuse(out, "STEP", o->words[0], STEP_NAMES);
     if (!order.step || !read_operands(o, out, &order) || !read_options(o, out, &order)) return EXIT_USAGE;
     if (order.step->writes) warn_of_oddities(out, &order);

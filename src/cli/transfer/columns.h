@@ -65,9 +65,9 @@ struct event_handlers {
     bool (*read_object)(struct input *in, struct row_cells object);
     bool (*refuse)(struct input *in);                                               /* reports in->error; false stops */
     bool (*is_event)(struct input *in, struct bytes json, struct row_cells object); /* or else it may be a wrapper */
-    void (*finish)(struct input *in);                                               /* after the last row */
-    const char *usual_titles;                                                       /* for a message */
-    const char *cut_off_advice; /* for a last line without a line end; NULL: that for events */
+    void (*finish)(struct input *in); /* after the last row; may be NULL */
+    const char *usual_titles;         /* for a message */
+    const char *cut_off_advice;       /* for a last line without a line end; NULL: that for events */
 };
 
 /* The state that the parsers of all formats share. */

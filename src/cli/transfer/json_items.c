@@ -7,7 +7,7 @@
 #include <ctype.h>
 #include <jansson.h>
 
-#define ARRAY_NAMES "events data items records rows results value usage counters keys "
+#define ARRAY_NAMES "events data items records rows results value usage counters keys budgets "
 
 static void follow_byte(struct json_items *j, uint8_t byte)
 {

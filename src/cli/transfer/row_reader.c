@@ -203,7 +203,7 @@ static bool feed_text(void *reader, struct bytes chunk)
     if (!is_end) return true;
     if (r->in->has_items && !json_items_finish(&r->items, r->in)) return false;
     if (r->in->format != FILE_JSONL && !delimited_finish(&r->table)) return false;
-    if (r->in->events) r->in->events->finish(r->in);
+    if (r->in->events && r->in->events->finish) r->in->events->finish(r->in);
     return true;
 }
 
