@@ -252,7 +252,7 @@ def test_rendered_manifests_cannot_change_shards(release):
 @pytest.mark.parametrize("values", [{"replicas": 3, "settings.consistency": "strict"}, {"replicas": 2, "shards": 2}],
                          ids=["strict", "shards"])
 def test_backup_and_restore(release, values):
-    """Follows docs/RECOVERY.md."""
+    """Follows docs/reference/recovery.md."""
     release.kubectl("create", "-f", "-", stdin=json.dumps({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}))

@@ -192,7 +192,7 @@ def test_scaling_to_one_replica_ends_the_wait_for_peers(cluster, api):
 
 @pytest.mark.parametrize("ordinal", [0, 2])
 def test_a_backup_of_a_strict_cluster_is_restored_with_one_replica(cluster, api, ordinal):
-    """The procedure in RECOVERY.md. The backup may come from any pod."""
+    """The procedure in docs/reference/recovery.md. The backup may come from any pod."""
     first, *others = pods = new_pods(cluster, api, 3, *STRICT, *TOLERANT)
     backup = cluster.folder / "backup.tar"
     publish(cluster, pods)
