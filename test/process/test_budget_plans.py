@@ -6,17 +6,14 @@ import shutil
 import pytest
 
 from holds import Holds
-from support.budgets import DAY, HOUR, MINUTE, PROTOCOLS, RespBudgets, fails, keyspace, run_many, start
+from support.budget_stories import STATES, run_story
+from support.budgets import DAY, HOUR, MINUTE, RespBudgets, fails, keyspace, run_many, start
 from support.budgets import clock, protocol  # noqa: F401 (fixtures)
 from support.cli import output_at, run_quipu
 from support.levels import wait_strict
 
 LONG = 90 * DAY
-STATES = {"charge": "charged", "reserve": "held", "renew": "held", "release": "released", "settle": "settled",
-          "topup": "credited", "refund": "refunded", "revoke": "revoked"}
 
-# A line has a step, or `at` and a time in 2031. After the arrow come `available` and further fields of a read, where
-# nothing means that the field is absent. Every story starts on January 15 at 12:10.
 STORIES = {
     "next month's plan leaves this month alone": """
         set 1000 month
@@ -232,31 +229,13 @@ def api(node, protocol):  # noqa: F811
     return protocol(node)
 
 
-def parse(text):
-    words = text.split()
-    return [word for word in words if "=" not in word], dict(word.split("=") for word in words if "=" in word)
-
-
 def sums_fields(node, name):
     return set(node.redis(decode_responses=True).hkeys(f"{name}:sums"))
 
 
 @pytest.mark.parametrize("story", STORIES)
 def test_story(node, clock, story):  # noqa: F811
-    """The budget `busy` has a write after every line, which must not change what a read shows."""
-    budgets = [(kind(node, db=db), name) for db, kind in enumerate(PROTOCOLS) for name in ("idle", "busy")]
-    for number, line in enumerate(STORIES[story].strip().splitlines()):
-        ((step, *operands), options), (available, fields) = map(parse, line.partition("->")[::2])
-        fields.update(zip(["available"], available))
-        if step == "at":
-            clock.move_to(f"2031-{operands[0]}")
-        for api, name in budgets:
-            if step != "at":
-                assert api.call(step, name, *operands, **options) == (STATES.get(step) or api.info(name)), line
-            if name == "busy":
-                api.settle(name, f"nothing {number}", 0)
-            row = api.info(name)
-            assert {field: row.get(field, "") for field in fields} == fields, (line, row)
+    run_story(node, clock, STORIES[story])
 
 
 def test_the_history_shows_the_plan_that_each_period_had(node, api, clock):  # noqa: F811

@@ -19,7 +19,7 @@ from waiting import eventually
 MINUTE, HOUR, DAY = 60_000, 3_600_000, 86_400_000
 OPERANDS = {"charge": ("id", "amount"), "reserve": ("id", "amount", "ttl_ms"), "renew": ("id", "ttl_ms"),
             "release": ("id",), "settle": ("id", "amount"), "topup": ("id", "amount"), "refund": ("id", "amount"),
-            "revoke": ("id",), "set": ("allowance", "period")}
+            "revoke": ("id",), "set": ("allowance", "period"), "import": ()}
 FLAGS = (*Cluster.QUICK, *TOLERANT, "--peer-timeout-ms", 3000)
 
 
@@ -72,7 +72,7 @@ class RespBudgets(Budgets):
         return reply
 
     def call(self, step, name, *operands, budgets=(), limits=(), meters=(), **options):
-        words = list(itertools.chain(*options.items()))
+        words = [word for option in options.items() for word in option if word is not True]  # a flag has no value
         for keyword, parts in ("budget", budgets), ("limit", limits), ("meter", meters):
             for field, value in itertools.chain(*(part.items() for part in parts)):
                 words += {"name": [keyword], "limit": [], "window": [], "amount": []}.get(field, [field]) + [value]
@@ -97,7 +97,7 @@ class HttpBudgets(Budgets):
         if step in OPERANDS:
             query = {key: options.pop(key) for key in ["consistency"] if key in options}
             body = dict(zip(OPERANDS[step], operands), **options)
-        method = {"set": "PUT", "delete": "DELETE"}.get(step, "POST" if body else "GET")
+        method = {"set": "PUT", "delete": "DELETE"}.get(step, "GET" if body is None else "POST")
         self.answer = answer = self.http(method, f"{path}?{urlencode(query | self.query, quote_via=quote)}", body)
         self.reply = reply = answer.json
         if answer.status == 429:
