@@ -15,6 +15,7 @@
 #include "sim/budgets/long_outage.h"
 #include "sim/budgets/period_ends.h"
 #include "sim/budgets/resends.h"
+#include "sim/budgets/subscriptions.h"
 #include "sim/exact/exact.h"
 #include "sim/limits/limits.h"
 #include "sim/meters/metering.h"
@@ -114,6 +115,7 @@ static uint64_t run_once(const struct sim_arguments *a, uint64_t seed, const str
     if (budgets_have_seed(seed)) scenario_period_ends(seed, tally);
     if (budgets_have_seed(seed)) scenario_budget_availability(seed, tally);
     if (budgets_have_seed(seed)) scenario_forwarding_faults(seed, tally);
+    if (subscriptions_have_seed(seed)) scenario_subscriptions(seed, tally);
     if (long_outage_has_seed(seed)) scenario_long_outage(seed, tally);
     if (listings_have_seed(seed)) scenario_listings(seed, tally);
     if (resends_have_seed(seed)) scenario_resends_in_one_region(seed, tally);

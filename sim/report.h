@@ -57,6 +57,12 @@
     X(BUDGET_DUPLICATE, "a duplicate that is corrected in a later period counts as if it had never existed")           \
     X(BUDGET_MINORITY, "a cost that is settled several times, also below strict, counts once")                         \
     X(BUDGET_FORGETS, "the records of requests are freed without traffic")                                             \
+    X(PLAN, "a budget follows a payment provider, and each paid period gives its allowance once")                      \
+    X(PLAN_LATE, "... also if the previous plan has paid until the webhook arrived")                                   \
+    X(PLAN_OUTDATED, "... after a webhook that a later one has overtaken")                                             \
+    X(PLAN_SHORT_MONTH, "... and in a month that lacks the day of the billing cycle")                                  \
+    X(PURCHASED, "a chargeback takes what is left of its purchase, and no other credit")                               \
+    X(PURCHASED_REFUND, "... and a refund does not restore what that purchase has paid")                               \
     X(FORWARDED, "a forwarded step has its runner's reply, and its origin can read its writes")                        \
     X(FORWARD_ORDER, "... and it has seen its client's earlier write of a lower level")                                \
     X(FORWARD_RETURNED, "a step that its runner returns is acknowledged by its origin")                                \

@@ -5,6 +5,7 @@ sim_sources += files(
   'budget_model.c',
   'budget_step.c',
   'credit_model.c',
+  'customer.c',
   'footprint.c',
   'forwarding.c',
   'leaks.c',
@@ -13,7 +14,10 @@ sim_sources += files(
   'paid_traffic.c',
   'period_ends.c',
   'plan_model.c',
+  'provider.c',
   'resend_client.c',
   'resends.c',
+  'retrying_client.c',
+  'subscriptions.c',
   'usage_model.c',
 )

@@ -13,6 +13,7 @@
 #include "sim/budgets/long_outage.h"
 #include "sim/budgets/period_ends.h"
 #include "sim/budgets/resends.h"
+#include "sim/budgets/subscriptions.h"
 #include "sim/bulk/events.h"
 #include "sim/exact/exact.h"
 #include "sim/limits/limits.h"
@@ -326,6 +327,7 @@ static const struct scenario scenarios[] = {
       scenario_forwarding_faults },
     { "SIM-90g", "refunds, revocations, replaced plans and deletions follow the reference", scenario_budget_reversals },
     { "SIM-90h", "an incomplete replica keeps only its own records of requests in memory", scenario_pinned_records },
+    { "SIM-90i", "plans and purchases follow a payment provider's late and repeated webhooks", scenario_subscriptions },
     { "SIM-90m", "paid traffic is never refused and its memory levels off, also with a member down",
       scenario_long_outage },
     { "SIM-90n", "... and the ids of events outside steps never stop a charge", scenario_long_outage_with_events },

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* retrying_client: sends one budget call at a time to any of three nodes, until one acknowledges it. Meanwhile a node
+ * may crash, lose power or be partitioned, also between a call and its reply. The client can skip time. */
+#ifndef QUIPU_SIM_BUDGETS_RETRYING_CLIENT_H
+#define QUIPU_SIM_BUDGETS_RETRYING_CLIENT_H
+
+#include "command/budget/call.h"
+#include "sim/report.h"
+#include "sim/sim.h"
+
+#define CALL_TEXT_BYTES 32u
+
+struct retrying_client {
+    struct sim *sim;
+    int64_t skipped_ms;
+    bool has_fault;
+};
+
+struct text_call {
+    enum budget_action action;
+    uint32_t budget;
+    char arguments[ARGUMENT_COUNT][CALL_TEXT_BYTES]; /* empty if missing */
+    enum budget_state state;                         /* the result */
+};
+
+/* Some fields of a read. A missing number is -1. */
+struct budget_reading {
+    int64_t sent_ms;
+    int64_t available, spent, purchased, allowance, next_allowance, period_end_ms;
+    char period[CALL_TEXT_BYTES], next_period[CALL_TEXT_BYTES];
+};
+
+/* Creates and starts the cluster. Free it with sim_free. */
+struct retrying_client retrying_client_start(uint64_t seed, struct tally *tally);
+int64_t retrying_client_now_ms(const struct retrying_client *c);
+void retrying_client_wait_until(struct retrying_client *c, int64_t ms);
+/* The calls share a pipeline. An error reply fails the run. */
+void retrying_client_send(struct retrying_client *c, struct text_call *calls, uint32_t count);
+struct budget_reading retrying_client_read(struct retrying_client *c, uint32_t budget);
+
+#endif
