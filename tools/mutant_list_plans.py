@@ -1,0 +1,39 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Mutants of the rules by which plans and purchases follow a payment provider. mutant_list.py describes the fields."""
+from mutant_list import Mutant
+
+LEDGER = "src/command/budget/ledger.c"
+PLAN_CHANGE = "src/command/budget/plan_change.c"
+PLAN_ORDER = "src/command/budget/plan_order.c"
+REVERSAL = "src/command/budget/reversal.c"
+TERMS = "src/command/budget/terms.c"
+
+# name, rule, file, old text, new text
+PLAN_MUTANTS = tuple(Mutant(*fields, scenario="SIM-90i") for fields in (
+    ("restart_keeps_spending", "a restart begins a period with the full allowance", PLAN_CHANGE,
+     "return c->is_new_restart;", "return false;"),
+    ("restart_moves_cycle", "a restart at which the stored cycle renews keeps that cycle", PLAN_CHANGE,
+     "c->start_kind != START_PLAIN && keep_cycle(t, c)", "c->start_kind == START_AT_RENEWAL && keep_cycle(t, c)"),
+    ("restart_waits_for_own_clock", "a period that has begun by the provider's clock begins at once", PLAN_CHANGE,
+     "c->now_ms = provider_has_begun ? c->start_ms : r->now_ms;", "c->now_ms = r->now_ms + 0 * provider_has_begun;"),
+    ("older_restart_applies", "without as_of, a restart before the latest one changes nothing", PLAN_ORDER,
+     "o->next_restart_ms : o->restart_ms)) return false;", "o->next_restart_ms : 0)) return false;"),
+    ("repeated_restart_cancels", "without as_of, a repeated restart keeps a scheduled change", PLAN_ORDER,
+     "c->keeps_scheduled = !is_ahead(c, t) && (", "c->keeps_scheduled = is_ahead(c, t) && ("),
+    ("older_plan_applies", "a call with an older as_of changes nothing", PLAN_ORDER,
+     "c->as_of_ms > 0 && c->as_of_ms < o.as_of_ms;", "false;"),
+    ("same_second_is_outdated", "two events can share a second", PLAN_ORDER,
+     "c->as_of_ms > 0 && c->as_of_ms < o.as_of_ms;", "c->as_of_ms > 0 && c->as_of_ms <= o.as_of_ms;"),
+    ("only_last_call_is_replayed", "any earlier call with the same as_of changes nothing", PLAN_ORDER,
+     "if (as_of_ms > o->as_of_ms) o->calls_count = 0;", "o->calls_count = 0;"),
+    ("newer_plan_keeps_scheduled", "a call with a newer as_of cancels a scheduled change", PLAN_ORDER,
+     "c->start_kind == START_RESTART && c->as_of_ms <= o->as_of_ms;", "c->start_kind == START_RESTART;"),
+    ("refund_restores_revoked", "the refund of what a revoked top-up has paid lapses", REVERSAL,
+     "if (lapsed == 0) return;", "if (lapsed >= 0) return;"),
+    ("refund_lapses_first", "a refund first restores what has been paid since the latest revocation", REVERSAL,
+     "lasting_paid_up_to(l, revoked.lasting_paid);", "ledger_paid_by_lasting_credit(l);"),
+    ("refund_ignores_topups", "a refund to top-ups goes to purchased credit first", LEDGER,
+     "if (is_new && credit->is_to_topups)", "if (!is_new && credit->is_to_topups)"),
+    ("topups_ordered_by_clock", "top-ups are ordered by their steps", TERMS,
+     "nextafter(score, INFINITY) : 0);", "score : 0);"),
+))
