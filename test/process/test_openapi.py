@@ -13,6 +13,8 @@ from http_client import Http
 from npm_clients import run_node_js
 from power import PoweredNode
 from raw_http import ask_slowly
+from support.budgets import fill_keys
+from support.levels import wait_strict
 from waiting import eventually
 
 MAX = 2 ** 63 - 1
@@ -196,6 +198,18 @@ def ask_about_admission(http: Http) -> None:
     assert "next_start" in http("PUT", path, {"allowance": 1, "period": "year", "start": "2999-01-01"}).json
 
 
+def ask_about_repetitions(http: Http) -> None:
+    path, plan = "/v1/budgets/paid", {**ALLOWANCE, "restart": True, "as_of": "2026-02-01"}
+    assert http("PUT", path, plan).json["as_of"] == "2026-02-01T00:00:00Z"
+    assert http("PUT", path, plan).json["replayed"]
+    assert http("PUT", path, {**plan, "as_of": "2026-01-31"}).json["outdated"]
+    for step, body in BUDGET_STEPS.items():
+        assert "replayed" not in http.post(f"{path}/{step}", body).json
+    for step, status in ("charge", 200), ("reserve", 409):
+        answer = http.post(f"{path}/{step}", BUDGET_STEPS[step])
+        assert (answer.status, answer.json["replayed"]) == (status, True)
+
+
 def ask_about_budgets(http: Http) -> None:
     assert ask_budget_steps(http, "db=9") == [200] * 7
     assert ask_budget_steps(http, "db=16") == [400] * 7
@@ -210,6 +224,7 @@ def ask_about_budgets(http: Http) -> None:
     assert [http.get(f"/v1/budgets?db={db}").status for db in (9, 16)] == [200, 400]
     ask_about_admission(http)
     ask_about_imports(http)
+    ask_about_repetitions(http)
     assert [ask_to_revoke(http, f"db={db}") for db in (9, 8, 10, 16)] == [200, 404, 409, 400]
     assert ask_to_revoke(http, "db=9", If_Match='"x"') == 412
     for method, body in ("PUT", ALLOWANCE), ("DELETE", None):
@@ -326,6 +341,13 @@ def ask_without_room(cluster: Cluster, contract: Contract) -> None:
     assert http("DELETE", f"/v1/cluster/members/{gone.id}").status == 204
 
 
+def ask_without_memory(cluster: Cluster, contract: Contract) -> None:
+    [node] = wait_strict(cluster.start(1, "--data-dir", "none", "--max-memory", 16 << 20))
+    http = Http(node.host, node.port, 30, contract)
+    fill_keys(node.redis())
+    assert http("PUT", "/v1/budgets/b", ALLOWANCE).status == ask_to_import(http, "") == 507
+
+
 def test_every_promise_is_kept(cluster, contract):
     """Each route is asked until it has given each answer that the document names."""
     node = cluster.new().start()
@@ -335,6 +357,7 @@ def test_every_promise_is_kept(cluster, contract):
     ask_for_too_many_backups(cluster, node, contract)
     ask_while_leaving(node, http, other)
     ask_without_room(cluster, contract)
+    ask_without_memory(cluster, contract)
     leaver = cluster.start(2, *Cluster.QUICK)[1]
     leaver.may_be_dead = True
     assert Http(leaver.host, leaver.port, 30, contract).post("/v1/cluster/leave").status == 204
