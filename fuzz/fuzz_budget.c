@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A budget's keys are ordinary keys, so a client can store anything in them. Each line of the input goes into one of
  * those places, or is an argument. Every step must then reply, and one that fails must leave the balance, its limit
- * and its meter as they were. */
+ * and its meter as they were. So must an import's dry run, whose reply must be that of the import. */
 #include "command/budget/credits.h"
 #include "command/budget/record.h"
 #include "fuzz/harness.h"
@@ -9,8 +9,9 @@
 
 #include <stdio.h>
 
-/* The record of the ended request `e`, and the mark of the hold `r`. Their names contain a hash. */
-static char ended_place[64], mark_place[64];
+/* The record of the ended request `e`, the mark of the hold `r` and the time of the top-up `t`. Their names contain a
+ * hash. */
+static char ended_place[64], mark_place[64], time_place[64];
 
 /* A line starts with the byte of its place, from `a`, and the rest of it is the command's last argument. */
 static const char *const places[] = {
@@ -51,12 +52,28 @@ static const char *const places[] = {
     "SET m",
     "HSET a:sums cap_paid",
     "HSET a:entries:ended:0 #",
+    "HSET a:sums plan_order",
+    "HSET a:sums revoked",
+    "HSET a:sums topup_spent",
+    time_place,
+    "QUIPU.BUDGET SET a 5 month RESTART START",
+    "QUIPU.BUDGET SET a 6 month RESTART START 2026-10-31 AS_OF",
+    "QUIPU.BUDGET REFUND a f 1 TO",
+    "QUIPU.BUDGET LIST BELOW",
+    "QUIPU.BUDGET IMPORT a UPDATE ALLOWANCE 5 PERIOD day START",
+    "QUIPU.BUDGET IMPORT a UPDATE TZ",
+    "QUIPU.BUDGET IMPORT b ALLOWANCE 5 PERIOD month BALANCE 2 PERIOD_SPENT",
+    "QUIPU.BUDGET IMPORT b BALANCE",
 };
 #define PLACES (sizeof places / sizeof *places)
 
 static const char *const steps[] = {
     "HISTORY a",
     "LIST",
+    "LIST BELOW 3",
+    "IMPORT a BALANCE 1",
+    "IMPORT a UPDATE ALLOWANCE 3 START renewal",
+    "IMPORT b ALLOWANCE 4 PERIOD day PERIOD_SPENT 5 BALANCE 3",
     "RENEW a r 9",
     "RESERVE a r 1 9 CAP 2 MAX_HOLDS 99 LIMIT l 5 1s",
     "RESERVE a q 1 9",
@@ -71,9 +88,14 @@ static const char *const steps[] = {
     "SET a 0 day",
     "REVOKE a x",
     "REVOKE a t",
+    "REFUND a u 2 TO topups",
     "SET a 9 year START 2040-02-29",
     "SETTLE a q 1",
     "SET a 7 week",
+    "SET a 8 month RESTART START 2026-11-22T23:00Z",
+    "SET a 8 day RESTART START 2026-11-23T00:01Z AS_OF 2026-11-23",
+    "SET a 0 day START renewal AS_OF 2026-11-23",
+    "IMPORT a UPDATE PERIOD hour",
     "HISTORY a",
     "DELETE a",
 };
@@ -112,18 +134,43 @@ static struct bytes ask(struct caller *c, const char *words, struct bytes last)
     return buffer_view(&c->outcome.out);
 }
 
-static struct bytes run_step(struct caller *c, const char *step)
+static struct bytes run_step(struct caller *c, const char *step, const char *flags)
 {
     char words[96];
-    snprintf(words, sizeof words, "QUIPU.BUDGET %s", step);
+    snprintf(words, sizeof words, "QUIPU.BUDGET %s%s", step, flags);
     return ask(c, words, bytes_of(NULL, 0));
 }
 
 static void read_state(struct caller *c, struct buffer *state)
 {
-    static const char *const reads[] = { "QUIPU.BUDGET INFO a", "HGETALL l", "QUIPU.USAGE m 2026-11-22 2026-11-25" };
+    static const char *const reads[] = { "QUIPU.BUDGET INFO a", "QUIPU.BUDGET INFO b", "HGETALL l",
+                                         "QUIPU.USAGE m 2026-11-22 2026-11-25" };
     buffer_clear(state);
     for (size_t i = 0; i < sizeof reads / sizeof *reads; i++) buffer_bytes(state, ask(c, reads[i], bytes_of(NULL, 0)));
+}
+
+static void require_state(struct caller *c, const struct buffer *expected)
+{
+    struct buffer state = { 0 };
+    read_state(c, &state);
+    REQUIRE(bytes_equal(buffer_view(expected), buffer_view(&state)));
+    buffer_release(&state);
+}
+
+static void check_step(struct caller *c, const char *step)
+{
+    struct buffer before = { 0 }, predicted = { 0 };
+    const bool is_import = bytes_starts_with(bytes_of_text(step), "IMPORT");
+    read_state(c, &before);
+    if (is_import) {
+        buffer_bytes(&predicted, run_step(c, step, " DRY_RUN"));
+        require_state(c, &before);
+    }
+    const struct bytes reply = run_step(c, step, "");
+    REQUIRE(!is_import || bytes_equal(reply, buffer_view(&predicted)));
+    if (bytes_starts_with(reply, "-")) require_state(c, &before);
+    buffer_release(&before);
+    buffer_release(&predicted);
 }
 
 static void check_parsers(struct bytes text)
@@ -169,7 +216,9 @@ static void store_lines(struct caller *c, struct bytes input)
 {
     snprintf(mark_place, sizeof mark_place, "HSET a:sums mark~%lld",
              (long long)request_key_hash(bytes_of_text("a:request:r")));
-    REQUIRE(bytes_starts_with(run_step(c, "SETTLE a e 1"), "*1"));
+    snprintf(time_place, sizeof time_place, "HSET a:sums at~topup~%lld",
+             (long long)request_key_hash(bytes_of_text("a:request:t")));
+    REQUIRE(bytes_starts_with(run_step(c, "SETTLE a e 1", ""), "*1"));
     const struct bytes fields = ask(c, "HKEYS a:entries:ended:0", bytes_of(NULL, 0));
     REQUIRE(bytes_starts_with(fields, "*1\r\n$16\r\n"));
     snprintf(ended_place, sizeof ended_place, "HSET a:entries:ended:0 %.16s",
@@ -191,20 +240,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     resp_fixture_init(&f);
     for (uint32_t i = 0; i < RESOLUTIONS; i++) f.service.meter_retention_ms[i] = 7 * DAY_MS;
     struct caller c = { .session = resp_session_new(&f.service, &f.peer) };
-    struct buffer before = { 0 }, after = { 0 };
     REQUIRE(c.session);
     store_lines(&c, bytes_of(data, size));
     keyspace_use_packed_steps(f.service.keyspace);
-    for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
-        read_state(&c, &before);
-        if (!bytes_starts_with(run_step(&c, steps[i]), "-")) continue;
-        read_state(&c, &after);
-        REQUIRE(bytes_equal(buffer_view(&before), buffer_view(&after)));
-    }
+    for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) check_step(&c, steps[i]);
     REQUIRE(bytes_equal(ask(&c, "EXISTS a:spent a:entries a:sums", bytes_of(NULL, 0)), bytes_of_text(":0\r\n")));
     resp_session_free(c.session);
-    buffer_release(&before);
-    buffer_release(&after);
     buffer_release(&c.outcome.out);
     resp_fixture_release(&f);
     return 0;
