@@ -158,7 +158,7 @@ def test_a_deleted_budget_leaves_no_key_and_forgets_its_ids(node, api, clock):  
         api.reserve(name, "open", 0, DAY)
     others = set(client.keys()) - keys
     assert [api.delete("a"), api.delete("a")] == ["deleted", "absent"] and set(client.keys()) == others
-    assert api.info("a") == {"name": "a", "spent": "0", "held": "0", "available": "0", "cap": "0"}
+    assert api.info("a") == {"name": "a", "spent": "0", "held": "0", "available": "0", "cap": "0", "purchased": "0"}
     assert api.history("a") == [] and column(api.list(), "name") == ["a:b", "ab"]
     assert (api.renew("a", "open", HOUR), api.topup("a", "pay", 7)) == ("expired", "credited")
     for _ in range(2):

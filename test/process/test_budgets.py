@@ -169,7 +169,8 @@ def test_http_steps_and_refusals(node):
     assert post(http, "a%2Fb/settle", id="r", amount=3)[0] == 422
     assert post(http, "a%2Fb/refund", id="r", amount=2.5, budgets=month) == (200, "refunded")
     assert http.get("/v1/budgets/a%2Fb").json == {
-        "name": "a/b", "spent": "0", "held": "0", "available": "10", "cap": "0"}
+        "name": "a/b", "spent": "0", "held": "0", "available": "10", "cap": "0", "purchased": "10",
+        "spent_since_topup": "0"}
     assert [balance(http, path)[2] for path in ("month", "month?cap=1.5", "month?db=1")] == ["5", "1.5", "0"]
     assert post(http, "c/reserve?db=1&consistency=local", id="r", amount=1, ttl_ms=MINUTE, cap=1) == (200, "held")
     assert balance(http, "c?db=1") == list("010")
