@@ -479,6 +479,7 @@ static void begin_period(struct credit_model *m)
     for (uint32_t i = 0; i < m->carries_count; i++) m->carries[i].is_in_allowance = false;
     if (m->next_plan.period_ms > 0 && m->next_plan.switch_ms == m->now_ms) {
         m->switched_ms = m->now_ms;
+        m->former_plan = m->plan;
         m->plan = m->next_plan;
         m->next_plan = (struct model_plan){ 0 };
         m->events.plan_starts++;

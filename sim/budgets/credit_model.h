@@ -80,9 +80,9 @@ struct credit_model {
     decimal revoked_paid, paid_at_revocation; /* by revoked purchases, and by all lasting credit */
     decimal spent_at_topup;
     bool has_had_grant, has_had_topup;
-    int64_t switched_ms; /* when the current plan took effect, if it was scheduled */
-    bool is_cut;         /* the next plan ends the current period early */
-    struct model_plan plan, next_plan;
+    int64_t switched_ms;                                 /* when the current plan took effect, if it was scheduled */
+    bool is_cut;                                         /* the next plan ends the current period early */
+    struct model_plan plan, next_plan, former_plan;      /* the last one, if switched_ms is set */
     struct model_period period, past[MODEL_PERIODS_MAX]; /* a ring of those that had spending */
     uint32_t past_count;
     decimal granted, spent, lapsed; /* since the beginning */

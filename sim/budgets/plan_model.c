@@ -20,6 +20,15 @@ static int64_t period_start_ms(const struct model_plan *plan, int64_t ms)
     return ms < plan->start_ms ? 0 : ms - (ms - plan->start_ms) % plan->period_ms;
 }
 
+static bool keep_cycle(struct model_plan *plan, const struct model_plan *stored)
+{
+    const struct model_plan kept = { plan->amount, stored->start_ms, plan->period_ms, plan->switch_ms,
+                                     stored->has_dated_start };
+    if (period_start_ms(&kept, plan->switch_ms) != plan->switch_ms) return false;
+    *plan = kept;
+    return true;
+}
+
 /* Returns the plan that the budget would store, with the time at which it takes effect. */
 static struct model_plan resolve(const struct credit_model *m, const struct model_plan_call *call)
 {
@@ -33,9 +42,10 @@ static struct model_plan resolve(const struct credit_model *m, const struct mode
     }
     plan.switch_ms = plan.start_ms;
     if (call->start == MODEL_START_PLAIN || stored->period_ms == 0) return plan;
-    const struct model_plan kept = { plan.amount, stored->start_ms, plan.period_ms, plan.switch_ms,
-                                     stored->has_dated_start };
-    return period_start_ms(&kept, plan.switch_ms) == plan.switch_ms ? kept : plan;
+    const bool returns = call->start == MODEL_START_RESTART && m->switched_ms > 0 &&
+                         plan.period_ms == m->former_plan.period_ms && plan.period_ms != stored->period_ms;
+    if (!returns || !keep_cycle(&plan, &m->former_plan)) (void)keep_cycle(&plan, stored);
+    return plan;
 }
 
 static bool is_scheduled(const struct credit_model *m, const struct model_plan *plan)
@@ -91,7 +101,7 @@ static enum plan_outcome change(struct plan_model *p, struct credit_model *m, co
     const bool keeps_scheduled =
         is_unordered && !is_ahead && ((m->period.start_ms > 0 && !begins) || plan.switch_ms < p->next_restart_ms);
     if (!keeps_scheduled) p->next_restart_ms = is_restart && is_ahead ? plan.switch_ms : 0;
-    if (is_restart && !is_ahead) p->restart_ms = later(p->restart_ms, plan.switch_ms);
+    if (is_restart && !is_ahead) p->restart_ms = later(is_unordered ? p->restart_ms : 0, plan.switch_ms);
     if (!has_effect(m, &plan, begins, keeps_scheduled)) return PLAN_UNCHANGED;
     apply(m, plan, begins, keeps_scheduled);
     return PLAN_CHANGED;

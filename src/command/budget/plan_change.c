@@ -32,17 +32,25 @@ static bool start_at_renewal(struct terms *t, struct plan_change *c)
            run_refuse(t->run, REFUSAL_INVALID, "the budget does not renew before the year 9999");
 }
 
-/* Rule (2). */
-static bool keep_cycle(struct terms *t, struct plan_change *c)
+static bool keep_cycle_of(struct terms *t, struct plan_change *c, const struct allowance *stored)
 {
     struct allowance kept = c->allowance;
-    memcpy(kept.start, t->credits.allowance.start, sizeof kept.start);
-    if (!c->has_zone) memcpy(kept.zone, t->credits.allowance.zone, sizeof kept.zone);
+    memcpy(kept.start, stored->start, sizeof kept.start);
+    if (!c->has_zone) memcpy(kept.zone, stored->zone, sizeof kept.zone);
     if (!load_zone(t, c, kept.zone)) return false;
     c->start_ms = allowance_start_ms(&c->allowance, &c->zone);
     if (allowance_period_start_ms(&kept, &c->zone, c->start_ms) != c->start_ms) return false;
     c->allowance = kept;
     return true;
+}
+
+/* Rule (2). The provider may have withdrawn a change of the period that has taken effect here. */
+static bool keep_cycle(struct terms *t, struct plan_change *c)
+{
+    const struct allowance *former = &t->plan.other, *current = &t->credits.allowance;
+    const bool returns = c->start_kind == START_RESTART && t->plan.stage == PLAN_SWITCHED &&
+                         c->allowance.period == former->period && former->period != current->period;
+    return (returns && keep_cycle_of(t, c, former)) || (t->run->err == ERR_OK && keep_cycle_of(t, c, current));
 }
 
 bool plan_change_resolve(struct terms *t, struct plan_change *c)

@@ -95,6 +95,8 @@ static void add_restart(struct plan_order *o, const struct terms *t, const struc
     if (c->start_kind != START_RESTART) return;
     if (is_ahead(c, t))
         o->next_restart_ms = c->start_ms;
+    else if (c->as_of_ms > o->as_of_ms) /* the provider may have withdrawn a change that has taken effect here */
+        o->restart_ms = c->start_ms;
     else
         o->restart_ms = later(o->restart_ms, c->start_ms);
 }
