@@ -68,7 +68,7 @@ ORDERED = tuple(Mutant(*fields, scenario="SIM-90") for fields in (
     ("budget_topup_spares_cap", "a top-up pays for what the cap has paid beside an allowance", LEDGER,
      "l->terms.exist ? cap_use(l, l->cap_forgiven) : 0;", "l->terms.exist ? cap_use(l, l->cap_paid) : 0;"),
     ("budget_topup_repays_cap", "... but not for what it had paid before the first allowance", LEDGER,
-     "set_cap_paid(l, l->cap_paid, cap_use(l, l->cap_forgiven));", "set_cap_paid(l, l->cap_paid, 0);"),
+     "set_cap_paid(l, l->cap_paid, ledger_paid_by_cap(l));", "set_cap_paid(l, l->cap_paid, 0);"),
     ("budget_move_skips_renewal", "a small move of the start does not skip a renewal", PLAN_CHANGE,
      "0, 5 * MINUTE_MS, 2 * HOUR_MS, 26 * HOUR_MS,", "0, 0, 0, 0,"),
     ("budget_refund_ignores_to", "a refund to top-ups goes to purchased credit first", LEDGER,

@@ -516,7 +516,7 @@ void credit_model_replace_plan(struct credit_model *m, struct model_plan plan, s
 {
     const decimal available = credit_model_available(m), common = common_left(m);
     const bool is_first = m->plan.period_ms == 0;
-    if (is_first) m->cap_forgiven = cap_in_use(m);
+    if (is_first) m->cap_forgiven = paid_by_cap(m);
     set_next_plan(m, next);
     m->plan = plan;
     if (begins_period) {

@@ -150,12 +150,12 @@ STORIES = {
         reserve x 5 {DAY} cap=10
         reserve y 20 {DAY} cap=30
         reserve x 5 {DAY} cap=10 -> 5 cap=30""",
-    "only a purchase before the first allowance pays for what the cap had paid by then": """
+    "a purchase does not pay for what the cap has paid": """
         charge x 80 cap=100
-        topup early 20 -> 40 purchased=0
-        set 10 month -> 50 purchased=0
-        topup late 30 -> 80 purchased=30
-        charge y 40 -> 40 purchased=0
+        topup early 20
+        set 10 month
+        topup late 30
+        charge y 55 -> 25
         refund x 80
         charge z 5 cap=0 -> 55""",
     "a purchase after a cap is revoked whole": """

@@ -454,7 +454,7 @@ void ledger_set_cap(struct ledger *l, decimal cap)
 
 void ledger_prepare_allowance(struct ledger *l)
 {
-    if (!credits_current_period(&l->terms.credits)) set_cap_paid(l, l->cap_paid, cap_use(l, l->cap_forgiven));
+    if (!credits_current_period(&l->terms.credits)) set_cap_paid(l, l->cap_paid, ledger_paid_by_cap(l));
     l->has_new_entries |= !l->exists;
 }
 

@@ -50,7 +50,8 @@ decimal ledger_purchased(const struct ledger *l);
 bool ledger_spent_since_topup(const struct ledger *l, decimal *ret_spent);
 /* By the top-ups without a TTL and the cap together. What exceeds them is a debt. */
 decimal ledger_paid_by_lasting_credit(const struct ledger *l);
-/* As a revocation counts it: top-ups pay before the cap, but only for the costs that follow them. */
+/* As a revocation and the first allowance count it: top-ups pay before the cap, but only for the costs that follow
+ * them. */
 decimal ledger_paid_by_cap(const struct ledger *l);
 
 /* `request` is the name of the request's key. */
