@@ -4,6 +4,7 @@ import contextlib
 import csv
 import gzip
 import io
+import itertools
 import json
 import socket
 import socketserver
@@ -62,9 +63,10 @@ def check_many(node, names):
 
 
 @contextlib.contextmanager
-def relay(node, after_writes=0, act=lambda: None, rewrite=lambda replies: replies):
+def relay(node, after_writes=0, act=lambda: None, rewrite=lambda replies: replies, dropped=0):
     """The address of a proxy for the node. Once it has passed on that many IMPORT steps without DRY_RUN, it calls
-    `act`, and from then on it passes the replies through `rewrite`."""
+    `act`, and from then on it passes the replies through `rewrite`. It closes the first `dropped` connections."""
+    connections = itertools.count()
     is_reached = threading.Event()
     sent = bytearray()
 
@@ -77,6 +79,8 @@ def relay(node, after_writes=0, act=lambda: None, rewrite=lambda replies: replie
 
     class Handler(socketserver.BaseRequestHandler):
         def handle(self):
+            if next(connections) < dropped:
+                return
             with contextlib.suppress(OSError), socket.create_connection((node.host, node.port)) as server:
                 threading.Thread(target=pass_replies, args=(server, self.request), daemon=True).start()
                 while requests := self.request.recv(1 << 16):
@@ -282,6 +286,35 @@ def test_list_creates_budgets_elsewhere_and_names_what_they_lack(node, cluster):
     assert '"gift": expiring credit is not imported' in expiring and '"scheduled": a scheduled change' in scheduled
     run = load(other, "name,spent,available,allowance,period\nold,4,6,10,day\n")
     assert "spent is not imported" in run.stderr and "available is not imported" in run.stderr
+
+
+def test_list_names_the_budgets_whose_balance_a_copy_changes(node, cluster):
+    api = RespBudgets(node)
+    api.topup("debtor", "pay", 10)
+    api.settle("debtor", "job", 40)
+    api.set("raised", 100, "year")
+    api.topup("raised", "pay", 100)
+    api.charge("raised", "job", 150)
+    api.set("raised", 200, "year")
+    other = wait_strict(cluster.start(1, "--data-dir", "none"))[0]
+    debtor, raised = messages(load(other, output_at(node, "budget", "list", "--format", "csv")))
+    assert '"debtor": available will differ' in debtor and '"raised": available will differ' in raised
+
+
+def test_spending_of_a_period_that_has_ended_is_left_out(node):
+    run = load(node, "name,allowance,period,period_spent,period_end\n"
+                     "ended,100,year,90,2020-01-01T00:00:00Z\n"
+                     "seconds,100,year,90,1577836800\n"
+                     "running,100,year,90,2099-01-01T00:00:00Z\n"
+                     "unclear,100,year,90,soon\n")
+    assert listed(node, "available") == {"ended": ("100",), "seconds": ("100",), "running": ("10",), "unclear": ("10",)}
+    assert len(messages(run)) == 1 and '"soon"' in run.stderr
+
+
+def test_import_waits_for_a_load_balancer_that_closes_its_first_connections(node):
+    with relay(node, dropped=3) as address:
+        run = run_quipu("budget", "import", "-", "--node", address, stdin=CUSTOMERS)
+    assert (run.returncode, run.stdout) == (0, summary(3)) and "retrying" in run.stderr
 
 
 def test_bad_arguments_are_reported(node, tmp_path):

@@ -23,10 +23,11 @@ static const column_titles titles[BUDGET_COLUMNS] = {
     [BUDGET_COLUMN_SPENT] = { "spent" },
     [BUDGET_COLUMN_HELD] = { "held" },
     [BUDGET_COLUMN_AVAILABLE] = { "available" },
+    [BUDGET_COLUMN_PERIOD_END] = { "periodend" },
     [BUDGET_COLUMN_EXPIRING] = { "expiring" },
     [BUDGET_COLUMN_NEXT_ALLOWANCE] = { "nextallowance" },
-    [BUDGET_COLUMN_UNUSED] = { "cap", "allowanceleft", "periodstart", "periodend", "expiresat", "carried", "nextperiod",
-                               "nexttz", "nextstart", "asof", "spentsincetopup" },
+    [BUDGET_COLUMN_UNUSED] = { "cap", "allowanceleft", "periodstart", "expiresat", "carried", "nextperiod", "nexttz",
+                               "nextstart", "asof", "spentsincetopup" },
 };
 
 /* A title that contains one of these, or is close to one, is probably meant as that column. */

@@ -124,6 +124,8 @@ static void warn_of_losses(const struct importing *im)
         [LOSS_SCHEDULED] = "a scheduled change is not imported; repeat it with budget set --start",
         [LOSS_SPENT] = "spent is not imported; the current period's spending belongs in a column period_spent",
         [LOSS_AVAILABLE] = "available is not imported; purchased credit belongs in a column balance",
+        [LOSS_BALANCE] = "available will differ from the file's, which depends on a debt, a cap or a change of plan; "
+                         "correct it with budget topup",
     };
     const struct budget_table *t = &im->reader.table;
     for (enum import_loss loss = 0; loss < LOSSES; loss++) {
@@ -147,8 +149,8 @@ static void report_omissions(const struct importing *im, const size_t *counts)
         report_row(im, row, "", text);
     }
     if (counts[IMPORT_UNCREDITED] > 0)
-        output_error(im->out,
-                     "if an uncredited budget lacks its balance, run: quipu budget topup NAME BALANCE --id import");
+        output_error(im->out, "check an uncredited budget with: quipu budget history NAME; only if no top-up there is "
+                              "that balance, run: quipu budget topup NAME BALANCE --id import");
     if (counts[IMPORT_SKIPPED] > 0)
         output_error(
             im->out,
@@ -210,7 +212,9 @@ int budget_import(const struct options *o, struct output *out)
     struct importing im = {
         .options = o,
         .out = out,
-        .reader = { .input = { .warn = warn, .context = &im }, .seed = entropy_u64() },
+        .reader = { .input = { .warn = warn, .context = &im },
+                    .now_ms = (int64_t)(clock_wall_us() / 1000),
+                    .seed = entropy_u64() },
         .sender = { .options = o, .out = out, .table = &im.reader.table },
     };
     if (!read_options(&im)) return EXIT_USAGE;

@@ -17,6 +17,7 @@ struct budget_room {
     struct import_values values;
     struct amount_room amounts[BUDGET_VALUES];
     struct time_text start;
+    bool is_pending; /* the plan has not started */
 };
 
 static const enum budget_column amount_columns[] = { BUDGET_COLUMN_ALLOWANCE, BUDGET_COLUMN_PERIOD_SPENT,
@@ -170,7 +171,10 @@ static bool read_start(struct budget_reader *r, struct budget_room *room)
     if (start->len == 0 || bytes_equal(*start, bytes_of_text("renewal"))) return true;
     const bool is_number = bytes_to_int64(*start, &parsed.ms) == ERR_OK;
     const bool is_plain = is_number ? start->len > SECONDS_DIGITS : !memchr(start->ptr, ' ', start->len);
-    if (is_plain && calendar_parse(*start, &parsed)) return true;
+    if (is_plain && calendar_parse(*start, &parsed)) {
+        room->is_pending = parsed.ms > r->now_ms;
+        return true;
+    }
     const char *reason = event_time_read(*start, &(struct time_rules){ .zone = &utc, .order = r->date_order }, &time);
     if (reason && strstr(reason, "--tz"))
         reason = "has a zone abbreviation; write an offset, or remove it and fill in the column tz";
@@ -181,6 +185,20 @@ static bool read_start(struct budget_reader *r, struct budget_room *room)
     *start = bytes_of_text(room->start.text);
     if (is_local) start->len = (uint64_t)time.ms % DAY_MS == 0 ? strlen("2030-01-31") : start->len - strlen("Z");
     return true;
+}
+
+/* Rule (5). Some customers of a large file renew between its export and its import. */
+static void drop_ended_spending(struct budget_reader *r, struct budget_room *room)
+{
+    const struct bytes cell = without_guard(&r->input, room->cells[BUDGET_COLUMN_PERIOD_END]);
+    struct bytes *spent = &room->values.items[BUDGET_COLUMN_PERIOD_SPENT];
+    struct event_time end;
+    if (cell.len == 0 || spent->len == 0) return;
+    const char *reason = event_time_read(cell, &(struct time_rules){ .order = r->date_order }, &end);
+    if (reason)
+        input_warn(&r->input, WARN_ZONE, "period_end", cell, "is not a time with an offset, and is ignored");
+    else if (end.ms <= r->now_ms)
+        *spent = bytes_of_text("");
 }
 
 static bool read_words(struct budget_reader *r, struct budget_room *room)
@@ -233,15 +251,35 @@ static bool is_nonzero(struct bytes cell)
     return false;
 }
 
-static uint8_t losses_of(const struct budget_reader *r, const struct bytes *cells)
+/* 0 unless it is a plain number within the range of a budget's amounts. */
+static decimal amount_in(struct bytes cell)
 {
+    const decimal limit = decimal_make(INT64_C(1000000000000000), 0);
+    decimal amount;
+    return cell.len > 0 && decimal_parse(cell, &amount) == ERR_OK && amount < limit && amount > -limit ? amount : 0;
+}
+
+/* Whether a list shows other credit than the row gives, apart from the holds and the expiring credit. */
+static bool has_other_balance(const struct budget_room *room)
+{
+    const struct bytes *cells = room->cells, *values = room->values.items;
+    const decimal left = amount_in(values[BUDGET_COLUMN_ALLOWANCE]) - amount_in(cells[BUDGET_COLUMN_PERIOD_SPENT]);
+    const decimal listed = amount_in(cells[BUDGET_COLUMN_AVAILABLE]) + amount_in(cells[BUDGET_COLUMN_HELD]) -
+                           amount_in(cells[BUDGET_COLUMN_EXPIRING]);
+    return listed != (left > 0 ? left : 0) + amount_in(values[BUDGET_COLUMN_BALANCE]) && !room->is_pending;
+}
+
+static uint8_t losses_of(const struct budget_reader *r, const struct budget_room *room)
+{
+    const struct bytes *cells = room->cells;
     const bool lacks_spending =
         cells[BUDGET_COLUMN_ALLOWANCE].len > 0 && !budget_layout_has(&r->layout, BUDGET_COLUMN_PERIOD_SPENT);
     const bool lacks_balance = !budget_layout_has(&r->layout, BUDGET_COLUMN_BALANCE);
     return (uint8_t)(is_nonzero(cells[BUDGET_COLUMN_EXPIRING]) << LOSS_EXPIRING |
                      (cells[BUDGET_COLUMN_NEXT_ALLOWANCE].len > 0) << LOSS_SCHEDULED |
                      (lacks_spending && is_nonzero(cells[BUDGET_COLUMN_SPENT])) << LOSS_SPENT |
-                     (lacks_balance && is_nonzero(cells[BUDGET_COLUMN_AVAILABLE])) << LOSS_AVAILABLE);
+                     (lacks_balance && is_nonzero(cells[BUDGET_COLUMN_AVAILABLE])) << LOSS_AVAILABLE |
+                     (is_list(r) && !lacks_balance && !lacks_spending && has_other_balance(room)) << LOSS_BALANCE);
 }
 
 /* Rows */
@@ -274,10 +312,11 @@ static bool read_row(struct input *in, struct row_cells cells)
         !read_amounts(r, &room) || !read_words(r, &room) || !check_total(r, &room.values))
         return false;
     warn_of_bare_name(r, &room.values);
+    drop_ended_spending(r, &room);
     room.values.items[BUDGET_COLUMN_NAME] = r->name;
     r->name = (struct bytes){ 0 };
     struct import_row *row = budget_table_add(&r->table, in->line, &room.values);
-    if (row) row->losses = losses_of(r, room.cells);
+    if (row) row->losses = losses_of(r, &room);
     return row || fail_without_memory(r);
 }
 

@@ -4,7 +4,8 @@
  *  (1) It only translates the spellings of files into those of the IMPORT step. The node checks the values.
  *  (2) An invalid row is added as refused, and reading goes on. An invalid title ends the file.
  *  (3) No two rows that are not refused have the same name.
- *  (4) A name that `budget list` has written is read back as it was. */
+ *  (4) A name that `budget list` has written is read back as it was.
+ *  (5) The spending of a period whose `period_end` has passed is left out. */
 #ifndef QUIPU_CLI_BUDGETS_BUDGET_READER_H
 #define QUIPU_CLI_BUDGETS_BUDGET_READER_H
 
@@ -17,6 +18,7 @@ struct budget_reader {
     struct input input;
     struct amount_rules amounts;
     enum date_order date_order;
+    int64_t now_ms;
     uint64_t seed; /* random, so that a hash collision does not recur */
 
     struct budget_table table;

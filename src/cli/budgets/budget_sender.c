@@ -31,11 +31,20 @@ static bool connect_next_node(struct budget_sender *s)
     return connect_node(s);
 }
 
+/* A load balancer closes new connections while it looks for another node. Any other failure of the first connection is
+ * probably a wrong address. */
 bool budget_sender_open(struct budget_sender *s)
 {
+    const uint64_t began_ms = clock_ms();
     s->address = failover_start(s->options);
     bool is_connected = connect_node(s);
     for (uint32_t i = 1; !is_connected && i < s->options->nodes_count; i++) is_connected = connect_next_node(s);
+    for (bool is_first = true; !is_connected && s->node.was_dropped && clock_ms() - began_ms < s->timeout_ms;
+         is_first = false) {
+        if (is_first) output_error(s->out, "%s; retrying", s->node.failure.text);
+        uv_sleep(PAUSE_MS_MAX / 4);
+        is_connected = connect_next_node(s);
+    }
     return is_connected || output_error(s->out, "%s", s->node.failure.text);
 }
 

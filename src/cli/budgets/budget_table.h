@@ -19,7 +19,7 @@ enum import_outcome {
 extern const char *const import_state_names[IMPORT_STATES];
 
 /* What a row of `budget list` shows, but a budget that is created from it lacks. */
-enum import_loss { LOSS_EXPIRING, LOSS_SCHEDULED, LOSS_SPENT, LOSS_AVAILABLE, LOSSES };
+enum import_loss { LOSS_EXPIRING, LOSS_SCHEDULED, LOSS_SPENT, LOSS_AVAILABLE, LOSS_BALANCE, LOSSES };
 
 struct import_values {
     struct bytes items[BUDGET_VALUES]; /* a missing one is empty */

@@ -284,7 +284,8 @@ static void advise_tcp_port(struct pipeline *p)
 {
     const struct failure cause = p->failure;
     p->failed = false;
-    if (strstr(p->reader->errstr, "\"H\""))
+    p->was_dropped = !strstr(p->reader->errstr, "\"H\"");
+    if (!p->was_dropped)
         pipeline_fail(p, "%s speaks only HTTP; " TCP_ADVICE, p->server);
     else
         pipeline_fail(p, "%s; if it is an HTTP proxy, " TCP_ADVICE, cause.text);

@@ -38,7 +38,8 @@ struct pipeline {
     uint64_t sent_ms;
     uint32_t reply_timeout_ms;
     bool failed, is_loading;
-    bool needs_http; /* pipeline_open connected, but got no RESP reply */
+    bool needs_http;  /* pipeline_open connected, but got no RESP reply */
+    bool was_dropped; /* likewise, and no HTTP response either */
     struct failure failure;
 
     /* Only for a sharded cluster */
