@@ -13,7 +13,7 @@ PLAN_MUTANTS = tuple(Mutant(*fields, scenario="SIM-90i") for fields in (
     ("restart_keeps_spending", "a restart begins a period with the full allowance", PLAN_CHANGE,
      "return c->is_new_restart;", "return false;"),
     ("restart_moves_cycle", "a restart at which the stored cycle renews keeps that cycle", PLAN_CHANGE,
-     "c->start_kind != START_PLAIN && keep_cycle(t, c)", "c->start_kind == START_AT_RENEWAL && keep_cycle(t, c)"),
+     "may_keep_cycle && keep_cycle(t, c)", "may_keep_cycle && c->start_kind != START_RESTART && keep_cycle(t, c)"),
     ("restart_waits_for_own_clock", "a period that has begun by the provider's clock begins at once", PLAN_CHANGE,
      "c->now_ms = provider_has_begun ? c->start_ms : r->now_ms;", "c->now_ms = r->now_ms + 0 * provider_has_begun;"),
     ("older_restart_applies", "without as_of, a restart before the latest one changes nothing", PLAN_ORDER,

@@ -41,7 +41,7 @@ static struct model_plan resolve(const struct credit_model *m, const struct mode
         plan.has_dated_start = true;
     }
     plan.switch_ms = plan.start_ms;
-    if (call->start == MODEL_START_PLAIN || stored->period_ms == 0) return plan;
+    if ((call->start == MODEL_START_PLAIN && call->as_of_ms == 0) || stored->period_ms == 0) return plan;
     const bool returns = call->start == MODEL_START_RESTART && m->switched_ms > 0 &&
                          plan.period_ms == m->former_plan.period_ms && plan.period_ms != stored->period_ms;
     if (!returns || !keep_cycle(&plan, &m->former_plan)) (void)keep_cycle(&plan, stored);

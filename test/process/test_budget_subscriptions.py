@@ -87,6 +87,11 @@ RESTARTS = {
         charge x 100
         set 100 month restart start=02-28T09:00 -> 0 period_end=03-31T09:00
         at 03-29T00:00 -> 0""",
+    "a start with only as_of keeps the 31st too": """
+        at 01-31T10:00
+        set 500 month start=01-31T09:00 as_of=01-31T09:00
+        set 100 month start=02-28T09:00 as_of=01-31T09:30 -> 500 next_allowance=100
+        at 02-28T10:00 -> 100 period_end=03-31T09:00""",
     "a start on the stored cycle keeps its zone": """
         set 500 month tz=Europe/Berlin start=2031-01-15
         at 02-15T12:00

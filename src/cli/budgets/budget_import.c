@@ -124,8 +124,7 @@ static void warn_of_losses(const struct importing *im)
         [LOSS_SCHEDULED] = "a scheduled change is not imported; repeat it with budget set --start",
         [LOSS_SPENT] = "spent is not imported; the current period's spending belongs in a column period_spent",
         [LOSS_AVAILABLE] = "available is not imported; purchased credit belongs in a column balance",
-        [LOSS_BALANCE] = "available will differ from the file's, which depends on a debt, a cap or a change of plan; "
-                         "correct it with budget topup",
+        [LOSS_BALANCE] = "available will differ, because of a debt, a cap or a changed plan; use budget topup",
     };
     const struct budget_table *t = &im->reader.table;
     for (enum import_loss loss = 0; loss < LOSSES; loss++) {

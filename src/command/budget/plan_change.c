@@ -58,7 +58,8 @@ bool plan_change_resolve(struct terms *t, struct plan_change *c)
     struct budget_run *r = t->run;
     const bool has_cycle = credits_current_period(&t->credits) != NULL;
     if (r->err != ERR_OK || (has_cycle && c->start_kind == START_AT_RENEWAL && !start_at_renewal(t, c))) return false;
-    c->keeps_cycle = has_cycle && c->start_kind != START_PLAIN && keep_cycle(t, c);
+    const bool may_keep_cycle = c->start_kind != START_PLAIN || (c->as_of_ms > 0 && c->allowance.start[0]);
+    c->keeps_cycle = has_cycle && may_keep_cycle && keep_cycle(t, c);
     if (r->err != ERR_OK || (!c->keeps_cycle && !load_zone(t, c, c->allowance.zone))) return false;
     if (!c->keeps_cycle) c->start_ms = allowance_start_ms(&c->allowance, &c->zone);
     /* Scheduling it would let the event's second change, such as a cancellation, replace it. */

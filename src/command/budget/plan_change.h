@@ -2,8 +2,8 @@
 /* plan_change: when a new allowance takes effect, and whether it begins a period. Private to this folder.
  *
  *  (1) It is scheduled if its start is ahead and the current allowance has started. Otherwise it applies at once.
- *  (2) A restart, or a change at the renewal, keeps the stored start if that cycle has a period that begins then.
- *      A restart that undoes a scheduled change of the period may return to the former cycle.
+ *  (2) A restart, a start with `as_of`, or a change at the renewal keeps the stored start if that cycle has a period
+ *      that begins then. A restart that undoes a scheduled change of the period may return to the former cycle.
  *  (3) A new restart begins a period, unless the current one began no earlier. All its spending then belongs to the
  *      new allowance.
  *  (4) Any other change begins a period only if it moves the coming renewal a little, and into the past. */
