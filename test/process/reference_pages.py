@@ -121,16 +121,19 @@ ARGUMENTS = {
     "quipu.budget delete": "name [CONSISTENCY level]",
     "quipu.budget get": "name [CAP cap] [CONSISTENCY level]",
     "quipu.budget history": "name [LIMIT count] [CURSOR cursor] [CONSISTENCY level]",
+    "quipu.budget import": "name [ALLOWANCE amount] [PERIOD period] [TZ zone] [START time] [PERIOD_SPENT amount] "
+                           "[BALANCE amount] [UPDATE] [DRY_RUN]",
     "quipu.budget info": "name [CAP cap] [CONSISTENCY level]",
-    "quipu.budget list": "[MATCH pattern] [PREFIX prefix] [LIMIT count] [CURSOR cursor] [CONSISTENCY level]",
-    "quipu.budget refund": "name id amount [METER key amount]... [option...]",
+    "quipu.budget list": "[MATCH pattern] [PREFIX prefix] [BELOW amount] [LIMIT count] [CURSOR cursor] "
+                         "[CONSISTENCY level]",
+    "quipu.budget refund": "name id amount [TO topups] [METER key amount]... [option...]",
     "quipu.budget release": "name id [option...]",
     "quipu.budget renew": "name id ttl_ms [option...]",
     "quipu.budget reserve": "name id amount ttl_ms [CAP cap] [MAX_HOLDS count] "
                             "[BUDGET name [CAP cap] [MAX_HOLDS count]]... [LIMIT key limit window [COST cost]]... "
                             "[CONSISTENCY level]",
     "quipu.budget revoke": "name id [BUDGET name]...",
-    "quipu.budget set": "name allowance period [TZ zone] [START date]",
+    "quipu.budget set": "name allowance period [TZ zone] [START time] [RESTART] [AS_OF time]",
     "quipu.budget settle": "name id amount [LIMIT key limit window [COST cost]]... [METER key amount]... [option...]",
     "quipu.budget topup": "name id amount [TTL_MS ttl_ms] [option...]",
     "quipu.consistency": "[strict|exact|fresh|local]",
