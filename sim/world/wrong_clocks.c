@@ -20,6 +20,9 @@ void wrong_clocks_init(struct wrong_clocks *w, struct run *r)
     if (r->sim->options.nodes == 1) w->kind = JUMPS_BRIEF;
     w->node = (uint32_t)random_below(&w->random, r->sim->options.nodes);
     r->every_ms[FAULT_CLOCK_DRIFT] = r->every_ms[FAULT_CLOCK_JUMP] = 0;
+    if (w->kind != JUMPS_LASTING || r->sim->options.nodes > 2) return;
+    r->every_ms[FAULT_FORGET] = r->every_ms[FAULT_LEAVE] = 0; /* rule (2) */
+    r->sim->options.forget_after_ms = 0;
 }
 
 static int64_t draw_jump_ms(struct random *random)

@@ -6,7 +6,7 @@
  *      A single node takes a plausible jump in its first minute for a correction (clock_corrections.h), so the jumps
  *      of that minute are implausible ones.
  *  (2) A lasting jump is always that of the same node of a cluster, and outlives its process. All times are then within
- *      TIME_ERROR_MS_MAX.
+ *      TIME_ERROR_MS_MAX. Its only peer stays a member, since a single node has nothing but its own clock.
  *  (3) Clients do not know which clock is wrong. A node that lacks the time must delay or refuse their commands.
  *  (4) A node also serves while it is cut off, and then has nothing but its own clock if it has just started, or if the
  *      hold time has passed. No guarantee covers that second fault. So, whether its clock is wrong or right, such a
