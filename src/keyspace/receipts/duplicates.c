@@ -329,7 +329,9 @@ bool duplicate_pass_step(struct keyspace *k, struct duplicate_pass *pass, uint32
     for (; suspects_max > 0 && pass->next < r->suspects.len / sizeof *suspects; suspects_max--) {
         struct suspect *suspect = &suspects[pass->next];
         struct examination e = { r, pass, .is_closed = true, .earliest_ms = UINT64_MAX };
-        if (suspect->changed_ms == 0) suspect->changed_ms = keyspace_clock_ms(k);
+        /* A date from a clock that was ahead would keep the suspect from becoming dormant. */
+        const bool is_misdated = suspect->changed_ms > keyspace_clock_ms(k) + CLOCK_ERROR_MS_MAX;
+        if (suspect->changed_ms == 0 || is_misdated) suspect->changed_ms = keyspace_clock_ms(k);
         examine(k, suspect, &e);
         if (is_waiting(&e)) suspect->changed_ms = keyspace_clock_ms(k);
         if (e.is_closed) {
