@@ -613,6 +613,9 @@ static void await_admission(struct budget_clients *c, struct budget_client *clie
     const enum request_verdict verdict =
         forwarding->state == FORWARD_WANTED ? ADMIT_RUN : sim_session_poll(&client->session);
     if (verdict == ADMIT_WAIT) return;
+    /* Forwarding reads the step's record in a section, for which a server's thread would wait out the merge. */
+    struct gate *gate = keyspace_merge_gate(client->session.service.keyspace);
+    if (forwarding->state == FORWARD_WANTED && gate_is_closed(gate)) return;
     if (client->step.level == CONSISTENCY_STRICT) client->is_cut_off = verdict != ADMIT_RUN;
     client->stage = CLIENT_RUNNING;
     client->due_ms = s->now_ms + (sim_random(s, 199) == 0 ? sim_random(s, c->beside->script_ms_max) : 0);
