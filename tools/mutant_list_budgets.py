@@ -7,7 +7,7 @@ from mutant_list_resends import RESEND_MUTANTS
 CARRIED = "src/command/budget/carried.c"
 CARRIED_HOLDS = "src/command/budget/carried_holds.c"
 CREDITS = "src/command/budget/credits.c"
-LEDGER = "src/command/budget/ledger.c"
+BALANCE = "src/command/budget/balance.c"
 PLAN_CHANGE = "src/command/budget/plan_change.c"
 RECORD = "src/command/budget/record.c"
 REVERSAL = "src/command/budget/reversal.c"
@@ -33,16 +33,16 @@ ORDERED = tuple(Mutant(*fields, scenario="SIM-90") for fields in (
      "    t->have_changed = true;\n    if (credit->end_ms == 0) return;",
      "    if (credit->end_ms == 0) return;\n    t->have_changed = true;"),
     ("budget_checks_first_only", "every budget of a step must have the amount", SPENDING,
-     "if (b->available >= call->amount ||", "if (i > 0 || b->available >= call->amount ||"),
+     "if (named->available >= call->amount ||", "if (i > 0 || named->available >= call->amount ||"),
     ("budget_settles_twice", "a resent cost does not count again", SPENDING,
      "    if (!has_step(s, RECORDED_SETTLE)) add_cost(s);\n", "    add_cost(s);\n"),
     ("budget_holds_after_end", "a reservation that arrives after its request's end holds nothing", SPENDING,
      "    check_same_amount(s, RECORDED_RESERVE);\n    if (has_ended(s)) return ended_state(s);\n",
      "    check_same_amount(s, RECORDED_RESERVE);\n"),
-    ("budget_renewal_shortens", "a renewal never shortens a hold", LEDGER,
+    ("budget_renewal_shortens", "a renewal never shortens a hold", BALANCE,
      "{ .kind = CHANGE_SET, .direction = SCORE_ONLY_UP }", "{ .kind = CHANGE_SET }"),
-    ("budget_cache_has_expired_holds", "the cached sum of the holds loses those that are swept", LEDGER,
-     "    if (l->has_holds_sum) l->holds_sum -= sum_holds(l, 0, count);\n", ""),
+    ("budget_cache_has_expired_holds", "the cached sum of the holds loses those that are swept", BALANCE,
+     "    if (b->has_holds_sum) b->holds_sum -= sum_holds(b, 0, count);\n", ""),
     ("budget_forgets_early", "an ended request is remembered for the whole retention", RECORD,
      "? retention + open_ms : 0", "? open_ms : 0"),
     ("budget_late_cost_on_first", "a cost that follows a release applies to all budgets of the reservation", RECORD,
@@ -54,7 +54,7 @@ ORDERED = tuple(Mutant(*fields, scenario="SIM-90") for fields in (
     ("budget_busy_uses_limits", "a step that max_holds refuses counts in no limit", SPENDING,
      " || call->state == BUDGET_IS_BUSY;", ";"),
     ("budget_expired_hold_is_busy", "a hold that has expired frees its place", SPENDING,
-     "ledger_open_holds(&s->ledgers[i])", "s->ledgers[i].holds_count"),
+     "balance_open_holds(&s->balances[i])", "s->balances[i].holds_count"),
     ("budget_checks_first_meter", "a step checks all meters before it writes", USAGE,
      "check_meter(r, i, mode);", "check_meter(r, 0, mode);"),
     ("budget_refund_skips_meter", "a refund subtracts from its meters", USAGE,
@@ -65,26 +65,26 @@ ORDERED = tuple(Mutant(*fields, scenario="SIM-90") for fields in (
      "o->number > mark ? amount", "o->number >= mark ? amount"),
     ("budget_lowering_uncovers", "open holds keep their part of an allowance that is lowered", CREDITS,
      "carried_add(&t->carried, needed, true);", "carried_add(&t->carried, 0, true);"),
-    ("budget_topup_spares_cap", "a top-up pays for what the cap has paid beside an allowance", LEDGER,
-     "l->terms.exist ? cap_use(l, l->cap_forgiven) : 0;", "l->terms.exist ? cap_use(l, l->cap_paid) : 0;"),
-    ("budget_topup_repays_cap", "... but not for what it had paid before the first allowance", LEDGER,
-     "set_cap_paid(l, l->cap_paid, ledger_paid_by_cap(l));", "set_cap_paid(l, l->cap_paid, 0);"),
+    ("budget_topup_spares_cap", "a top-up pays for what the cap has paid beside an allowance", BALANCE,
+     "b->terms.exist ? cap_use(b, b->cap_forgiven) : 0;", "b->terms.exist ? cap_use(b, b->cap_paid) : 0;"),
+    ("budget_topup_repays_cap", "... but not for what it had paid before the first allowance", BALANCE,
+     "set_cap_paid(b, b->cap_paid, balance_paid_by_cap(b));", "set_cap_paid(b, b->cap_paid, 0);"),
     ("budget_move_skips_renewal", "a small move of the start does not skip a renewal", PLAN_CHANGE,
      "0, 5 * MINUTE_MS, 2 * HOUR_MS, 26 * HOUR_MS,", "0, 0, 0, 0,"),
-    ("budget_refund_ignores_to", "a refund to top-ups goes to purchased credit first", LEDGER,
+    ("budget_refund_ignores_to", "a refund to top-ups goes to purchased credit first", BALANCE,
      "if (is_new && credit->is_to_topups)", "if (!is_new && credit->is_to_topups)"),
     ("budget_import_uses_balance", "imported spending never uses purchased credit", CREDITS,
      "    t->spent += amount;\n    t->covered += amount;", "    t->spent += amount;\n    t->covered += period->used;"),
     ("budget_unreserved_gives_back", "only a request that was reserved gives a cost back to a limit", USAGE,
      " || (mode == USAGE_NEW && *cost < 0)", ""),
-    ("budget_cap_takes_back", "a lower cap does not take back what the cap has paid", LEDGER,
-     "    cap = effective_cap(l, cap);\n", ""),
+    ("budget_cap_takes_back", "a lower cap does not take back what the cap has paid", BALANCE,
+     "    cap = effective_cap(b, cap);\n", ""),
 ))
 
 MINORITY = tuple(Mutant(*fields, scenario="SIM-90b") for fields in (
-    ("budget_cost_has_new_id", "a cost has the same id at every level", LEDGER,
+    ("budget_cost_has_new_id", "a cost has the same id at every level", BALANCE,
      "struct request_id id = ids->request;",
-     "struct request_id id = request_id_derive(ids->request, 2 + l->run->call->level);"),
+     "struct request_id id = request_id_derive(ids->request, 2 + b->run->call->level);"),
     ("budget_remembers_forever", "the keys of ended requests expire", RECORD,
      "? retention + open_ms : 0", "? 0 * open_ms : 0"),
     ("budget_event_has_new_id", "a meter's event has the same id at every level", USAGE,
@@ -92,8 +92,8 @@ MINORITY = tuple(Mutant(*fields, scenario="SIM-90b") for fields in (
 ))
 
 PERIOD_ENDS = tuple(Mutant(*fields, scenario="SIM-90c") for fields in (
-    ("budget_counts_duplicate", "a duplicate does not count while it awaits its correction", LEDGER,
-     "    command_read_corrected(r->context, key_of(l, PART_SPENT), &l->cost);\n", ""),
+    ("budget_counts_duplicate", "a duplicate does not count while it awaits its correction", BALANCE,
+     "    command_read_corrected(r->context, key_of(b, PART_SPENT), &b->cost);\n", ""),
     ("budget_carry_misses_settle", "carried credit pays for a hold that is settled below strict", CARRIED_HOLDS,
      "    if (t->credits.carried.held != held) recount_holds(t);\n", ""),
 ))
@@ -110,9 +110,9 @@ REVERSALS = tuple(Mutant(*fields, scenario="SIM-90g") for fields in (
     ("budget_cancelled_cut_stays", "replacing a scheduled plan restores the period's end", CREDITS,
      "    if (t->uncut_end_ms > 0) move_period_end(t, t->uncut_end_ms);\n", ""),
     ("budget_revokes_spent_credit", "a revocation takes only what is left", REVERSAL,
-     "l->topups + ledger_paid_by_cap(l) - ledger_paid_by_lasting_credit(l);", "l->topups;"),
+     "b->topups + balance_paid_by_cap(b) - balance_paid_by_lasting_credit(b);", "b->topups;"),
     ("budget_revokes_later_topup", "a revocation leaves later purchases alone", REVERSAL,
-     "left - terms_sum_later_topups(&l->terms, topup)", "left"),
+     "left - terms_sum_later_topups(&b->terms, topup)", "left"),
 ))
 
 LEAKS = (
@@ -130,8 +130,8 @@ LONG_OUTAGE = tuple(Mutant(*fields, scenario="SIM-90m") for fields in (
      "src/node/meters/sweeper.c", "|| is_long_absent(n, m);", "&& !is_long_absent(n, m);"),
     ("budget_keeps_marks", "the mark of an abandoned hold is deleted", "src/command/budget/carried_holds.c",
      "if (t->credits.carried.last_number > 0)", "if (t->credits.carried.last_number < 0)"),
-    ("budget_keeps_abandoned_holds", "later steps remove expired holds", LEDGER,
-     "lesser(l->ended_count, SWEEP_HOLDS_MAX);", "lesser(l->ended_count, 0);"),
+    ("budget_keeps_abandoned_holds", "later steps remove expired holds", BALANCE,
+     "lesser(b->ended_count, SWEEP_HOLDS_MAX);", "lesser(b->ended_count, 0);"),
     ("outage_keeps_step_receipts", "the receipts of steps are abandoned during an outage", "src/node/ids/step_round.c",
      "s->is_busy = abandon_receipts(n) ||", "s->is_busy = (n->stopping && abandon_receipts(n)) ||"),
 )) + (

@@ -2,7 +2,7 @@
 """Mutants of the rules by which plans and purchases follow a payment provider. mutant_list.py describes the fields."""
 from mutant_list import Mutant
 
-LEDGER = "src/command/budget/ledger.c"
+BALANCE = "src/command/budget/balance.c"
 PLAN_CHANGE = "src/command/budget/plan_change.c"
 PLAN_ORDER = "src/command/budget/plan_order.c"
 REVERSAL = "src/command/budget/reversal.c"
@@ -31,8 +31,8 @@ PLAN_MUTANTS = tuple(Mutant(*fields, scenario="SIM-90i") for fields in (
     ("refund_restores_revoked", "the refund of what a revoked top-up has paid lapses", REVERSAL,
      "if (lapsed == 0) return;", "if (lapsed >= 0) return;"),
     ("refund_lapses_first", "a refund first restores what has been paid since the latest revocation", REVERSAL,
-     "lasting_paid_up_to(l, revoked.lasting_paid);", "ledger_paid_by_lasting_credit(l);"),
-    ("refund_ignores_topups", "a refund to top-ups goes to purchased credit first", LEDGER,
+     "lasting_paid_up_to(b, revoked.lasting_paid);", "balance_paid_by_lasting_credit(b);"),
+    ("refund_ignores_topups", "a refund to top-ups goes to purchased credit first", BALANCE,
      "if (is_new && credit->is_to_topups)", "if (!is_new && credit->is_to_topups)"),
     ("topups_ordered_by_clock", "top-ups are ordered by their steps", TERMS,
      "nextafter(score, INFINITY) : 0);", "score : 0);"),

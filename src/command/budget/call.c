@@ -104,19 +104,19 @@ enum err budget_call_check(const struct command_context *c, struct budget_call *
 
 static enum err run_on_one(struct budget_run *r)
 {
-    const struct named_budget *b = r->call->budgets;
+    const struct named_budget *named = r->call->budgets;
     const enum budget_action action = budget_action_of(r->call->step);
-    run_begin(r, parts_locks(r->context, b->name, PART_ENDED), r->call->step->writes);
+    run_begin(r, parts_locks(r->context, named->name, PART_ENDED), r->call->step->writes);
     if (action == BUDGET_HISTORY) {
-        report_history(r, b->name);
+        report_history(r, named->name);
         return run_end(r);
     }
-    struct ledger l;
-    ledger_open(&l, r, b->name);
-    if (action == BUDGET_SET) plan_steps_set(&l);
-    if (action == BUDGET_IMPORT) r->call->state = plan_steps_import(&l);
-    if (r->call->step->result == RESULT_ROW) report_budget(&l, b->cap.ptr ? b->cap_amount : l.cap);
-    ledger_close(&l);
+    struct balance b;
+    balance_open(&b, r, named->name);
+    if (action == BUDGET_SET) plan_steps_set(&b);
+    if (action == BUDGET_IMPORT) r->call->state = plan_steps_import(&b);
+    if (r->call->step->result == RESULT_ROW) report_budget(&b, named->cap.ptr ? named->cap_amount : b.cap);
+    balance_close(&b);
     return run_end(r);
 }
 

@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 command_sources += files(
+  'balance.c',
   'call.c',
   'carried.c',
   'carried_holds.c',
   'carried_list.c',
   'credits.c',
   'ended_step.c',
-  'ledger.c',
   'plan.c',
   'plan_change.c',
   'plan_order.c',

@@ -120,28 +120,28 @@ static void apply_now(struct terms *t, const struct plan_change *c)
         plan_schedule(t, &next.other, next.switch_ms, next.keeps_cycle);
 }
 
-static void log_change(struct ledger *l, const struct plan_change *c)
+static void log_change(struct balance *b, const struct plan_change *c)
 {
     const struct allowance *a = &c->allowance;
-    struct budget_run *r = l->run;
+    struct budget_run *r = b->run;
     struct buffer *text = run_text(r);
     buffer_printf(text, "%s per %s in %s", word_of_amount(a->amount).text, budget_period_names[a->period], a->zone);
     if (c->keeps_cycle || a->start[0])
         buffer_printf(text, " from %s", c->keeps_cycle ? calendar_format(c->start_ms, 0).text : a->start);
     if (c->start_kind == START_RESTART) buffer_text(text, ", with restart");
     if (run_note(r, buffer_end(text)))
-        command_audit_key(r->context, AUDIT_BUDGET_ALLOWANCE, r->context->db, l->name, buffer_view(text));
+        command_audit_key(r->context, AUDIT_BUDGET_ALLOWANCE, r->context->db, b->name, buffer_view(text));
 }
 
-void plan_change_apply(struct ledger *l, const struct plan_change *c)
+void plan_change_apply(struct balance *b, const struct plan_change *c)
 {
-    struct terms *t = &l->terms;
-    if (l->run->err != ERR_OK || !plan_change_has_effect(t, c)) return;
-    ledger_prepare_allowance(l);
+    struct terms *t = &b->terms;
+    if (b->run->err != ERR_OK || !plan_change_has_effect(t, c)) return;
+    balance_prepare_allowance(b);
     if (c->is_scheduled && !allowance_equal(&c->allowance, &t->credits.allowance))
         plan_schedule(t, &c->allowance, c->start_ms, c->keeps_cycle);
     else
         apply_now(t, c);
-    ledger_divide(l);
-    log_change(l, c);
+    balance_divide(b);
+    log_change(b, c);
 }

@@ -10,7 +10,7 @@
 #ifndef QUIPU_COMMAND_BUDGET_PLAN_CHANGE_H
 #define QUIPU_COMMAND_BUDGET_PLAN_CHANGE_H
 
-#include "command/budget/ledger.h"
+#include "command/budget/balance.h"
 
 enum start_kind {
     START_PLAIN,
@@ -46,6 +46,6 @@ void plan_change_release(struct plan_change *c);
 bool plan_change_begins_period(const struct terms *t, const struct plan_change *c);
 bool plan_change_has_effect(const struct terms *t, const struct plan_change *c);
 /* Stores and logs the change, if it has an effect. */
-void plan_change_apply(struct ledger *l, const struct plan_change *c);
+void plan_change_apply(struct balance *b, const struct plan_change *c);
 
 #endif

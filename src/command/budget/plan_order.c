@@ -104,29 +104,29 @@ static void add_restart(struct plan_order *o, const struct terms *t, const struc
 /* --- Applying --- */
 
 /* For a resolved change. False if it is outdated. */
-static bool change_plan(struct ledger *l, struct plan_change *c, struct plan_order *o)
+static bool change_plan(struct balance *b, struct plan_change *c, struct plan_order *o)
 {
-    struct terms *t = &l->terms;
+    struct terms *t = &b->terms;
     advance(o, t);
     c->is_new_restart = c->start_ms > o->restart_ms;
     const bool is_unordered = c->start_kind == START_RESTART && c->as_of_ms <= o->as_of_ms;
     if (is_unordered && !order_by_start(o, t, c)) return false;
     add_restart(o, t, c);
-    plan_change_apply(l, c);
+    plan_change_apply(b, c);
     return true;
 }
 
-void plan_order_apply(struct ledger *l, struct plan_change *c)
+void plan_order_apply(struct balance *b, struct plan_change *c)
 {
-    struct terms *t = &l->terms;
-    struct budget_call *call = l->run->call;
+    struct terms *t = &b->terms;
+    struct budget_call *call = b->run->call;
     const struct plan_order stored = plan_order_load(t);
     struct plan_order o = stored;
-    const int64_t digest = digest_of(l->run, c);
+    const int64_t digest = digest_of(b->run, c);
     call->is_outdated = c->as_of_ms > 0 && c->as_of_ms < o.as_of_ms;
     call->is_replayed = c->as_of_ms > 0 && c->as_of_ms == o.as_of_ms && has_call(&o, digest);
     if (call->is_outdated || call->is_replayed) return;
-    if (!plan_change_is_latest(t, c) && plan_change_resolve(t, c)) call->is_outdated = !change_plan(l, c, &o);
+    if (!plan_change_is_latest(t, c) && plan_change_resolve(t, c)) call->is_outdated = !change_plan(b, c, &o);
     if (call->is_outdated) return;
     if (c->as_of_ms > 0) add_call(&o, c->as_of_ms, digest);
     if (c->as_of_ms > 0 || o.restart_ms != stored.restart_ms || o.next_restart_ms != stored.next_restart_ms)

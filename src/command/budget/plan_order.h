@@ -27,6 +27,6 @@ struct plan_order {
 
 struct plan_order plan_order_load(const struct terms *t);
 /* Applies the change, unless it is outdated or repeated, which it notes in the run's call. */
-void plan_order_apply(struct ledger *l, struct plan_change *c);
+void plan_order_apply(struct balance *b, struct plan_change *c);
 
 #endif

@@ -95,14 +95,14 @@ static const struct allowance no_allowance = { .zone = "UTC" };
 /* --- set --- */
 
 /* An application may set the same allowance at each login, so only a change is stored and logged. */
-void plan_steps_set(struct ledger *l)
+void plan_steps_set(struct balance *b)
 {
-    struct budget_run *r = l->run;
+    struct budget_run *r = b->run;
     struct plan_change c = read_change(r, &no_allowance);
     spending_require_terms(r);
-    run_check_precondition(r, l->exists);
-    if (!l->terms.exist) run_require_memory(r);
-    if (r->err == ERR_OK) plan_order_apply(l, &c);
+    run_check_precondition(r, b->exists);
+    if (!b->terms.exist) run_require_memory(r);
+    if (r->err == ERR_OK) plan_order_apply(b, &c);
     plan_change_release(&c);
 }
 
@@ -116,69 +116,69 @@ struct imported_row {
     struct key_room room; /* for balance.request */
 };
 
-static void read_row(struct ledger *l, struct imported_row *row)
+static void read_row(struct balance *b, struct imported_row *row)
 {
-    struct budget_run *r = l->run;
+    struct budget_run *r = b->run;
     const struct bytes *arguments = r->call->arguments;
-    const bool has_stored_plan = credits_current_period(&l->terms.credits) != NULL;
+    const bool has_stored_plan = credits_current_period(&b->terms.credits) != NULL;
     row->updates = arguments[ARGUMENT_UPDATE].ptr != NULL;
     row->is_dry_run = arguments[ARGUMENT_DRY_RUN].ptr != NULL;
-    row->balance = (struct credit){ "topup", .request = name_join(l->name, IMPORTED_TOPUP, &row->room) };
+    row->balance = (struct credit){ "topup", .request = name_join(b->name, IMPORTED_TOPUP, &row->room) };
     run_read_amount(r, arguments[ARGUMENT_PERIOD_SPENT], "value of period_spent", false, &row->period_spent);
     run_read_amount(r, arguments[ARGUMENT_BALANCE], "balance", true, &row->balance.amount);
     for (enum budget_argument i = ARGUMENT_ALLOWANCE; i <= ARGUMENT_START; i++)
         row->has_plan |= arguments[i].ptr != NULL;
     if (!row->has_plan) return;
-    row->plan = read_change(r, has_stored_plan ? &l->terms.credits.allowance : &no_allowance);
+    row->plan = read_change(r, has_stored_plan ? &b->terms.credits.allowance : &no_allowance);
     for (enum budget_argument i = ARGUMENT_ALLOWANCE; i <= ARGUMENT_PERIOD && !has_stored_plan; i++) {
         if (!arguments[i].ptr)
             (void)run_refuse(r, REFUSAL_INVALID, "the %s is missing, and the budget has no plan yet",
                              budget_argument_names[i]);
     }
-    row->plan.keeps_scheduled = l->terms.plan.stage == PLAN_SCHEDULED;
+    row->plan.keeps_scheduled = b->terms.plan.stage == PLAN_SCHEDULED;
     row->request = row->plan;
-    (void)plan_change_resolve(&l->terms, &row->plan);
+    (void)plan_change_resolve(&b->terms, &row->plan);
 }
 
-static enum budget_state create(struct ledger *l, const struct imported_row *row)
+static enum budget_state create(struct balance *b, const struct imported_row *row)
 {
-    struct budget_run *r = l->run;
+    struct budget_run *r = b->run;
     if (row->period_spent > 0 && (!row->has_plan || row->plan.start_ms > r->now_ms))
         (void)run_refuse(r, REFUSAL_INVALID, "period_spent needs an allowance whose start has passed");
     run_require_memory(r);
     if (r->err != ERR_OK || row->is_dry_run) return BUDGET_IS_CREATED;
-    ledger_create(l);
-    if (row->has_plan) plan_change_apply(l, &row->plan);
-    if (row->period_spent > 0) ledger_add_imported_cost(l, row->period_spent);
-    if (row->balance.amount != 0) ledger_add_credit(l, &row->balance);
+    balance_create(b);
+    if (row->has_plan) plan_change_apply(b, &row->plan);
+    if (row->period_spent > 0) balance_add_imported_cost(b, row->period_spent);
+    if (row->balance.amount != 0) balance_add_credit(b, &row->balance);
     return BUDGET_IS_CREATED;
 }
 
-static enum budget_state update(struct ledger *l, struct imported_row *row)
+static enum budget_state update(struct balance *b, struct imported_row *row)
 {
-    if (!row->has_plan || !plan_change_has_effect(&l->terms, &row->plan)) return BUDGET_IS_UNCHANGED;
-    if (row->plan.is_scheduled && l->terms.plan.stage == PLAN_SCHEDULED) return BUDGET_IS_SKIPPED;
-    if (!l->terms.exist) run_require_memory(l->run);
-    if (!row->is_dry_run) plan_order_apply(l, &row->request);
+    if (!row->has_plan || !plan_change_has_effect(&b->terms, &row->plan)) return BUDGET_IS_UNCHANGED;
+    if (row->plan.is_scheduled && b->terms.plan.stage == PLAN_SCHEDULED) return BUDGET_IS_SKIPPED;
+    if (!b->terms.exist) run_require_memory(b->run);
+    if (!row->is_dry_run) plan_order_apply(b, &row->request);
     return BUDGET_IS_UPDATED;
 }
 
-static enum budget_state import_row(struct ledger *l, struct imported_row *row)
+static enum budget_state import_row(struct balance *b, struct imported_row *row)
 {
-    if (!l->exists && l->cost == 0 && l->topups == 0) return create(l, row); /* release 0.6.0 may store only those */
-    if (row->updates) return update(l, row);
+    if (!b->exists && b->cost == 0 && b->topups == 0) return create(b, row); /* release 0.6.0 may store only those */
+    if (row->updates) return update(b, row);
     const bool lacks_balance =
-        row->balance.amount != 0 && !ledger_knows_credit(l->run, l->name, "topup", row->balance.request);
+        row->balance.amount != 0 && !balance_knows_credit(b->run, b->name, "topup", row->balance.request);
     return lacks_balance ? BUDGET_IS_UNCREDITED : BUDGET_IS_UNCHANGED;
 }
 
-enum budget_state plan_steps_import(struct ledger *l)
+enum budget_state plan_steps_import(struct balance *b)
 {
     struct imported_row row = { 0 };
-    if (l->run->call->level != CONSISTENCY_STRICT)
-        (void)run_refuse(l->run, REFUSAL_INVALID, "import needs the level strict");
-    read_row(l, &row);
-    const enum budget_state state = l->run->err == ERR_OK ? import_row(l, &row) : BUDGET_IS_UNCHANGED;
+    if (b->run->call->level != CONSISTENCY_STRICT)
+        (void)run_refuse(b->run, REFUSAL_INVALID, "import needs the level strict");
+    read_row(b, &row);
+    const enum budget_state state = b->run->err == ERR_OK ? import_row(b, &row) : BUDGET_IS_UNCHANGED;
     plan_change_release(&row.request);
     plan_change_release(&row.plan);
     return state;

@@ -24,7 +24,7 @@ struct step_record {
 struct record {
     struct budget_run *run;
     struct bytes budget;  /* the first, which has the record */
-    struct key key;       /* of the hash. Its name identifies the request in the ledgers */
+    struct key key;       /* of the hash. Its name identifies the request in the balances */
     struct request_id id; /* the hash of the client's */
     struct step_record steps[RECORDED_STEPS];
     struct budgets_digest digest; /* of the budgets that the steps have named */

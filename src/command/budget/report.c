@@ -72,17 +72,17 @@ static void add_next_allowance(struct budget_call *call, const struct plan *plan
         add_field(call, "next_start", bytes_of_text(a->start));
 }
 
-void report_budget(const struct ledger *l, decimal cap)
+void report_budget(const struct balance *b, decimal cap)
 {
-    struct budget_call *call = l->run->call;
-    const struct credits *t = &l->terms.credits;
-    add_field(call, "name", l->name);
-    add_amount(call, "spent", l->cost - l->refunds);
-    add_amount(call, "held", l->held);
-    add_amount(call, "available", ledger_available(l, cap));
+    struct budget_call *call = b->run->call;
+    const struct credits *t = &b->terms.credits;
+    add_field(call, "name", b->name);
+    add_amount(call, "spent", b->cost - b->refunds);
+    add_amount(call, "held", b->held);
+    add_amount(call, "available", balance_available(b, cap));
     add_amount(call, "cap", cap);
     if (credits_current_period(t)) add_allowance(call, t, credits_current_period(t));
-    if (l->terms.plan.stage == PLAN_SCHEDULED) add_next_allowance(call, &l->terms.plan);
+    if (b->terms.plan.stage == PLAN_SCHEDULED) add_next_allowance(call, &b->terms.plan);
     decimal expiring = 0;
     int64_t first_ms = 0;
     for (uint32_t i = t->count; i-- > 0;) {
@@ -93,10 +93,10 @@ void report_budget(const struct ledger *l, decimal cap)
     if (expiring > 0) add_amount(call, "expiring", expiring);
     add_time(call, "expires_at", (double)first_ms);
     if (t->carried.items.len > 0) add_amount(call, "carried", carried_sum(&t->carried));
-    add_amount(call, "purchased", ledger_purchased(l));
+    add_amount(call, "purchased", balance_purchased(b));
     decimal since;
-    if (ledger_spent_since_topup(l, &since)) add_amount(call, "spent_since_topup", since);
-    if (credits_current_period(t)) add_time(call, "as_of", (double)plan_order_load(&l->terms).as_of_ms);
+    if (balance_spent_since_topup(b, &since)) add_amount(call, "spent_since_topup", since);
+    if (credits_current_period(t)) add_time(call, "as_of", (double)plan_order_load(&b->terms).as_of_ms);
     end_row(call);
 }
 
@@ -226,10 +226,10 @@ static uint32_t read_section(struct budget_run *r, struct bytes name, struct pos
 /* A period that has ended is stored only by the next step that writes. */
 static void report_latest_period(struct budget_run *r, struct bytes name)
 {
-    struct ledger l;
-    ledger_open(&l, r, name);
-    if (l.terms.past.end_ms > 0) add_period(r->call, &l.terms.past);
-    ledger_close(&l);
+    struct balance b;
+    balance_open(&b, r, name);
+    if (b.terms.past.end_ms > 0) add_period(r->call, &b.terms.past);
+    balance_close(&b);
 }
 
 void report_history(struct budget_run *r, struct bytes name)

@@ -7,11 +7,11 @@
 #ifndef QUIPU_COMMAND_BUDGET_REVERSAL_H
 #define QUIPU_COMMAND_BUDGET_REVERSAL_H
 
-#include "command/budget/ledger.h"
+#include "command/budget/balance.h"
 
 /* Does nothing if the top-up has been revoked already. */
-void reversal_revoke(struct ledger *l, struct credit topup);
+void reversal_revoke(struct balance *b, struct credit topup);
 /* For a refund that the budget does not have yet. */
-void reversal_refund(struct ledger *l, const struct credit *refund);
+void reversal_refund(struct balance *b, const struct credit *refund);
 
 #endif

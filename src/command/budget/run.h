@@ -40,7 +40,7 @@ struct budget_run {
     bool writes;
     bool has_all_locks, needs_all_locks;
     bool packs;         /* keyspace_may_pack_steps, at the start of the section */
-    bool has_written;   /* a field or a member, since the last ledger was opened */
+    bool has_written;   /* a field or a member, since the last balance was opened */
     struct buffer text; /* the value that is being written; see run_text */
     struct key_room room;
 };

@@ -13,10 +13,10 @@ struct spending {
     struct step_ids ids;
     struct budget_step_ref step; /* for ids.step */
     struct name_buffer spent;    /* for step.spent */
-    struct ledger ledgers[BUDGETS_MAX];
+    struct balance balances[BUDGETS_MAX];
 };
 
-#define FOR_EACH_LEDGER(s, l) for (struct ledger *l = (s)->ledgers; l < (s)->ledgers + (s)->call->count; l++)
+#define FOR_EACH_BALANCE(s, b) for (struct balance *b = (s)->balances; b < (s)->balances + (s)->call->count; b++)
 
 static bool has_step(const struct spending *s, enum recorded_step step)
 {
@@ -28,9 +28,9 @@ static struct hold hold_of(const struct spending *s)
     return (struct hold){ s->record.key.name, s->record.steps[RECORDED_RESERVE].amount };
 }
 
-static bool is_held_in(const struct spending *s, struct ledger *l)
+static bool is_held_in(const struct spending *s, struct balance *b)
 {
-    return has_step(s, RECORDED_RESERVE) && ledger_is_held(l, hold_of(s));
+    return has_step(s, RECORDED_RESERVE) && balance_is_held(b, hold_of(s));
 }
 
 /* --- Checks --- */
@@ -76,7 +76,7 @@ static void check_record(struct spending *s)
 static void admit_cost(struct spending *s)
 {
     run_require_memory(s->run);
-    if (run_needs_id_memory(s->run)) ledger_require_id(s->ledgers, s->record.key.name);
+    if (run_needs_id_memory(s->run)) balance_require_id(s->balances, s->record.key.name);
 }
 
 /* False if a budget refuses the amount. A step without a cap may use none of it, but a step of 0 only asks whether the
@@ -85,13 +85,13 @@ static bool check_available(struct spending *s)
 {
     struct budget_call *call = s->call;
     for (uint32_t i = 0; i < call->count; i++) {
-        struct ledger *l = &s->ledgers[i];
-        struct named_budget *b = &call->budgets[i];
+        struct balance *b = &s->balances[i];
+        struct named_budget *named = &call->budgets[i];
         /* A resend is not checked, so its cap must not take away the credit of later holds. */
-        const bool is_outdated = l->terms.exist && b->cap_amount < l->cap && is_held_in(s, l);
-        if (b->cap.ptr && !is_outdated) ledger_set_cap(l, b->cap_amount);
-        b->available = ledger_available(l, b->cap.ptr || call->amount == 0 ? l->cap : 0);
-        if (b->available >= call->amount || is_held_in(s, l)) continue;
+        const bool is_outdated = b->terms.exist && named->cap_amount < b->cap && is_held_in(s, b);
+        if (named->cap.ptr && !is_outdated) balance_set_cap(b, named->cap_amount);
+        named->available = balance_available(b, named->cap.ptr || call->amount == 0 ? b->cap : 0);
+        if (named->available >= call->amount || is_held_in(s, b)) continue;
         call->refused_by = i;
         return false;
     }
@@ -102,9 +102,10 @@ static bool check_available(struct spending *s)
 static bool check_max_holds(struct spending *s)
 {
     for (uint32_t i = 0; i < s->call->count; i++) {
-        struct named_budget *b = &s->call->budgets[i];
-        b->open_holds = ledger_open_holds(&s->ledgers[i]);
-        if (!b->max_holds.ptr || b->open_holds < b->max_holds_count || is_held_in(s, &s->ledgers[i])) continue;
+        struct named_budget *named = &s->call->budgets[i];
+        named->open_holds = balance_open_holds(&s->balances[i]);
+        if (!named->max_holds.ptr || named->open_holds < named->max_holds_count || is_held_in(s, &s->balances[i]))
+            continue;
         s->call->refused_by = i;
         return false;
     }
@@ -137,22 +138,22 @@ static enum budget_state reserve(struct spending *s)
     const struct hold hold = { s->record.key.name, call->amount };
     check_same_amount(s, RECORDED_RESERVE);
     if (has_ended(s)) return ended_state(s);
-    if (!is_held_in(s, s->ledgers)) admit_cost(s);
+    if (!is_held_in(s, s->balances)) admit_cost(s);
     const enum budget_state state = decide(s, BUDGET_IS_HELD);
     if (state != BUDGET_IS_HELD) return state;
     record_add_reservation(&s->record, call->amount, call->ttl_ms);
-    FOR_EACH_LEDGER (s, l) ledger_hold(l, hold, s->run->now_ms + call->ttl_ms);
+    FOR_EACH_BALANCE (s, b) balance_hold(b, hold, s->run->now_ms + call->ttl_ms);
     return BUDGET_IS_HELD;
 }
 
 static enum budget_state renew(struct spending *s)
 {
     if (has_ended(s)) return ended_state(s);
-    FOR_EACH_LEDGER (s, l) {
-        if (!is_held_in(s, l)) return BUDGET_IS_EXPIRED;
+    FOR_EACH_BALANCE (s, b) {
+        if (!is_held_in(s, b)) return BUDGET_IS_EXPIRED;
     }
     record_retain(&s->record, s->call->ttl_ms);
-    FOR_EACH_LEDGER (s, l) ledger_hold(l, hold_of(s), s->run->now_ms + s->call->ttl_ms);
+    FOR_EACH_BALANCE (s, b) balance_hold(b, hold_of(s), s->run->now_ms + s->call->ttl_ms);
     return BUDGET_IS_HELD;
 }
 
@@ -160,7 +161,7 @@ static enum budget_state renew(struct spending *s)
 static void end_holds(struct spending *s)
 {
     if (!has_step(s, RECORDED_RESERVE)) return;
-    FOR_EACH_LEDGER (s, l) ledger_end_hold(l, hold_of(s));
+    FOR_EACH_BALANCE (s, b) balance_end_hold(b, hold_of(s));
 }
 
 static enum budget_state release(struct spending *s)
@@ -192,11 +193,11 @@ static void prepare_cost_ids(struct spending *s)
 static void add_cost(struct spending *s)
 {
     const decimal cost = s->call->amount, cost_max = decimal_make(INT64_MAX, 0);
-    FOR_EACH_LEDGER (s, l) (void)run_note(s->run, l->cost > cost_max - cost ? ERR_RANGE : ERR_OK);
+    FOR_EACH_BALANCE (s, b) (void)run_note(s->run, b->cost > cost_max - cost ? ERR_RANGE : ERR_OK);
     prepare_cost_ids(s);
     /* A copy below strict can only be a duplicate of this step if the step counts everything under the same id. */
     struct ended_step ended = { RECORDED_SETTLE, cost, .is_strict_cost = s->step.is_strict && s->ids.skips_known };
-    FOR_EACH_LEDGER (s, l) ended.is_strict_cost &= ledger_add_cost(l, &s->ids, cost);
+    FOR_EACH_BALANCE (s, b) ended.is_strict_cost &= balance_add_cost(b, &s->ids, cost);
     record_end(&s->record, ended);
 }
 
@@ -232,15 +233,15 @@ static enum budget_state topup(struct spending *s)
                                    .end_ms = ttl_ms > 0 ? r->now_ms + ttl_ms : 0 };
     check_same_amount(s, RECORDED_TOPUP);
     if (ttl_ms > 0) spending_require_terms(r);
-    FOR_EACH_LEDGER (s, l) {
-        if (ledger_has_credit(l, &credit)) continue;
+    FOR_EACH_BALANCE (s, b) {
+        if (balance_has_credit(b, &credit)) continue;
         run_require_memory(r);
-        if (ttl_ms > 0 && !credits_make_room(&l->terms.credits))
+        if (ttl_ms > 0 && !credits_make_room(&b->terms.credits))
             (void)run_refuse(r, REFUSAL_INVALID, "the budget %.*s has %u expiring top-ups, which is the limit",
-                             SHOWN(l->name, 245), GRANTS_MAX);
+                             SHOWN(b->name, 245), GRANTS_MAX);
     }
-    FOR_EACH_LEDGER (s, l) {
-        if (!ledger_has_credit(l, &credit)) ledger_add_credit(l, &credit);
+    FOR_EACH_BALANCE (s, b) {
+        if (!balance_has_credit(b, &credit)) balance_add_credit(b, &credit);
     }
     if (r->has_written) record_end(&s->record, (struct ended_step){ RECORDED_TOPUP, .amount = credit.amount });
     return BUDGET_IS_CREDITED;
@@ -253,19 +254,19 @@ static enum budget_state refund(struct spending *s)
                                    .is_to_topups = s->call->arguments[ARGUMENT_TO].ptr != NULL };
     const bool is_of_request = has_step(s, RECORDED_RESERVE) || has_ended(s);
     const decimal cost = s->record.steps[RECORDED_SETTLE].amount;
-    FOR_EACH_LEDGER (s, l) {
-        if (ledger_has_credit(l, &credit)) continue;
-        if (credit.amount > l->cost - l->refunds)
+    FOR_EACH_BALANCE (s, b) {
+        if (balance_has_credit(b, &credit)) continue;
+        if (credit.amount > b->cost - b->refunds)
             (void)run_refuse(s->run, REFUSAL_INVALID, "cannot refund %s, since budget %d has spent only %s",
-                             word_of_amount(credit.amount).text, (int)(l - s->ledgers) + 1,
-                             word_of_amount(l->cost - l->refunds).text);
+                             word_of_amount(credit.amount).text, (int)(b - s->balances) + 1,
+                             word_of_amount(b->cost - b->refunds).text);
         if (is_of_request && credit.amount > cost)
             (void)run_refuse(s->run, REFUSAL_INVALID, "cannot refund %s, since the request with this id was charged %s",
                              word_of_amount(credit.amount).text, word_of_amount(cost).text);
         run_require_memory(s->run);
     }
-    FOR_EACH_LEDGER (s, l) {
-        if (!ledger_has_credit(l, &credit)) reversal_refund(l, &credit);
+    FOR_EACH_BALANCE (s, b) {
+        if (!balance_has_credit(b, &credit)) reversal_refund(b, &credit);
     }
     return BUDGET_IS_REFUNDED;
 }
@@ -275,10 +276,10 @@ static enum budget_state revoke_topup(struct spending *s)
     struct credit topups[BUDGETS_MAX];
     if (s->call->level != CONSISTENCY_STRICT)
         (void)run_refuse(s->run, REFUSAL_INVALID, "revoke needs the level strict");
-    FOR_EACH_LEDGER (s, l) {
-        if (!ledger_find_credit(l, "topup", s->record.key.name, &topups[l - s->ledgers])) return BUDGET_IS_ABSENT;
+    FOR_EACH_BALANCE (s, b) {
+        if (!balance_find_credit(b, "topup", s->record.key.name, &topups[b - s->balances])) return BUDGET_IS_ABSENT;
     }
-    FOR_EACH_LEDGER (s, l) reversal_revoke(l, topups[l - s->ledgers]);
+    FOR_EACH_BALANCE (s, b) reversal_revoke(b, topups[b - s->balances]);
     return BUDGET_IS_REVOKED;
 }
 
@@ -293,7 +294,7 @@ static bool is_replay(struct budget_run *r, const struct record *record)
     if (action == BUDGET_SETTLE || action == BUDGET_CHARGE) return record->steps[RECORDED_SETTLE].exists;
     bool is_known = action != BUDGET_RENEW;
     for (uint32_t i = 0; i < r->call->count && is_known; i++)
-        is_known = ledger_knows_credit(r, r->call->budgets[i].name, r->call->step->name, record->key.name);
+        is_known = balance_knows_credit(r, r->call->budgets[i].name, r->call->step->name, record->key.name);
     return is_known;
 }
 
@@ -302,8 +303,8 @@ static enum usage_mode usage_mode_of(struct spending *s)
     const enum budget_action action = budget_action_of(s->call->step);
     if (action == BUDGET_RESERVE) return record_exists(&s->record) ? USAGE_RESENT : USAGE_NEW;
     if (action == BUDGET_REFUND)
-        return ledger_find_credit(s->ledgers, "refund", s->record.key.name, &(struct credit){ 0 }) ? USAGE_RESENT
-                                                                                                   : USAGE_NEW;
+        return balance_find_credit(s->balances, "refund", s->record.key.name, &(struct credit){ 0 }) ? USAGE_RESENT
+                                                                                                     : USAGE_NEW;
     return has_step(s, RECORDED_SETTLE) ? USAGE_RESENT : has_step(s, RECORDED_RESERVE) ? USAGE_GRANTED : USAGE_NEW;
 }
 
@@ -328,9 +329,9 @@ static void run_step(struct spending *s)
         return;
     }
     usage_finish(r, mode, &s->ids);
-    FOR_EACH_LEDGER (s, l) {
-        ledger_divide(l);
-        call->budgets[l - s->ledgers].available = ledger_available(l, l->cap);
+    FOR_EACH_BALANCE (s, b) {
+        balance_divide(b);
+        call->budgets[b - s->balances].available = balance_available(b, b->cap);
     }
 }
 
@@ -389,17 +390,17 @@ enum err spending_run(struct budget_run *r)
     const enum budget_action action = budget_action_of(call->step);
     const uint32_t named = call->count;
     struct buffer names = { 0 };
-    struct spending s; /* most of the ledgers stay unused */
+    struct spending s; /* most of the balances stay unused */
     s.run = r;
     s.call = call;
     begin(&s, &names);
     if (action != BUDGET_REFUND && action != BUDGET_REVOKE) check_record(&s);
     for (uint32_t i = 0; i < call->count; i++) {
-        ledger_open(&s.ledgers[i], r, call->budgets[i].name);
-        if (s.ledgers[i].terms.exist && !budget_step_follows_hold(call->step)) spending_require_terms(r);
+        balance_open(&s.balances[i], r, call->budgets[i].name);
+        if (s.balances[i].terms.exist && !budget_step_follows_hold(call->step)) spending_require_terms(r);
     }
     run_step(&s);
-    FOR_EACH_LEDGER (&s, l) ledger_close(l);
+    FOR_EACH_BALANCE (&s, b) balance_close(b);
     call->count = named;
     record_close(&s.record);
     buffer_release(&names);

@@ -172,22 +172,22 @@ static bool is_damaged(const struct budget_run *r)
     return r->err == ERR_INVALID || r->err == ERR_WRONG_TYPE;
 }
 
-static bool is_listed(const struct survey *s, const struct ledger *l)
+static bool is_listed(const struct survey *s, const struct balance *b)
 {
-    return l->run->err == ERR_OK && l->exists && (!s->has_bound || ledger_available(l, l->cap) < l->run->call->amount);
+    return b->run->err == ERR_OK && b->exists && (!s->has_bound || balance_available(b, b->cap) < b->run->call->amount);
 }
 
-/* A ledger can be opened only in a section, which a scan's visitor cannot have. */
+/* A balance can be opened only in a section, which a scan's visitor cannot have. */
 static void filter_candidates(struct survey *s, struct budget_run *r)
 {
     const struct budget_name *names = (const void *)s->candidates.ptr;
     if (!run_note(r, buffer_end(&s->candidates)) || s->candidates.len == 0) return;
     run_begin(r, LOCKS_ALL, false);
     for (size_t i = 0; i < s->candidates.len / sizeof *names && r->err == ERR_OK; i++) {
-        struct ledger l;
-        ledger_open(&l, r, name_view(&names[i]));
-        if (is_damaged(r) || is_listed(s, &l)) keep_name(s, l.name);
-        ledger_close(&l);
+        struct balance b;
+        balance_open(&b, r, name_view(&names[i]));
+        if (is_damaged(r) || is_listed(s, &b)) keep_name(s, b.name);
+        balance_close(&b);
         if (is_damaged(r)) r->err = ERR_OK;
     }
     r->err = run_end(r);
@@ -223,12 +223,12 @@ static void report_slice(struct survey *s, struct budget_run *r)
 {
     run_begin(r, LOCKS_ALL, false);
     for (uint32_t i = 0; i < SLICE_BUDGETS && s->reported < s->count && r->err == ERR_OK; i++) {
-        struct ledger l;
-        ledger_open(&l, r, name_view(&s->names[s->reported++]));
-        if (is_listed(s, &l)) report_budget(&l, l.cap);
-        ledger_close(&l);
+        struct balance b;
+        balance_open(&b, r, name_view(&s->names[s->reported++]));
+        if (is_listed(s, &b)) report_budget(&b, b.cap);
+        balance_close(&b);
         if (!is_damaged(r)) continue;
-        report_error(r->call, l.name, r->err == ERR_INVALID ? r->call->detail : "one of its keys holds another type");
+        report_error(r->call, b.name, r->err == ERR_INVALID ? r->call->detail : "one of its keys holds another type");
         r->err = ERR_OK;
     }
 }

@@ -20,7 +20,7 @@ struct credit {
     decimal amount;
     int64_t end_ms;    /* 0: it does not expire */
     int64_t hash;      /* of the request; only history_parse_credit sets it */
-    uint32_t meters;   /* their digest (usage.h); only ledger_find_credit sets it */
+    uint32_t meters;   /* their digest (usage.h); only balance_find_credit sets it */
     bool is_to_topups; /* a refund that goes to purchased credit first */
 };
 

@@ -1,0 +1,542 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/budget/balance.h"
+
+#include "command/budget/carried_holds.h"
+#include "command/budget/usage.h"
+
+#include <math.h>
+
+#define UNCACHED_HOLDS_MAX 64u /* adding these up costs less than replicating their sum */
+#define CACHE_MS_PER_HOLD 10   /* the cached sum expires, in case it was built halfway through a merge */
+#define SWEEP_HOLDS_MAX 1024u  /* in one step */
+
+enum { SUM_VERSION, SUM_CACHE, SUM_CREDITS, SUM_CAP, SUM_CAP_PAID, SUM_TERMS, SUMS };
+
+/* Valid until the next call. */
+static struct key key_of(struct balance *b, enum budget_part part)
+{
+    return run_key(b->run, b->name, part);
+}
+
+static void write_sum(struct balance *b, const char *field)
+{
+    run_write_field(b->run, key_of(b, PART_SUMS), bytes_of_text(field), 0);
+}
+
+static decimal lasting_credit(const struct balance *b)
+{
+    return b->topups + b->cap;
+}
+
+decimal balance_paid_by_lasting_credit(const struct balance *b)
+{
+    return b->terms.credits.spent - b->terms.credits.covered;
+}
+
+void balance_divide(struct balance *b)
+{
+    const struct credits *credits = &b->terms.credits;
+    credits_divide(&b->terms.credits, b->cost - b->refunds, lasting_credit(b));
+    /* A debt remains only while no grant can pay it. */
+    for (uint32_t i = 0; balance_paid_by_lasting_credit(b) > lasting_credit(b) && i < credits->count; i++)
+        REQUIRE(grant_left(credits, &credits->grants[i]) == 0);
+}
+
+/* Those of the header. They hold whatever a client has written into the keys. */
+static void assert_invariants(const struct balance *b)
+{
+    const struct credits *credits = &b->terms.credits;
+    if (b->run->err != ERR_OK) return;
+    REQUIRE(b->ended_count <= b->holds_count);
+    REQUIRE(credits->spent == b->cost - b->refunds);
+    REQUIRE(credits->carried.held == b->held);
+    REQUIRE(carried_sum(&credits->carried) == amount_within(carried_sum(&credits->carried), b->held));
+    for (uint32_t i = 1; i < credits->count; i++) REQUIRE(credits->grants[i - 1].end_ms <= credits->grants[i].end_ms);
+}
+
+/* What the top-ups do not cover, but at least `earlier`. */
+static decimal cap_use(const struct balance *b, decimal earlier)
+{
+    const decimal paid = balance_paid_by_lasting_credit(b), least = amount_within(earlier, paid);
+    return amount_within(paid - b->topups > least ? paid - b->topups : least, b->cap);
+}
+
+decimal balance_paid_by_cap(const struct balance *b)
+{
+    return cap_use(b, b->cap_paid);
+}
+
+static decimal effective_cap(const struct balance *b, decimal cap)
+{
+    const decimal used = b->terms.exist ? cap_use(b, b->cap_forgiven) : 0;
+    return used > cap ? used : cap;
+}
+
+/* What a refund can give back to purchased credit. */
+static decimal paid_without_forgiven(const struct balance *b)
+{
+    const decimal paid = balance_paid_by_lasting_credit(b);
+    return paid - amount_within(b->cap_forgiven, paid);
+}
+
+decimal balance_purchased(const struct balance *b)
+{
+    const decimal left = b->topups - paid_without_forgiven(b);
+    return left > 0 ? left : 0;
+}
+
+decimal balance_available(const struct balance *b, decimal cap)
+{
+    assert_invariants(b);
+    return credits_balance(&b->terms.credits, b->topups + effective_cap(b, cap)) - b->held;
+}
+
+/* --- Entries --- */
+
+bool entry_parse(struct bytes member, struct credit *ret_credit)
+{
+    *ret_credit = (struct credit){ .kind = bytes_take_byte(&member, '+') ? "refund" : "topup" };
+    const bool is_valid = word_take_amount(&member, &ret_credit->amount);
+    ret_credit->request = member;
+    return is_valid;
+}
+
+struct summing {
+    struct balance *balance;
+    void (*visit)(struct balance *b, const struct credit *entry); /* may be NULL */
+    decimal sum;
+};
+
+static void sum_entry(void *context, struct member_value member)
+{
+    struct summing *s = context;
+    struct credit entry;
+    if (!entry_parse(member.name, &entry))
+        run_refuse_stored(s->balance->run, s->balance->name, PART_ENTRIES, member.name, "an amount");
+    if (s->visit) s->visit(s->balance, &entry);
+    s->sum += entry.amount;
+}
+
+/* Returns the sum of the entries with these ranks. */
+static decimal sum_entries(struct summing s, uint32_t first, uint32_t count)
+{
+    const struct sorted_range range = { RANGE_BY_RANK, .low.rank = first, .high.rank = (int64_t)first + count - 1 };
+    if (count > 0) run_visit(s.balance->run, key_of(s.balance, PART_ENTRIES), &range, sum_entry, &s);
+    return s.sum;
+}
+
+static decimal sum_holds(struct balance *b, uint32_t first, uint32_t count)
+{
+    return sum_entries((struct summing){ .balance = b }, first, count);
+}
+
+static struct bytes name_entry(struct balance *b, const char *sign, decimal amount, struct bytes request)
+{
+    struct buffer *text = run_text(b->run);
+    buffer_text(text, sign);
+    buffer_text(text, word_of_amount(amount).text);
+    word_add(text, request);
+    return buffer_view(text);
+}
+
+/* --- Holds --- */
+
+static void load_holds(struct balance *b, struct bytes cache, int64_t version)
+{
+    const struct budget_run *r = b->run;
+    int64_t cached_version, entries;
+    b->is_cache_current = word_take_integer(&cache, &cached_version) && cached_version == version;
+    if (b->holds_count > 0)
+        b->ended_count = run_count_scores(b->run, key_of(b, PART_ENTRIES), -INFINITY, (double)r->now_ms, NULL);
+    const uint32_t open = balance_open_holds(b);
+    if (open <= greater(UNCACHED_HOLDS_MAX, b->ended_count)) {
+        b->held = sum_holds(b, b->ended_count, open);
+        return;
+    }
+    b->has_holds_sum = true;
+    /* A reader could not store a new sum, so it does not let the old one expire. */
+    const bool is_cached = b->is_cache_current && word_take_integer(&cache, &entries) &&
+                           entries == (int64_t)b->holds_count + b->credits_count &&
+                           word_take_integer(&cache, &b->summed_ms) && word_take_amount(&cache, &b->holds_sum) &&
+                           (!r->writes || (b->summed_ms > r->now_ms - (int64_t)b->holds_count * CACHE_MS_PER_HOLD &&
+                                           b->summed_ms < r->now_ms + (int64_t)b->holds_count * CACHE_MS_PER_HOLD));
+    if (!is_cached) {
+        b->holds_sum = sum_holds(b, 0, b->holds_count);
+        b->summed_ms = r->now_ms;
+        b->has_new_entries = true;
+    }
+    b->held = b->holds_sum - sum_holds(b, 0, b->ended_count);
+}
+
+static struct member_value find_hold(struct balance *b, struct hold hold)
+{
+    struct member_value member =
+        run_find_member(b->run, key_of(b, PART_ENTRIES), name_entry(b, "", hold.amount, hold.request));
+    member.exists &= member.score < INFINITY;
+    return member;
+}
+
+uint32_t balance_open_holds(const struct balance *b)
+{
+    return b->holds_count - b->ended_count;
+}
+
+bool balance_is_held(struct balance *b, struct hold hold)
+{
+    const struct member_value member = find_hold(b, hold);
+    return member.exists && member.score > (double)b->run->now_ms;
+}
+
+/* Counts a hold with this end once more or once less. */
+static void count_hold(struct balance *b, decimal amount, double end_ms, int sign)
+{
+    const bool has_ended = end_ms <= (double)b->run->now_ms;
+    b->holds_count += (uint32_t)sign;
+    b->holds_sum += sign * amount;
+    b->ended_count += has_ended ? (uint32_t)sign : 0;
+    b->held += has_ended ? 0 : sign * amount;
+}
+
+void balance_hold(struct balance *b, struct hold hold, int64_t end_ms)
+{
+    const struct member_value old = find_hold(b, hold);
+    const struct member_write write = { .kind = CHANGE_SET, .direction = SCORE_ONLY_UP };
+    (void)run_write_member(b->run, key_of(b, PART_ENTRIES), write, old.name, (double)end_ms);
+    if (old.exists) count_hold(b, hold.amount, old.score, -1);
+    count_hold(b, hold.amount, (double)end_ms, 1);
+    if (!old.exists || old.score <= (double)b->run->now_ms) carried_holds_begin(&b->terms, hold.request, hold.amount);
+    b->has_new_entries |= !old.exists;
+}
+
+void balance_end_hold(struct balance *b, struct hold hold)
+{
+    const struct member_value old = find_hold(b, hold);
+    if (!old.exists) return;
+    (void)run_write_member(b->run, key_of(b, PART_ENTRIES), (struct member_write){ .kind = CHANGE_DELETE }, old.name,
+                           0);
+    count_hold(b, hold.amount, old.score, -1);
+    carried_holds_end(&b->terms, hold.request, old.score > (double)b->run->now_ms ? hold.amount : 0);
+    b->has_new_entries = true;
+}
+
+static void sweep_holds(struct balance *b)
+{
+    const uint32_t count = (uint32_t)lesser(b->ended_count, SWEEP_HOLDS_MAX);
+    /* Only a strict step can store that their carried credit has lapsed. */
+    if (count == 0 || (b->terms.had_carry_overs && b->run->call->level != CONSISTENCY_STRICT)) return;
+    if (b->has_holds_sum) b->holds_sum -= sum_holds(b, 0, count);
+    carried_holds_sweep(&b->terms, count);
+    run_remove_first(b->run, key_of(b, PART_ENTRIES), count);
+    b->holds_count -= count;
+    b->has_new_entries = true;
+}
+
+/* A new version invalidates the cache, also one that another node stores concurrently. */
+static void store_holds(struct balance *b)
+{
+    struct budget_run *r = b->run;
+    const bool may_be_cached = b->has_holds_sum || b->is_cache_current || r->call->level != CONSISTENCY_STRICT;
+    if (r->err != ERR_OK || !b->has_new_entries || (b->exists && !may_be_cached)) return;
+    const int64_t version = run_count_field(r, key_of(b, PART_SUMS), "version");
+    if (!b->has_holds_sum) return;
+    struct buffer *text = run_text(r);
+    word_add_integer(text, version);
+    word_add_integer(text, (int64_t)b->holds_count + b->credits_count);
+    word_add_integer(text, b->summed_ms);
+    word_add_amount(text, b->holds_sum);
+    word_add_amount(text, b->topups + b->refunds);
+    write_sum(b, "cache");
+}
+
+/* --- Costs --- */
+
+static void load_cost(struct balance *b)
+{
+    struct budget_run *r = b->run;
+    struct read_result spent = { 0 };
+    struct decimal_text room;
+    if (r->err != ERR_OK || !run_note(r, command_read(r->context, key_of(b, PART_SPENT), &spent, run_text(r)))) return;
+    if (!spent.exists || !run_note(r, spent.type == KEY_COUNTER ? ERR_OK : ERR_WRONG_TYPE)) return;
+    const struct bytes text = reading_bytes(&spent, &r->text, &room);
+    if (decimal_parse(text, &b->cost) != ERR_OK) run_refuse_stored(b->run, b->name, PART_SPENT, text, "an amount");
+    command_read_corrected(r->context, key_of(b, PART_SPENT), &b->cost);
+}
+
+static void add_once(struct balance *b, const struct change *change, struct request_id id)
+{
+    struct budget_run *r = b->run;
+    struct changed changed = { 0 };
+    if (r->err == ERR_OK)
+        (void)run_note(r, command_apply_once(r->context, key_of(b, PART_SPENT), change, &id, &changed));
+    if (changed.done && !changed.is_replay) b->cost += decimal_make(change->amount, change->fraction);
+}
+
+/* The bounds refuse this increment, but only after the node has made room for its id. */
+void balance_require_id(struct balance *b, struct bytes request)
+{
+    const struct change probe = { CHANGE_ADD, .lower = INT64_MIN, .upper = INT64_MIN, .is_decimal = true };
+    add_once(b, &probe, request_id_derive(request_id_of(request), 0));
+}
+
+bool balance_add_cost(struct balance *b, const struct step_ids *ids, decimal cost)
+{
+    struct request_id id = ids->request;
+    bool is_first_id = true;
+    for (; ids->skips_known && command_has_id(b->run->context, key_of(b, PART_SPENT), id); is_first_id = false)
+        id = request_id_derive(id, 1);
+    struct change change = { CHANGE_ADD, .lower = INT64_MIN, .upper = INT64_MAX, .step = ids->step, .forces_id = true };
+    change_set_decimal(&change, cost);
+    add_once(b, &change, id);
+    b->has_new_entries |= !b->exists;
+    return is_first_id;
+}
+
+void balance_add_imported_cost(struct balance *b, decimal cost)
+{
+    struct budget_run *r = b->run;
+    struct change change = { CHANGE_ADD, .lower = INT64_MIN, .upper = INT64_MAX };
+    change_set_decimal(&change, cost);
+    if (r->err != ERR_OK ||
+        !run_note(r, command_apply(r->context, key_of(b, PART_SPENT), &change, &(struct changed){ 0 })))
+        return;
+    b->cost += cost;
+    credits_add_imported_cost(&b->terms.credits, cost);
+}
+
+/* --- Credits --- */
+
+/* The field of NAME:sums that remembers a credit's id. Its value is "AMOUNT [METERS] [with a TTL]". */
+static struct bytes credit_field(const struct credit *credit, struct key_room *room)
+{
+    const struct bytes kind = name_join(bytes_of_text(credit->kind), " ", room);
+    const size_t len = lesser(credit->request.len, ID_BYTES_MAX);
+    if (len > 0) memcpy(room->bytes + kind.len, credit->request.ptr, len);
+    return bytes_of(room->bytes, kind.len + len);
+}
+
+static const char *ttl_words(const struct credit *credit)
+{
+    return credit->end_ms > 0 ? " with a TTL" : "";
+}
+
+bool balance_find_credit(struct balance *b, const char *kind, struct bytes request, struct credit *ret_credit)
+{
+    struct key_room room;
+    struct buffer text = { 0 };
+    *ret_credit = (struct credit){ kind, .request = request };
+    struct field field = { .name = credit_field(ret_credit, &room) };
+    (void)run_read_fields(b->run, key_of(b, PART_SUMS), &field, 1, &text);
+    struct bytes words = field.text;
+    const bool is_known = words.ptr != NULL;
+    if (is_known && !word_take_amount(&words, &ret_credit->amount))
+        run_refuse_stored(b->run, b->name, PART_SUMS, field.text, "an amount");
+    ret_credit->meters = usage_take_digest(&words);
+    ret_credit->end_ms = words.len > 0;
+    buffer_release(&text);
+    return is_known;
+}
+
+bool balance_knows_credit(struct budget_run *r, struct bytes name, const char *kind, struct bytes request)
+{
+    return balance_find_credit(&(struct balance){ .run = r, .name = name }, kind, request, &(struct credit){ 0 });
+}
+
+bool balance_has_credit(struct balance *b, const struct credit *credit)
+{
+    struct credit known;
+    if (!balance_find_credit(b, credit->kind, credit->request, &known)) return false;
+    if (known.amount != credit->amount || (known.end_ms > 0) != (credit->end_ms > 0))
+        (void)run_refuse(b->run, REFUSAL_ID_REUSED, "%.*s was used to %s %s%s, not %s%s", SHOWN(credit->request, 255),
+                         credit->kind, word_of_amount(known.amount).text, ttl_words(&known),
+                         word_of_amount(credit->amount).text, ttl_words(credit));
+    usage_check_digest(b->run, credit->request, known.meters);
+    return true;
+}
+
+static void store_credit_id(struct balance *b, const struct credit *credit, bool is_of_call)
+{
+    struct key_room room;
+    word_add_amount(run_text(b->run), credit->amount);
+    if (is_of_call) usage_add_digest(usage_digest(b->run->call), &b->run->text);
+    buffer_text(&b->run->text, ttl_words(credit));
+    run_write_field(b->run, key_of(b, PART_SUMS), credit_field(credit, &room), 0);
+}
+
+static void count_credit(struct balance *b, const struct credit *credit)
+{
+    *(strcmp(credit->kind, "refund") == 0 ? &b->refunds : &b->topups) += credit->amount;
+    b->has_new_credit_sums = true;
+}
+
+/* Two regions that revoke one top-up may take different amounts. Only that which is stored with the id counts. */
+static bool is_second_revocation(struct balance *b, const struct credit *entry)
+{
+    struct credit topup, revocation;
+    return entry->amount < 0 && balance_find_credit(b, "revoke", entry->request, &revocation) &&
+           revocation.amount != entry->amount && balance_find_credit(b, "topup", entry->request, &topup) &&
+           topup.amount != entry->amount;
+}
+
+/* The script of release 0.5.0 does not store the ids of its top-ups. */
+static void recount_credit(struct balance *b, const struct credit *credit)
+{
+    if (!is_second_revocation(b, credit)) count_credit(b, credit);
+    if (b->run->writes && !balance_find_credit(b, credit->kind, credit->request, &(struct credit){ 0 }))
+        store_credit_id(b, credit, false);
+}
+
+static void load_credits(struct balance *b, struct bytes sums)
+{
+    int64_t count;
+    decimal total, refunds;
+    if (word_take_integer(&sums, &count) && count == b->credits_count && word_take_amount(&sums, &total) &&
+        word_take_amount(&sums, &refunds)) {
+        b->topups = total - refunds;
+        b->refunds = refunds;
+    } else {
+        (void)sum_entries((struct summing){ b, recount_credit, 0 }, b->holds_count, b->credits_count);
+    }
+}
+
+static void set_cap_paid(struct balance *b, decimal paid, decimal forgiven)
+{
+    b->has_new_cap_paid |= paid != b->cap_paid || forgiven != b->cap_forgiven;
+    b->cap_paid = paid;
+    b->cap_forgiven = forgiven;
+}
+
+void balance_add_credit(struct balance *b, const struct credit *credit)
+{
+    const decimal cap_paid = balance_paid_by_cap(b);
+    if (credit->end_ms == 0) {
+        const struct bytes entry =
+            name_entry(b, strcmp(credit->kind, "refund") == 0 ? "+" : "", credit->amount, credit->request);
+        const struct member_write write = { .kind = CHANGE_SET };
+        const bool is_new = !run_write_member(b->run, key_of(b, PART_ENTRIES), write, entry, INFINITY).exists;
+        b->credits_count += is_new;
+        if (is_new) count_credit(b, credit);
+        if (is_new && credit->is_to_topups)
+            credits_refund_lasting(&b->terms.credits, amount_within(credit->amount, paid_without_forgiven(b)));
+    }
+    store_credit_id(b, credit, true);
+    terms_add_credit(&b->terms, credit);
+    balance_divide(b);
+    const decimal paid = balance_paid_by_lasting_credit(b);
+    set_cap_paid(b, amount_within(cap_paid, paid), amount_within(b->cap_forgiven, paid));
+    b->has_new_entries = true;
+    if (credit->amount <= 0 || strcmp(credit->kind, "topup") != 0) return;
+    word_add_amount(run_text(b->run), b->cost - b->refunds);
+    write_sum(b, "topup_spent");
+}
+
+bool balance_spent_since_topup(const struct balance *b, decimal *ret_spent)
+{
+    struct buffer text = { 0 };
+    struct field field = FIELD("topup_spent");
+    decimal before = 0;
+    (void)run_read_fields(b->run, run_key(b->run, b->name, PART_SUMS), &field, 1, &text);
+    const bool is_known = word_take_amount(&field.text, &before);
+    buffer_release(&text);
+    *ret_spent = b->cost - b->refunds > before ? b->cost - b->refunds - before : 0;
+    return is_known;
+}
+
+/* --- The cap --- */
+
+void balance_set_cap(struct balance *b, decimal cap)
+{
+    cap = effective_cap(b, cap);
+    if (cap == b->cap) return;
+    b->cap = cap;
+    balance_divide(b);
+    b->has_new_cap = b->terms.have_changed = true;
+}
+
+void balance_prepare_allowance(struct balance *b)
+{
+    if (!credits_current_period(&b->terms.credits)) set_cap_paid(b, b->cap_paid, balance_paid_by_cap(b));
+    b->has_new_entries |= !b->exists;
+}
+
+/* The field is "PAID [FORGIVEN]". Release 0.8.0 stores only the first, and forgives all that the cap has paid. */
+static void load_cap_paid(struct balance *b, struct bytes field)
+{
+    if (!word_take_amount(&field, &b->cap_paid)) b->cap_paid = 0;
+    b->has_stored_forgiven = word_take_amount(&field, &b->cap_forgiven);
+    if (!b->has_stored_forgiven) b->cap_forgiven = b->terms.exist ? balance_paid_by_cap(b) : 0;
+}
+
+static void store_cap_paid(struct balance *b)
+{
+    const bool has_terms = b->terms.exist || b->terms.credits.carried.items.len > 0;
+    const bool lacks_forgiven = has_terms && b->cap > 0 && !b->has_stored_forgiven;
+    if (!b->has_new_cap_paid && !(lacks_forgiven && b->run->call->level == CONSISTENCY_STRICT)) return;
+    word_add_amount(run_text(b->run), b->cap_paid);
+    if (has_terms) word_add_amount(&b->run->text, b->cap_forgiven);
+    write_sum(b, "cap_paid");
+}
+
+/* --- The balance --- */
+
+void balance_create(struct balance *b)
+{
+    b->has_new_entries = b->run->has_written = true;
+}
+
+/* A client may have deleted the budget's three first keys, as release 0.6.0 advised. */
+static void check_history(struct balance *b)
+{
+    struct budget_run *r = b->run;
+    struct read_result history;
+    if (r->err != ERR_OK || !run_note(r, command_peek(r->context, key_of(b, PART_HISTORY), &history))) return;
+    if (history.exists && run_note(r, history.type == KEY_SORTED_SET ? ERR_OK : ERR_WRONG_TYPE) && !b->exists &&
+        b->credits_count == 0 && r->call->level == CONSISTENCY_STRICT)
+        (void)run_delete_key(r, key_of(b, PART_HISTORY));
+}
+
+void balance_open(struct balance *b, struct budget_run *r, struct bytes name)
+{
+    *b = (struct balance){ .run = r, .name = name, .terms = { .run = r, .name = name } };
+    struct field sums[SUMS] = { FIELD("version"), FIELD("cache"),    FIELD("credits"),
+                                FIELD("cap"),     FIELD("cap_paid"), FIELD("terms") };
+    struct buffer text = { 0 };
+    int64_t version = 0, entries = 0;
+    load_cost(b);
+    (void)run_read_fields(r, key_of(b, PART_SUMS), sums, SUMS, &text);
+    b->exists = sums[SUM_VERSION].text.ptr || sums[SUM_CAP].text.ptr;
+    if (sums[SUM_VERSION].text.ptr && bytes_to_int64(sums[SUM_VERSION].text, &version) != ERR_OK)
+        run_refuse_stored(b->run, b->name, PART_SUMS, sums[SUM_VERSION].text, "a version");
+    if (sums[SUM_CAP].text.ptr && decimal_parse(sums[SUM_CAP].text, &b->cap) != ERR_OK)
+        run_refuse_stored(b->run, b->name, PART_SUMS, sums[SUM_CAP].text, "an amount");
+    b->credits_count = run_count_scores(r, key_of(b, PART_ENTRIES), INFINITY, INFINITY, &entries);
+    b->holds_count = (uint32_t)entries - b->credits_count;
+    if (r->writes) check_history(b);
+    load_credits(b, sums[SUM_CREDITS].text);
+    load_holds(b, sums[SUM_CACHE].text, version);
+    terms_load(&b->terms, sums[SUM_TERMS].text, b->cost - b->refunds, lasting_credit(b), b->held);
+    load_cap_paid(b, sums[SUM_CAP_PAID].text);
+    r->has_written = false; /* a repair of the keys is not an effect of the step */
+    buffer_release(&text);
+}
+
+void balance_close(struct balance *b)
+{
+    struct budget_run *r = b->run;
+    assert_invariants(b);
+    if (r->has_written && b->has_new_cap) {
+        word_add_amount(run_text(r), b->cap);
+        write_sum(b, "cap");
+    }
+    if (r->has_written && r->err == ERR_OK) {
+        store_cap_paid(b);
+        sweep_holds(b);
+        store_holds(b);
+    }
+    if (r->has_written && b->has_new_credit_sums) {
+        word_add_integer(run_text(r), b->credits_count);
+        word_add_amount(&r->text, b->topups + b->refunds);
+        word_add_amount(&r->text, b->refunds);
+        write_sum(b, "credits");
+    }
+    terms_close(&b->terms);
+}
