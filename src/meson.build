@@ -28,6 +28,8 @@ gnutls = dependency('gnutls')
 hiredis = dependency('hiredis', include_type: 'system')
 libcsv = meson.get_compiler('c').find_library('csv', has_headers: 'csv.h') # it has no pkg-config file
 zlib = dependency('zlib', include_type: 'system')
+sqlite = dependency('sqlite3', include_type: 'system')
+libdl = meson.get_compiler('c').find_library('dl', required: false) # for libpq; part of libc since glibc 2.34
 lua = [dependency('lua5.1', include_type: 'system'), dependency('lua5.1-cjson'), dependency('lua5.1-bitop')]
 
 # Workers allocate what the committing thread frees, which glibc's malloc handles slowly. Sanitizers bring their own.
@@ -98,7 +100,7 @@ net = static_library('net', net_sources, include_directories: root, c_args: shel
 server = static_library('server', server_sources, include_directories: root, c_args: shell_args,
   dependencies: [libuv, llhttp, xxhash, gnutls], link_with: net)
 cli = static_library('cli', cli_sources, include_directories: root, c_args: shell_args,
-  dependencies: [libuv, jansson, llhttp, hiredis, libcsv, zlib], link_with: server)
+  dependencies: [libuv, jansson, llhttp, hiredis, libcsv, zlib, sqlite, libdl], link_with: server)
 
 # Symbols are bound at the start: to bind one later puts registers on the stack, perhaps with a part of a password.
 quipu = executable('quipu', main_source, include_directories: root, c_args: '-D_GNU_SOURCE', link_with: cli,

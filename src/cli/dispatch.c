@@ -110,6 +110,18 @@ static const struct subcommand subcommands[] = {
       "  quipu budget import customers.csv --dry-run\n"
       "  quipu budget history acme\n"
       "  quipu budget delete acme\n" },
+    { "ledger", "ACTION [DATABASE] [BUDGET]", subcommand_ledger, 1, INT_MAX, ON_KEYS | TAKES_CHECK,
+      "record each change of a budget in SQLite or PostgreSQL",
+      "ACTION is enable, disable, status, export, statement or balances. Once the ledger is enabled, each strict step "
+      "writes a row, which waits in the cluster until export has stored it in DATABASE. That is the path of a SQLite "
+      "file, or a postgresql:// URL. To keep a password out of the command line, set QUIPU_LEDGER_DATABASE and omit "
+      "DATABASE. Statement and balances read only the database.",
+      "  quipu ledger enable\n"
+      "  quipu ledger export ledger.db\n"
+      "  quipu ledger export postgresql://quipu@db.internal/billing --follow\n"
+      "  quipu ledger status --check\n"
+      "  quipu ledger statement ledger.db acme --month 2027-01\n"
+      "  quipu ledger balances ledger.db --at 2027-02-01 --format csv\n" },
     { "drain", "NAME", subcommand_drain, 1, 1, ON_KEYS | NEEDS_ONE_NODE,
       "print and reset the amount that was counted on this node", NULL, "  quipu drain usage:acme --node 10.0.0.1\n" },
     { "explain", "KEY", subcommand_explain, 1, 1, ON_KEYS, "print a key's value, TTL and each node's contribution",
@@ -305,11 +317,12 @@ static bool check_usage(const struct subcommand *subcommand, const struct option
     return true;
 }
 
-/* export --from. It must not probe for a node, or ask for a password. */
-static int run_offline(const struct subcommand *subcommand, const struct options *o, struct output *out)
+/* For export --from, and the ledger's reports. They must not probe for a node, or ask for a password. */
+static int run_offline(const struct subcommand *subcommand, const struct options *o, struct output *out,
+                       const char *cause)
 {
     const char *misplaced = options_find_given(o, CONNECTS);
-    if (misplaced) output_error(out, "%s does not apply with --from, which contacts no node", misplaced);
+    if (misplaced) output_error(out, "%s does not apply with %s, which contacts no node", misplaced, cause);
     return !misplaced && check_usage(subcommand, o, out) ? subcommand->run(o, out) : EXIT_USAGE;
 }
 
@@ -322,7 +335,9 @@ static int run_connected(const struct subcommand *subcommand, const struct optio
     char error[OPTIONS_ERROR_BYTES];
     resolved.shards = &shards;
     enum err err = options_parse_own(&resolved, error);
-    if (err == ERR_OK && resolved.flags.saved_data) return run_offline(subcommand, &resolved, out);
+    if (err == ERR_OK && resolved.flags.saved_data) return run_offline(subcommand, &resolved, out, "--from");
+    if (err == ERR_OK && subcommand->run == subcommand_ledger && subcommand_ledger_is_offline(&resolved))
+        return run_offline(subcommand, &resolved, out, resolved.words[0]);
     if (err == ERR_OK) err = connection_resolve(&resolved, &config, error);
     if (err != ERR_OK) {
         output_error(out, "%s", error);

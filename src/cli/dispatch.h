@@ -17,6 +17,7 @@ int subcommand_del(const struct options *o, struct output *out);
 int subcommand_record(const struct options *o, struct output *out);
 int subcommand_usage(const struct options *o, struct output *out);
 int subcommand_budget(const struct options *o, struct output *out);
+int subcommand_ledger(const struct options *o, struct output *out);
 int subcommand_drain(const struct options *o, struct output *out);
 int subcommand_explain(const struct options *o, struct output *out);
 int subcommand_list(const struct options *o, struct output *out);
@@ -37,5 +38,8 @@ int subcommand_verify(const struct options *o, struct output *out);
 int subcommand_backup(const struct options *o, struct output *out);
 int subcommand_restore(const struct options *o, struct output *out);
 int subcommand_check(const struct options *o, struct output *out);
+
+/* Whether the action of `quipu ledger` reads only the database. */
+bool subcommand_ledger_is_offline(const struct options *o);
 
 #endif

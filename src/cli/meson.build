@@ -22,5 +22,6 @@ cli_sources = files(
 main_source = files('main.c')
 subdir('budgets')
 subdir('commands')
+subdir('ledger')
 subdir('meters')
 subdir('transfer')

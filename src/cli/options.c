@@ -31,7 +31,7 @@ static bool has_own_options(const struct options *o)
     return row->name != NULL;
 }
 
-static bool is_given(const struct options *o, const struct option_row *row)
+bool options_is_given(const struct options *o, const struct option_row *row)
 {
     const void *field = (const char *)o + row->offset;
     return row->value_name ? *(const char *const *)field != NULL : *(const bool *)field;
@@ -41,7 +41,7 @@ const char *options_find_given(const struct options *o, unsigned traits)
 {
     for (const struct option_row *row = option_table; row->name; row++) {
         if (row->subcommand && !subcommand_is(o, row->subcommand)) continue;
-        if (row->traits & traits && is_given(o, row)) return row->name;
+        if (row->traits & traits && options_is_given(o, row)) return row->name;
     }
     return NULL;
 }
@@ -66,7 +66,7 @@ static enum err take_option(struct options *o, const struct option_row *row, cha
                             char ret_error[OPTIONS_ERROR_BYTES])
 {
     void *field = (char *)o + row->offset;
-    if (row->traits & ONLY_ONCE && is_given(o, row))
+    if (row->traits & ONLY_ONCE && options_is_given(o, row))
         return text_fail(ret_error, "%s can be given only once", row->name);
     if (!row->value_name) {
         *(bool *)field = true;

@@ -9,6 +9,7 @@
 
 #include "base/err.h"
 #include "cli/client.h"
+#include "cli/option_table.h"
 #include "command/data_type.h"
 #include "os/endpoint.h"
 
@@ -35,6 +36,9 @@ struct option_flags {
     const char *cap, *consistency, *start, *max_holds, *as_of, *below;
     bool restart, update;
     const char *limits[OPTION_REPEATS_MAX + 1], *meters[OPTION_REPEATS_MAX + 1];
+    /* ledger */
+    const char *when_full, *max_age;
+    bool discard, follow, take_over;
     /* bench */
     const char *connections, *pipeline, *counters, *seconds;
     bool keep;
@@ -75,6 +79,7 @@ MUST_USE enum err options_parse(int argc, char **argv, struct options *ret_optio
                                 char ret_error[OPTIONS_ERROR_BYTES]);
 /* Then takes the subcommand's own options from o->words, which leaves the operands. Fails as above. */
 MUST_USE enum err options_parse_own(struct options *o, char ret_error[OPTIONS_ERROR_BYTES]);
+bool options_is_given(const struct options *o, const struct option_row *row);
 /* The name of an option that was given and has one of these traits (subcommand.h), or NULL. */
 const char *options_find_given(const struct options *o, unsigned traits);
 

@@ -11,6 +11,7 @@ cli_sources += files(
   'create_token.c',
   'export.c',
   'import.c',
+  'ledger.c',
   'list.c',
   'load.c',
   'restore.c',

@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/ledger/database.h"
+
+#include "base/alloc.h"
+#include "cli/ledger/driver.h"
+#include "cli/ledger/schema.h"
+
+#include <stdio.h>
+
+/* NULL for another URL or a connection string, which must not become the name of a file. */
+static const struct driver *driver_of(const char *location)
+{
+    const struct bytes text = bytes_of_text(location);
+    if (bytes_starts_with(text, "postgresql://") || bytes_starts_with(text, "postgres://")) return &postgresql_driver;
+    const bool is_path = text.len > 0 && !strstr(location, "://") && !strstr(location, "password=") &&
+                         !strstr(location, "dbname=") && !bytes_starts_with(text, "host=") &&
+                         !bytes_starts_with(text, "postgresql:") && !bytes_starts_with(text, "postgres:") &&
+                         strcmp(location, ":memory:") != 0 && strcmp(location, "-") != 0;
+    return is_path ? &sqlite_driver : NULL;
+}
+
+enum err database_open(const char *location, enum database_access access, struct database **ret_database,
+                       char ret_error[DATABASE_ERROR_BYTES])
+{
+    const struct driver *driver = driver_of(location);
+    struct database *d = driver ? mem_alloc_zero(1, sizeof *d) : NULL;
+    if (!d) {
+        snprintf(ret_error, DATABASE_ERROR_BYTES, "%s",
+                 driver ? err_text(ERR_NOMEM)
+                        : "the database must be the path of a SQLite file, or a URL that starts with postgresql://");
+        return driver ? ERR_IO : ERR_INVALID;
+    }
+    d->driver = driver;
+    d->access = access;
+    enum err err = driver->open(d, location);
+    if (err == ERR_OK) err = schema_prepare(d);
+    if (err == ERR_OK) {
+        *ret_database = d;
+        return ERR_OK;
+    }
+    memcpy(ret_error, d->error, sizeof d->error);
+    database_close(d);
+    return err;
+}
+
+void database_close(struct database *d)
+{
+    if (d) d->driver->close(d);
+    mem_free(d);
+}
+
+struct earliest {
+    bool is_found;
+    int64_t ms;
+};
+
+static bool take_earliest(void *context, const char *const *columns)
+{
+    struct earliest *earliest = context;
+    int64_t ms;
+    if (!database_time_read(columns[0], &ms)) ms = 0;
+    if (!earliest->is_found || ms < earliest->ms) *earliest = (struct earliest){ true, ms };
+    return true;
+}
+
+bool database_complete_until(struct database *d, int64_t *ret_ms)
+{
+    struct earliest earliest = { 0 };
+    if (!database_query(d, &(struct query){ "SELECT value FROM quipu_ledger_state WHERE name = 'complete_until'",
+                                            .row = take_earliest, .context = &earliest }))
+        return false;
+    *ret_ms = earliest.ms;
+    return true;
+}
