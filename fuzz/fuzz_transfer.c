@@ -20,11 +20,11 @@ static void check_origin(struct resp_fixture *f, struct bytes step, struct bytes
                          struct buffer *encoded)
 {
     struct command_context c = { .service = &f->service, .peer = &f->peer };
-    struct user user = { .name = "", .role = ROLE_ADMIN };
+    struct forwarded_user user = { .user = { .name = "", .role = ROLE_ADMIN } };
     struct budget_call call = { .level = CONSISTENCY_STRICT };
-    struct buffer prefixes = { 0 }, again = { 0 };
-    REQUIRE(transfer_read_step(step, &c, &user, &prefixes, &call));
-    command_set_user(&c, &user);
+    struct buffer again = { 0 };
+    REQUIRE(transfer_read_step(step, &c, &user, &call));
+    command_set_user(&c, &user.user);
     REQUIRE(budget_call_check(&c, &call) == ERR_OK);
     transfer_write_step(&c, &call, encoded);
     REQUIRE(transfer_read_result(result, &call));
@@ -33,7 +33,7 @@ static void check_origin(struct resp_fixture *f, struct bytes step, struct bytes
     REQUIRE(bytes_equal(result, buffer_view(&again)));
     if (transfer_read_result(forged, &call)) check_result(&call);
     budget_call_release(&call);
-    buffer_release(&prefixes);
+    buffer_release(&user.prefixes);
     buffer_release(&again);
 }
 

@@ -51,6 +51,7 @@
     X(steps_forwarded, "Budget steps of this node's clients that a peer has run.")                                     \
     X(steps_recalled, "Budget steps that were to be forwarded, but that the peer returned or did not answer in time.") \
     X(steps_served, "Budget steps that this node has run for its peers.")                                              \
+    X(ledger_unlisted_costs, "Costs that got no row of their own, because the ledger was full.")                       \
     X(strict_turns, "Turns of the level strict that a majority confirmed; each serves all waiting clients.")           \
     X(strict_abandoned, "Turns of the level strict whose writes the node undid; each costs a new replica ID.")         \
     X(strict_refusals, "Requests of the level strict that were refused with NOREPLICAS, and did not run.")             \

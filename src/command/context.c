@@ -38,7 +38,7 @@ bool command_authorize(const struct command_context *c, enum right right)
 
 bool command_authorize_key(const struct command_context *c, struct bytes name)
 {
-    return c->user && user_has_name(c->user, name);
+    return c->user && user_has_name(c->user, name) && !key_is_reserved(name);
 }
 
 void command_seed_tickets(struct command_context *c)

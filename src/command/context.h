@@ -78,7 +78,7 @@ bool command_authorize_key(const struct command_context *c, struct bytes name);
 MUST_USE static inline enum err command_check_key(const struct command_context *c, enum right right, struct bytes name)
 {
     if (!c->is_unrestricted && !(command_authorize(c, right) && command_authorize_key(c, name))) return ERR_DENIED;
-    return key_name_is_valid(name) ? ERR_OK : ERR_INVALID;
+    return !key_name_is_valid(name) ? ERR_INVALID : key_is_reserved(name) ? ERR_DENIED : ERR_OK;
 }
 
 /* Gives a new connection tickets that are unrelated to those of the others. */

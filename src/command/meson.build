@@ -42,4 +42,5 @@ command_sources = files(
   'write_group.c',
 )
 subdir('budget')
+subdir('ledger')
 subdir('meter')

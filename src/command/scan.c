@@ -95,14 +95,14 @@ bool command_scan(struct command_context *c, struct key_scan *scan, key_visitor 
     return has_more;
 }
 
-/* Copies the name of the key that a cell belongs to. For a collection's head cell it leaves the name empty. */
+/* Copies the name of the key that a cell belongs to. The name is empty for a head or a reserved key. */
 static void copy_key(void *context, const struct visit *visit)
 {
     struct listed *copy = context;
     const struct name_parts parts = name_decode(visit->name);
     copy->db = parts.db;
     copy->reading = (struct read_result){ .exists = true, .commit = visit->commit };
-    copy->name_len = parts.kind == NAME_HEAD ? 0 : parts.key.len;
+    copy->name_len = parts.kind == NAME_HEAD || key_is_reserved(parts.key) ? 0 : parts.key.len;
     memcpy(copy->name, parts.key.ptr, copy->name_len);
 }
 

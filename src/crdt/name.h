@@ -21,6 +21,14 @@
 #define NAME_SUFFIX 0xf5 /* never occurs in UTF-8 */
 #define NAME_TAG 0x80u
 
+/* The keys that start with this are the server's own. Clients cannot name, list, count or flush them. */
+#define RESERVED_PREFIX "\xf5\xf5quipu:"
+
+static inline bool key_is_reserved(struct bytes key)
+{
+    return __builtin_expect(key.len > 0 && key.ptr[0] == NAME_SUFFIX, 0) && bytes_starts_with(key, RESERVED_PREFIX);
+}
+
 enum name_kind {
     NAME_COUNTER,
     NAME_FIELD,

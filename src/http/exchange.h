@@ -86,6 +86,7 @@ handler route_list_keys, route_key_get, route_key_set, route_key_delete, route_k
 handler route_members_add, route_member_get, route_member_set, route_member_delete, route_member_increment;
 handler route_redis, route_redis_pipeline, route_redis_transaction;
 handler route_budget, route_limit, route_limits;
+handler ledger_get, ledger_put, ledger_delete, ledger_post_ack, ledger_get_due;
 handler watch_get;
 handler cluster_get, cluster_forget, cluster_leave, cluster_accept_usage, verify_get, live_get, ready_get, synced_get,
     strict_get, primary_get, metrics_get;

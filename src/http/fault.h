@@ -45,6 +45,7 @@
     X(LOADING, 503, "loading", "The node is loading its data")                                                         \
     X(NO_REPLICAS, 503, "no-replicas", "The request needs a majority of the region, and has not run")                  \
     X(UNAVAILABLE, 503, "unavailable", "The node cannot count the request; use another node")                          \
+    X(LEDGER_FULL, 503, "ledger-full", "Too many of the ledger's rows wait for their export")                          \
     X(BACKUP, 503, "no-backup-now", "Backup is temporarily unavailable")                                               \
     X(FENCED, 503, "fenced", "The node is changing its replica ID; retry, or use another node")                        \
     X(SKEWED, 503, "clock-skewed",                                                                                     \

@@ -9,6 +9,7 @@ http_sources = files(
   'idempotency_key.c',
   'json.c',
   'key_json.c',
+  'ledger_json.c',
   'limit_json.c',
   'precondition.c',
   'query.c',

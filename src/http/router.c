@@ -44,6 +44,7 @@ static void probe_root(struct exchange *x)
 #define REDIS_ROUTE .runs_commands = true, .has_db = true, .needs_body = true, .write_right = RIGHT_READ
 #define CONDITIONAL_ROUTE READ_ROUTE, .parses_first = true, .derives_keys = true, .write_right = RIGHT_WRITE
 #define BUDGET_STEP .needs_body = true, CONDITIONAL_ROUTE
+#define LEDGER_ROUTE .needs_data = true, .parses_first = true, .read_right = RIGHT_READ_ALL
 #define LIMIT_OPTIONS "force, sync, status, key_header, ipv6_prefix"
 
 static const struct route routes[] = {
@@ -99,6 +100,11 @@ static const struct route routes[] = {
       CONDITIONAL_ROUTE },
     { "/v1/budgets", STYLE_PROBLEM, .get = route_budget, .query = "match, prefix, below, limit, cursor",
       CONDITIONAL_ROUTE },
+    { "/v1/ledger", STYLE_PROBLEM, .get = ledger_get, .put = ledger_put, .delete = ledger_delete, .query = "limit",
+      LEDGER_ROUTE, .write_right = RIGHT_ADMIN },
+    { "/v1/ledger/ack", STYLE_PROBLEM, .post = ledger_post_ack, .needs_body = true, LEDGER_ROUTE,
+      .write_right = RIGHT_WRITE },
+    { "/v1/ledger/due", STYLE_PROBLEM, .get = ledger_get_due, .query = "cursor", .has_db = true, LEDGER_ROUTE },
     { "/v1/watch", STYLE_PROBLEM, .get = watch_get, .query = "name, prefix, types", .repeats = true,
       .is_observer = true, READ_ROUTE },
     { "/v1/top", STYLE_PROBLEM, .get = route_top, .parses_first = true, .has_db = true,

@@ -129,6 +129,7 @@ MUST_USE enum err keyspace_set_all(struct keyspace *k, const struct named_amount
  * have a cells_max of 0. Under a memory limit it pauses for commits, except in a section. */
 struct flush {
     uint32_t spared_dbs; /* one bit for each database to keep */
+    bool takes_reserved; /* it deletes the reserved keys (crdt/name.h) instead of the others */
     uint32_t stripe, cell, end;
     uint32_t uncommitted; /* cells visited since a commit last took the deletions */
     bool is_under_way, has_ended;

@@ -78,6 +78,12 @@ void keyspace_refuse_writes(struct keyspace *k, enum err reason);
 MUST_USE enum err keyspace_writes_refused(const struct keyspace *k);
 /* Set while peers may hold TTLs that this node has not received (store/write.h). */
 void keyspace_set_catching_up(struct keyspace *k, bool is_catching_up);
+/* The region and the voters of the latest strict turn, as hashes. A restore always leads to other voters. */
+struct strict_writer {
+    uint64_t region, electorate;
+};
+void keyspace_set_strict_writer(struct keyspace *k, struct strict_writer writer);
+struct strict_writer keyspace_strict_writer(const struct keyspace *k);
 /* Whether a collection was ever stored. */
 bool keyspace_has_collections(const struct keyspace *k);
 /* The change feed, which the keyspace owns. */

@@ -91,6 +91,17 @@ decimal balance_available(const struct balance *b, decimal cap)
     return credits_balance(&b->terms.credits, b->topups + effective_cap(b, cap)) - b->held;
 }
 
+decimal balance_credit(const struct balance *b)
+{
+    const decimal forgiven = balance_paid_by_lasting_credit(b) - paid_without_forgiven(b);
+    return credits_balance(&b->terms.credits, b->topups + forgiven);
+}
+
+bool balance_has_contents(const struct balance *b)
+{
+    return b->exists || b->cost != 0 || b->topups != 0;
+}
+
 /* --- Entries --- */
 
 bool entry_parse(struct bytes member, struct credit *ret_credit)

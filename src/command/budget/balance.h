@@ -20,7 +20,8 @@ struct balance {
     struct bytes name;
     decimal cost, topups, refunds, cap, held;
     struct terms terms;
-    bool exists; /* NAME:sums is that of a budget */
+    bool exists;       /* NAME:sums is that of a budget */
+    bool has_new_plan; /* the step has set or scheduled an allowance */
 
     /* Private to balance.c. */
     uint32_t credits_count, holds_count, ended_count; /* of the entries; those that have ended are among the holds */
@@ -43,6 +44,10 @@ void balance_divide(struct balance *b);
 
 /* On a budget with terms, a lower cap does not take back what the stored one has paid. */
 decimal balance_available(const struct balance *b, decimal cap);
+/* What the ledger calls the balance: the credit that is left, without the holds and the cap. */
+decimal balance_credit(const struct balance *b);
+/* Also true for a budget on which release 0.6.0 has stored only costs or top-ups. */
+bool balance_has_contents(const struct balance *b);
 void balance_set_cap(struct balance *b, decimal cap);
 /* What is left of the top-ups without a TTL. */
 decimal balance_purchased(const struct balance *b);

@@ -112,10 +112,13 @@ static enum err run_on_one(struct budget_run *r)
         return run_end(r);
     }
     struct balance b;
+    struct chain chain;
     balance_open(&b, r, named->name);
-    if (action == BUDGET_SET) plan_steps_set(&b);
-    if (action == BUDGET_IMPORT) r->call->state = plan_steps_import(&b);
+    chain_open(&chain, &b);
+    if (action == BUDGET_SET) plan_steps_set(&b, &chain);
+    if (action == BUDGET_IMPORT) r->call->state = plan_steps_import(&b, &chain);
     if (r->call->step->result == RESULT_ROW) report_budget(&b, named->cap.ptr ? named->cap_amount : b.cap);
+    chain_close(&chain);
     balance_close(&b);
     return run_end(r);
 }
@@ -182,17 +185,16 @@ bool budget_transfer_run(const struct service *service, struct bytes step, struc
 {
     const struct peer_info peer = { .id = random_u64(service->random), .address = "(peer)" };
     struct command_context c = { .service = service, .peer = &peer };
-    struct user user = { .name = "(forwarded)", .role = ROLE_ADMIN };
+    struct forwarded_user user = { .user = { .name = "(forwarded)", .role = ROLE_ADMIN } };
     struct budget_call call = { .level = CONSISTENCY_STRICT };
-    struct buffer prefixes = { 0 };
-    const bool may_run = !key_claims_exist(service) && transfer_read_step(step, &c, &user, &prefixes, &call);
-    command_set_user(&c, &user);
+    const bool may_run = !key_claims_exist(service) && transfer_read_step(step, &c, &user, &call);
+    command_set_user(&c, &user.user);
     command_seed_tickets(&c);
     const bool has_run = may_run && budget_call_check(&c, &call) == ERR_OK && run_here(&c, &call) == ERR_OK;
     REQUIRE(command_context_is_idle(&c));
     if (has_run) transfer_write_result(&call, result);
     budget_call_release(&call);
-    buffer_release(&prefixes);
+    buffer_release(&user.prefixes);
     return has_run;
 }
 

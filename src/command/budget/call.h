@@ -50,6 +50,7 @@ enum budget_refusal {
     REFUSAL_WRONG_TYPE,
     REFUSAL_RANGE,
     REFUSAL_PRECONDITION,
+    REFUSAL_LEDGER_FULL,
     REFUSAL_UNCONFIRMED, /* it has failed here, but may have run on a peer */
 };
 

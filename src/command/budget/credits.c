@@ -6,6 +6,8 @@
 #include "command/meter/calendar.h"
 
 #define USED_UP_GRANTS_MAX 32u /* that stay until their end, so that a refund can go back to them */
+#define EVENTS_MAX (GRANTS_MAX + 1000u)
+#define IDLE_PERIODS_MAX 120u /* that get events */
 #define FIRST_MONDAY_MS (4 * (int64_t)DAY_MS)
 #define NO_WORD "-"
 
@@ -201,7 +203,45 @@ void credits_add_imported_cost(struct credits *t, decimal amount)
     t->covered += amount;
 }
 
+/* --- Events --- */
+
+void credits_add_event(struct credits *t, struct credit_event event)
+{
+    if (!t->events || event.change == 0 || t->events->len == EVENTS_MAX * sizeof event) return;
+    buffer_bytes(t->events, bytes_of(&event, sizeof event));
+    if (t->events->failed) return;
+    struct credit_event *events = (void *)t->events->ptr;
+    size_t at = t->events->len / sizeof event - 1;
+    for (; at > 0 && events[at - 1].at_ms > event.at_ms; at--) events[at] = events[at - 1];
+    events[at] = event;
+}
+
+static void add_renewal_events(struct credits *t, int64_t at_ms, decimal expired)
+{
+    credits_add_event(t, (struct credit_event){ EVENT_ALLOWANCE_EXPIRY, at_ms, .change = -expired });
+    credits_add_event(t, (struct credit_event){ EVENT_RENEWAL, at_ms, .change = t->allowance.amount });
+}
+
+/* For the renewals from first_ms to last_ms, each of which ends a period without a step. Their expiry and renewal
+ * cancel, so they are listed only for periods that accounts are kept in. */
+static void add_idle_events(struct credits *t, const struct time_zone *zone, int64_t first_ms, int64_t last_ms)
+{
+    if (!t->events || t->allowance.period < PERIOD_MONTH) return;
+    for (int64_t at_ms = first_ms, count = 0; at_ms <= last_ms && count < IDLE_PERIODS_MAX; count++) {
+        add_renewal_events(t, at_ms, t->allowance.amount);
+        at_ms = period_at(&t->allowance, zone, at_ms).end_ms;
+    }
+}
+
 /* --- Beginning and ending --- */
+
+/* Carries over what the holds need of the first grant, and returns the rest. */
+static decimal lapse_first_grant(struct credits *t)
+{
+    const decimal left = grant_left(t, t->grants), lapsed = left - carried_need(&t->carried, left);
+    carried_add(&t->carried, left, false);
+    return lapsed;
+}
 
 static void move_period_end(struct credits *t, int64_t end_ms)
 {
@@ -271,18 +311,21 @@ struct past_period credits_advance(struct credits *t, int64_t now_ms, const stru
     REQUIRE(t->cut_ms == 0 || now_ms < t->cut_ms);
     for (struct past_period past = follow_jump(t, now_ms, zone);;) {
         while (t->count > 0 && t->grants[0].id != 0 && t->grants[0].end_ms <= now_ms) {
-            carried_add(&t->carried, grant_left(t, t->grants), false);
-            (void)remove_grant(t, t->grants);
+            const decimal lapsed = lapse_first_grant(t);
+            const struct grant ended = remove_grant(t, t->grants);
+            credits_add_event(t, (struct credit_event){ EVENT_TOPUP_EXPIRY, ended.end_ms, ended.id, -lapsed });
         }
         credits_divide(t, t->spent, lasting);
         if (t->count == 0 || t->grants[0].end_ms > now_ms) return past;
-        carried_add(&t->carried, grant_left(t, t->grants), false);
+        add_renewal_events(t, t->grants[0].end_ms, lapse_first_grant(t));
         /* A period without a step changes nothing, unless it pays a debt or backs a hold. */
         const bool is_needed =
             t->allowance.amount > 0 && (t->spent - t->covered > lasting || carried_need(&t->carried, 1) > 0);
         const int64_t next_ms = t->grants[0].end_ms + shifts_ms[t->allowance.period];
         struct span_ms period = period_at(&t->allowance, zone, is_needed || now_ms < next_ms ? next_ms : now_ms);
         if (period.start_ms > now_ms) period.start_ms = t->grants[0].end_ms;
+        if (t->events && period.start_ms > next_ms)
+            add_idle_events(t, zone, period_at(&t->allowance, zone, next_ms).end_ms, period.start_ms);
         const struct past_period ended = begin_period(t, period, 0);
         if (ended.end_ms > 0) past = ended;
     }

@@ -66,6 +66,14 @@ struct jump_origin {
     decimal covered_base; /* `covered` and the carried credit, less what the period had paid */
 };
 
+/* A change of the balance that the passing of time has caused. */
+struct credit_event {
+    enum { EVENT_ALLOWANCE_EXPIRY, EVENT_TOPUP_EXPIRY, EVENT_CARRIED_EXPIRY, EVENT_RENEWAL } kind;
+    int64_t at_ms;
+    int64_t grant; /* the id of the top-up */
+    decimal change;
+};
+
 /* Zero-initialized, a budget has only lasting credit. */
 struct credits {
     decimal spent;   /* as of the latest division */
@@ -82,8 +90,9 @@ struct credits {
     /* Not encoded with the above, since release 0.7.0 accepts no further words. */
     struct jump_origin origin;
     struct carried carried;
-    int64_t cut_ms;       /* the period that contains this time ends there; 0: there is none */
-    int64_t uncut_end_ms; /* of the current period, which is encoded with this end; 0: it is not cut */
+    int64_t cut_ms;        /* the period that contains this time ends there; 0: there is none */
+    int64_t uncut_end_ms;  /* of the current period, which is encoded with this end; 0: it is not cut */
+    struct buffer *events; /* unless NULL, credits_advance adds a struct credit_event for each change */
 };
 
 struct past_period {
@@ -101,6 +110,8 @@ void credits_divide(struct credits *t, decimal spent, decimal lasting);
 /* Ends the grants that are due, and renews the allowance, for which it needs the zone and the origin. Returns the
  * period that has ended, if anything was spent in it. */
 struct past_period credits_advance(struct credits *t, int64_t now_ms, const struct time_zone *zone, decimal lasting);
+/* Inserts it in the order of time. Does nothing without a change, or beyond a limit that only a debt can reach. */
+void credits_add_event(struct credits *t, struct credit_event event);
 /* Drops all but the latest of the top-ups that are used up. False if GRANTS_MAX are not used up. */
 bool credits_make_room(struct credits *t);
 /* ERR_NOMEM. */

@@ -143,5 +143,6 @@ void plan_change_apply(struct balance *b, const struct plan_change *c)
     else
         apply_now(t, c);
     balance_divide(b);
+    b->has_new_plan = true;
     log_change(b, c);
 }

@@ -95,7 +95,7 @@ static const struct allowance no_allowance = { .zone = "UTC" };
 /* --- set --- */
 
 /* An application may set the same allowance at each login, so only a change is stored and logged. */
-void plan_steps_set(struct balance *b)
+void plan_steps_set(struct balance *b, struct chain *chain)
 {
     struct budget_run *r = b->run;
     struct plan_change c = read_change(r, &no_allowance);
@@ -103,12 +103,14 @@ void plan_steps_set(struct balance *b)
     run_check_precondition(r, b->exists);
     if (!b->terms.exist) run_require_memory(r);
     if (r->err == ERR_OK) plan_order_apply(b, &c);
+    chain_add_plan(chain);
     plan_change_release(&c);
 }
 
 /* --- import --- */
 
 struct imported_row {
+    struct chain *chain;
     bool has_plan, updates, is_dry_run;
     struct plan_change request, plan; /* before and after it was resolved */
     decimal period_spent;
@@ -149,8 +151,12 @@ static enum budget_state create(struct balance *b, const struct imported_row *ro
     if (r->err != ERR_OK || row->is_dry_run) return BUDGET_IS_CREATED;
     balance_create(b);
     if (row->has_plan) plan_change_apply(b, &row->plan);
+    chain_add_plan(row->chain);
     if (row->period_spent > 0) balance_add_imported_cost(b, row->period_spent);
-    if (row->balance.amount != 0) balance_add_credit(b, &row->balance);
+    chain_add_unlisted(row->chain);
+    if (row->balance.amount == 0) return BUDGET_IS_CREATED;
+    balance_add_credit(b, &row->balance);
+    chain_add_credit(row->chain, LEDGER_TOPUP, &row->balance);
     return BUDGET_IS_CREATED;
 }
 
@@ -160,21 +166,22 @@ static enum budget_state update(struct balance *b, struct imported_row *row)
     if (row->plan.is_scheduled && b->terms.plan.stage == PLAN_SCHEDULED) return BUDGET_IS_SKIPPED;
     if (!b->terms.exist) run_require_memory(b->run);
     if (!row->is_dry_run) plan_order_apply(b, &row->request);
+    chain_add_plan(row->chain);
     return BUDGET_IS_UPDATED;
 }
 
 static enum budget_state import_row(struct balance *b, struct imported_row *row)
 {
-    if (!b->exists && b->cost == 0 && b->topups == 0) return create(b, row); /* release 0.6.0 may store only those */
+    if (!balance_has_contents(b)) return create(b, row);
     if (row->updates) return update(b, row);
     const bool lacks_balance =
         row->balance.amount != 0 && !balance_knows_credit(b->run, b->name, "topup", row->balance.request);
     return lacks_balance ? BUDGET_IS_UNCREDITED : BUDGET_IS_UNCHANGED;
 }
 
-enum budget_state plan_steps_import(struct balance *b)
+enum budget_state plan_steps_import(struct balance *b, struct chain *chain)
 {
-    struct imported_row row = { 0 };
+    struct imported_row row = { .chain = chain };
     if (b->run->call->level != CONSISTENCY_STRICT)
         (void)run_refuse(b->run, REFUSAL_INVALID, "import needs the level strict");
     read_row(b, &row);

@@ -3,10 +3,10 @@
 #ifndef QUIPU_COMMAND_BUDGET_PLAN_STEPS_H
 #define QUIPU_COMMAND_BUDGET_PLAN_STEPS_H
 
-#include "command/budget/balance.h"
+#include "command/budget/chain.h"
 
-void plan_steps_set(struct balance *b);
+void plan_steps_set(struct balance *b, struct chain *chain);
 /* A dry run makes the same checks and returns the same state. The state means nothing if the run has failed. */
-enum budget_state plan_steps_import(struct balance *b);
+enum budget_state plan_steps_import(struct balance *b, struct chain *chain);
 
 #endif

@@ -43,7 +43,6 @@ static decimal left_of_lasting_topup(struct balance *b, const struct credit *top
 void reversal_revoke(struct balance *b, struct credit topup)
 {
     struct credits *credits = &b->terms.credits;
-    if (balance_find_credit(b, "revoke", topup.request, &(struct credit){ 0 })) return;
     const decimal left = topup.end_ms > 0 ? credits_revoke_grant(credits, request_key_hash(topup.request))
                                           : left_of_lasting_topup(b, &topup);
     balance_add_credit(b, &(struct credit){ "revoke", topup.request, -left, .end_ms = topup.end_ms });

@@ -9,7 +9,7 @@
 
 #include "command/budget/balance.h"
 
-/* Does nothing if the top-up has been revoked already. */
+/* For a top-up that has not been revoked yet. */
 void reversal_revoke(struct balance *b, struct credit topup);
 /* For a refund that the budget does not have yet. */
 void reversal_refund(struct balance *b, const struct credit *refund);

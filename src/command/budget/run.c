@@ -21,6 +21,13 @@ struct bytes name_join(struct bytes name, const char *suffix, struct key_room *r
     return bytes_of(room->bytes, name.len + len);
 }
 
+struct bytes budget_name_of_sums(struct bytes key)
+{
+    const struct bytes suffix = bytes_of_text(part_suffixes[PART_SUMS]);
+    const size_t len = key.len - lesser(key.len, suffix.len);
+    return bytes_of(key.ptr, len <= BUDGET_NAME_BYTES_MAX && bytes_equal(bytes_after(key, len), suffix) ? len : 0);
+}
+
 struct key run_key(struct budget_run *r, struct bytes name, enum budget_part part)
 {
     return command_key(r->context, name_join(name, part_suffixes[part], &r->room));
@@ -79,6 +86,16 @@ void run_refuse_stored(struct budget_run *r, struct bytes name, enum budget_part
                      SHOWN(text, 40), expected);
 }
 
+bool run_has_met_damage(const struct budget_run *r)
+{
+    return r->err == ERR_INVALID || r->err == ERR_WRONG_TYPE;
+}
+
+const char *run_damage_text(const struct budget_run *r)
+{
+    return r->err == ERR_INVALID ? r->call->detail : "one of its keys holds another type";
+}
+
 void run_read_amount(struct budget_run *r, struct bytes text, const char *label, bool may_be_negative, decimal *amount)
 {
     if (!text.ptr) return;
@@ -125,6 +142,7 @@ void run_begin(struct budget_run *r, lock_set locks, bool writes)
     r->now_ms = (int64_t)keyspace_clock_ms(c->service->keyspace);
     r->writes = writes;
     r->packs = keyspace_may_pack_steps(c->service->keyspace);
+    if (writes && r->call->level == CONSISTENCY_STRICT) r->ledger = ledger_settings_read(c);
     const bool may_wait = !r->call->survey && key_claims_exist(c->service);
     const enum err waited = may_wait ? command_await_keys(c, list_keys, r->call) : ERR_OK;
     if (run_note(r, waited == ERR_PARTIAL ? ERR_LOCKED : waited) && writes)
@@ -287,5 +305,6 @@ bool budget_is_permitted(const struct command_context *c, struct bytes name)
 {
     struct key_room room;
     const bool is_valid = name.len > 0 && name.len <= BUDGET_NAME_BYTES_MAX;
-    return c->is_unrestricted || command_authorize_key(c, is_valid ? name_join(name, ":", &room) : name);
+    const struct bytes prefix = is_valid ? name_join(name, ":", &room) : name;
+    return c->is_unrestricted ? !key_is_reserved(prefix) : command_authorize_key(c, prefix);
 }

@@ -8,6 +8,7 @@
 
 #include "command/budget/call.h"
 #include "command/budget/words.h"
+#include "command/ledger/settings.h"
 #include "command/members.h"
 #include "command/sorted_sets.h"
 #include "node/budgets.h"
@@ -25,6 +26,8 @@ struct key_room {
 };
 /* The name followed by the suffix, as a view of *room. */
 struct bytes name_join(struct bytes name, const char *suffix, struct key_room *room);
+/* The NAME of a key NAME:sums. Empty for any other key. */
+struct bytes budget_name_of_sums(struct bytes key);
 /* The locks of the parts before `end`. */
 lock_set parts_locks(const struct command_context *c, struct bytes name, enum budget_part end);
 
@@ -43,6 +46,7 @@ struct budget_run {
     bool has_written;   /* a field or a member, since the last balance was opened */
     struct buffer text; /* the value that is being written; see run_text */
     struct key_room room;
+    struct ledger_settings ledger; /* all zeroes unless the run writes under `strict`, or derives the due rows */
 };
 
 /* How the increments of a step get their receipts, by which the cluster corrects a step that ran on two nodes. */
@@ -75,6 +79,9 @@ bool run_refuse(struct budget_run *r, enum budget_refusal refusal, const char *f
     __attribute__((format(printf, 3, 4)));
 void run_refuse_stored(struct budget_run *r, struct bytes name, enum budget_part part, struct bytes text,
                        const char *expected);
+/* Whether the run has failed because a client has damaged one of the budget's keys, and how. */
+bool run_has_met_damage(const struct budget_run *r);
+const char *run_damage_text(const struct budget_run *r);
 /* For "%.*s". */
 #define SHOWN(text, len_max) (int)lesser((text).len, (len_max)), (text).len > 0 ? (const char *)(text).ptr : ""
 

@@ -2,6 +2,7 @@
 #include "command/budget/spending.h"
 
 #include "command/atomic.h"
+#include "command/budget/chain.h"
 #include "command/budget/record.h"
 #include "command/budget/reversal.h"
 #include "command/budget/usage.h"
@@ -14,9 +15,17 @@ struct spending {
     struct budget_step_ref step; /* for ids.step */
     struct name_buffer spent;    /* for step.spent */
     struct balance balances[BUDGETS_MAX];
+    struct chain chains[BUDGETS_MAX];
+    struct credit credit; /* of a top-up or a refund */
+    uint32_t affected;    /* a bit for each budget that has got the step's cost or credit */
 };
 
 #define FOR_EACH_BALANCE(s, b) for (struct balance *b = (s)->balances; b < (s)->balances + (s)->call->count; b++)
+
+static void note_effect(struct spending *s, const struct balance *b)
+{
+    s->affected |= 1U << (b - s->balances);
+}
 
 static bool has_step(const struct spending *s, enum recorded_step step)
 {
@@ -79,6 +88,13 @@ static void admit_cost(struct spending *s)
     if (run_needs_id_memory(s->run)) balance_require_id(s->balances, s->record.key.name);
 }
 
+/* For work that has not begun. A settlement reports work that is done, so a full ledger does not refuse it. */
+static void admit_request(struct spending *s)
+{
+    chain_require_room(s->run);
+    admit_cost(s);
+}
+
 /* False if a budget refuses the amount. A step without a cap may use none of it, but a step of 0 only asks whether the
  * budget is overdrawn, as a read shows it. */
 static bool check_available(struct spending *s)
@@ -138,7 +154,7 @@ static enum budget_state reserve(struct spending *s)
     const struct hold hold = { s->record.key.name, call->amount };
     check_same_amount(s, RECORDED_RESERVE);
     if (has_ended(s)) return ended_state(s);
-    if (!is_held_in(s, s->balances)) admit_cost(s);
+    if (!is_held_in(s, s->balances)) admit_request(s);
     const enum budget_state state = decide(s, BUDGET_IS_HELD);
     if (state != BUDGET_IS_HELD) return state;
     record_add_reservation(&s->record, call->amount, call->ttl_ms);
@@ -197,7 +213,10 @@ static void add_cost(struct spending *s)
     prepare_cost_ids(s);
     /* A copy below strict can only be a duplicate of this step if the step counts everything under the same id. */
     struct ended_step ended = { RECORDED_SETTLE, cost, .is_strict_cost = s->step.is_strict && s->ids.skips_known };
-    FOR_EACH_BALANCE (s, b) ended.is_strict_cost &= balance_add_cost(b, &s->ids, cost);
+    FOR_EACH_BALANCE (s, b) {
+        ended.is_strict_cost &= balance_add_cost(b, &s->ids, cost);
+        note_effect(s, b);
+    }
     record_end(&s->record, ended);
 }
 
@@ -217,7 +236,7 @@ static enum budget_state charge(struct spending *s)
     refuse_step(s, RECORDED_RELEASE);
     check_same_amount(s, RECORDED_SETTLE);
     if (has_step(s, RECORDED_SETTLE)) return BUDGET_IS_CHARGED;
-    admit_cost(s);
+    admit_request(s);
     const enum budget_state state = decide(s, BUDGET_IS_CHARGED);
     if (state == BUDGET_IS_CHARGED) add_cost(s);
     return state;
@@ -241,8 +260,11 @@ static enum budget_state topup(struct spending *s)
                              SHOWN(b->name, 245), GRANTS_MAX);
     }
     FOR_EACH_BALANCE (s, b) {
-        if (!balance_has_credit(b, &credit)) balance_add_credit(b, &credit);
+        if (balance_has_credit(b, &credit)) continue;
+        balance_add_credit(b, &credit);
+        note_effect(s, b);
     }
+    s->credit = credit;
     if (r->has_written) record_end(&s->record, (struct ended_step){ RECORDED_TOPUP, .amount = credit.amount });
     return BUDGET_IS_CREDITED;
 }
@@ -266,8 +288,11 @@ static enum budget_state refund(struct spending *s)
         run_require_memory(s->run);
     }
     FOR_EACH_BALANCE (s, b) {
-        if (!balance_has_credit(b, &credit)) reversal_refund(b, &credit);
+        if (balance_has_credit(b, &credit)) continue;
+        reversal_refund(b, &credit);
+        note_effect(s, b);
     }
+    s->credit = credit;
     return BUDGET_IS_REFUNDED;
 }
 
@@ -279,7 +304,11 @@ static enum budget_state revoke_topup(struct spending *s)
     FOR_EACH_BALANCE (s, b) {
         if (!balance_find_credit(b, "topup", s->record.key.name, &topups[b - s->balances])) return BUDGET_IS_ABSENT;
     }
-    FOR_EACH_BALANCE (s, b) reversal_revoke(b, topups[b - s->balances]);
+    FOR_EACH_BALANCE (s, b) {
+        if (balance_find_credit(b, "revoke", s->record.key.name, &(struct credit){ 0 })) continue;
+        reversal_revoke(b, topups[b - s->balances]);
+        note_effect(s, b);
+    }
     return BUDGET_IS_REVOKED;
 }
 
@@ -308,6 +337,18 @@ static enum usage_mode usage_mode_of(struct spending *s)
     return has_step(s, RECORDED_SETTLE) ? USAGE_RESENT : has_step(s, RECORDED_RESERVE) ? USAGE_GRANTED : USAGE_NEW;
 }
 
+static void add_row(struct spending *s, struct chain *chain)
+{
+    static const enum ledger_type types[] = {
+        [BUDGET_TOPUP] = LEDGER_TOPUP, [BUDGET_REFUND] = LEDGER_REFUND, [BUDGET_REVOKE] = LEDGER_REVOKE
+    };
+    const enum budget_action action = budget_action_of(s->call->step);
+    if (action == BUDGET_CHARGE || action == BUDGET_SETTLE)
+        chain_add_cost(chain);
+    else
+        chain_add_credit(chain, types[action], &s->credit);
+}
+
 static void run_step(struct spending *s)
 {
     static enum budget_state (*const handlers[])(struct spending *) = {
@@ -330,8 +371,10 @@ static void run_step(struct spending *s)
     }
     usage_finish(r, mode, &s->ids);
     FOR_EACH_BALANCE (s, b) {
+        const ptrdiff_t index = b - s->balances;
         balance_divide(b);
-        call->budgets[b - s->balances].available = balance_available(b, b->cap);
+        call->budgets[index].available = balance_available(b, b->cap);
+        if (s->affected >> index & 1) add_row(s, &s->chains[index]);
     }
 }
 
@@ -393,14 +436,20 @@ enum err spending_run(struct budget_run *r)
     struct spending s; /* most of the balances stay unused */
     s.run = r;
     s.call = call;
+    s.credit = (struct credit){ 0 };
+    s.affected = 0;
     begin(&s, &names);
     if (action != BUDGET_REFUND && action != BUDGET_REVOKE) check_record(&s);
     for (uint32_t i = 0; i < call->count; i++) {
         balance_open(&s.balances[i], r, call->budgets[i].name);
+        chain_open(&s.chains[i], &s.balances[i]);
         if (s.balances[i].terms.exist && !budget_step_follows_hold(call->step)) spending_require_terms(r);
     }
     run_step(&s);
-    FOR_EACH_BALANCE (&s, b) balance_close(b);
+    for (uint32_t i = 0; i < call->count; i++) {
+        chain_close(&s.chains[i]);
+        balance_close(&s.balances[i]);
+    }
     call->count = named;
     record_close(&s.record);
     buffer_release(&names);

@@ -2,6 +2,7 @@
 #include "command/budget/survey.h"
 
 #include "base/alloc.h"
+#include "command/budget/chain.h"
 #include "command/budget/record.h"
 #include "command/budget/report.h"
 #include "command/data_type.h"
@@ -29,7 +30,7 @@ struct survey {
     struct budget_name name; /* the budget to delete, or the one before the page */
 
     /* Of a deletion. */
-    bool is_deleted;
+    bool has_begun, is_deleted;
     int64_t gone_ms; /* when the keys expire that were left to do so */
 
     /* Of a list. `names` has room for two pages, and is cut to the first one whenever it is full. */
@@ -147,13 +148,11 @@ static bool collect_budget(void *context, struct bytes key, const struct read_re
     static const char *const marks[] = { "version", "cap" };
     struct survey *s = context;
     const uint32_t limit = (uint32_t)s->run->call->limit;
-    const struct bytes suffix = bytes_of_text(part_suffixes[PART_SUMS]);
     if (s->match_steps >= SLICE_MATCH_STEPS || s->candidates.len == SLICE_BUDGETS * sizeof(struct budget_name))
         return false;
-    if (reading->type != KEY_HASH || key.len <= suffix.len) return true;
-    const struct bytes name = bytes_of(key.ptr, key.len - suffix.len);
-    if (!bytes_equal(bytes_after(key, name.len), suffix) || name.len > BUDGET_NAME_BYTES_MAX ||
-        name.len < s->prefix.len || bytes_compare(name, name_view(&s->name)) <= 0 ||
+    const struct bytes name = budget_name_of_sums(key);
+    if (reading->type != KEY_HASH || name.len == 0) return true;
+    if (name.len < s->prefix.len || bytes_compare(name, name_view(&s->name)) <= 0 ||
         (s->has_more && bytes_compare(name, name_view(&s->names[limit - 1])) > 0) ||
         (s->pattern.len > 0 && !glob_match_measured(buffer_view(&s->pattern), name, &s->match_steps)) ||
         !budget_is_permitted(s->run->context, name) || !has_any_field(s->run, key, marks, 2))
@@ -165,11 +164,6 @@ static bool collect_budget(void *context, struct bytes key, const struct read_re
     else
         keep_name(s, name);
     return true;
-}
-
-static bool is_damaged(const struct budget_run *r)
-{
-    return r->err == ERR_INVALID || r->err == ERR_WRONG_TYPE;
 }
 
 static bool is_listed(const struct survey *s, const struct balance *b)
@@ -186,9 +180,9 @@ static void filter_candidates(struct survey *s, struct budget_run *r)
     for (size_t i = 0; i < s->candidates.len / sizeof *names && r->err == ERR_OK; i++) {
         struct balance b;
         balance_open(&b, r, name_view(&names[i]));
-        if (is_damaged(r) || is_listed(s, &b)) keep_name(s, b.name);
+        if (run_has_met_damage(r) || is_listed(s, &b)) keep_name(s, b.name);
         balance_close(&b);
-        if (is_damaged(r)) r->err = ERR_OK;
+        if (run_has_met_damage(r)) r->err = ERR_OK;
     }
     r->err = run_end(r);
     buffer_clear(&s->candidates);
@@ -227,8 +221,8 @@ static void report_slice(struct survey *s, struct budget_run *r)
         balance_open(&b, r, name_view(&s->names[s->reported++]));
         if (is_listed(s, &b)) report_budget(&b, b.cap);
         balance_close(&b);
-        if (!is_damaged(r)) continue;
-        report_error(r->call, b.name, r->err == ERR_INVALID ? r->call->detail : "one of its keys holds another type");
+        if (!run_has_met_damage(r)) continue;
+        report_error(r->call, b.name, run_damage_text(r));
         r->err = ERR_OK;
     }
 }
@@ -284,6 +278,8 @@ static bool delete_parts(struct survey *s, struct budget_run *r)
         is_large[part] = part != PART_SPENT && key.value > KEY_ATOMIC_MEMBERS_MAX;
         is_whole &= !is_large[part] || part >= PART_ENDED;
     }
+    chain_end(r, name, s->has_begun);
+    s->has_begun = r->err == ERR_OK;
     for (enum budget_part part = 0; part < PARTS && is_whole; part++) delete_part(s, r, part, is_large[part]);
     if (run_end(r) != ERR_OK) return false;
     key_locks_take(r->context->service, LOCKS_ALL);

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #define PAST_PERIODS_MAX 100u
+#define SEARCHED_CREDITS_MAX 256
 #define PERIOD_SCORE_OFFSET 1e15 /* a past period's score is its end minus this, which is below all credits */
 
 /* --- The history --- */
@@ -159,6 +160,29 @@ void terms_add_credit(struct terms *t, const struct credit *credit)
     t->credits.topups_added = run_count_field(r, run_key(r, t->name, PART_SUMS), "expiring");
 }
 
+struct id_search {
+    int64_t grant;
+    struct key_room *room;
+    size_t len;
+};
+
+static void take_topup_id(void *context, struct member_value member)
+{
+    struct id_search *search = context;
+    struct credit credit;
+    if (!history_parse_credit(member.name, &credit) || credit.hash != search->grant || credit.request.len == 0) return;
+    search->len = lesser(credit.request.len, sizeof search->room->bytes);
+    memcpy(search->room->bytes, credit.request.ptr, search->len);
+}
+
+struct bytes terms_find_topup_id(struct terms *t, int64_t grant, struct key_room *room)
+{
+    const struct sorted_range latest = { RANGE_BY_RANK, .high.rank = SEARCHED_CREDITS_MAX - 1, .is_reversed = true };
+    struct id_search search = { grant, room, 0 };
+    run_visit(t->run, run_key(t->run, t->name, PART_HISTORY), &latest, take_topup_id, &search);
+    return bytes_of(room->bytes, search.len);
+}
+
 static void restore_grant(void *context, struct member_value member)
 {
     struct terms *t = context;
@@ -234,6 +258,23 @@ static void count_holds(struct terms *t, decimal lasting, decimal held)
     carried_holds_verify(t, held);
 }
 
+/* All credit that the budget has had and that has not lapsed. A division does not change it. */
+static decimal gross_credit(const struct credits *credits)
+{
+    return credits_balance(credits, credits->spent);
+}
+
+/* The latest hold that has expired gives the time. */
+static void add_carried_event(struct terms *t, decimal change)
+{
+    const struct sorted_range latest = { RANGE_BY_SCORE,      .low.score = 1,     .high.score = (double)t->run->now_ms,
+                                         .is_reversed = true, .is_limited = true, .limit = 1 };
+    double at_ms = (double)t->run->now_ms;
+    if (!t->credits.events || change >= 0) return;
+    run_visit(t->run, run_key(t->run, t->name, PART_ENTRIES), &latest, take_score, &at_ms);
+    credits_add_event(&t->credits, (struct credit_event){ EVENT_CARRIED_EXPIRY, (int64_t)at_ms, .change = change });
+}
+
 /* By rule (2), the other region's costs may have been paid by a restored top-up, and before its revocation. */
 void terms_load(struct terms *t, struct bytes state, decimal spent, decimal lasting, decimal held)
 {
@@ -244,10 +285,15 @@ void terms_load(struct terms *t, struct bytes state, decimal spent, decimal last
     t->credits.carried = (struct carried){ .counted_ms = t->run->now_ms, .held = held };
     const bool is_incomplete = t->exist && load_fields(t);
     if (is_incomplete) visit_credits(t, restore_grant);
+    if (t->run->ledger.is_enabled) t->credits.events = &t->events;
+    const decimal stored_credit = t->had_carry_overs ? gross_credit(&t->credits) : 0;
     if (t->had_carry_overs) count_holds(t, lasting, held);
     credits_divide(&t->credits, spent, lasting);
+    if (t->had_carry_overs) add_carried_event(t, gross_credit(&t->credits) - stored_credit);
     if (is_incomplete) visit_credits(t, restore_revocation);
     plan_advance(t, lasting);
+    t->credits.events = NULL;
+    (void)run_note(t->run, buffer_end(&t->events));
     (void)run_note(t->run, buffer_end(&t->credits.carried.items));
 }
 
@@ -270,4 +316,5 @@ void terms_close(struct terms *t)
         if (t->past.end_ms > 0) store_past_period(t);
     }
     credits_release(&t->credits);
+    buffer_release(&t->events);
 }

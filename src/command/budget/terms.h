@@ -44,6 +44,7 @@ struct terms {
     bool had_carry_overs;   /* when it was loaded */
     struct past_period past;
     struct plan plan;
+    struct buffer events; /* struct credit_event since the terms were stored, by time; only if the run has a ledger */
 };
 
 /* `state` is the field `terms`. Call terms_close also after an error. */
@@ -54,6 +55,9 @@ void terms_close(struct terms *t);
 void terms_add_credit(struct terms *t, const struct credit *credit);
 /* Of the lasting top-ups that are later than this one, positive and not revoked. It reads the later history. */
 decimal terms_sum_later_topups(struct terms *t, const struct credit *topup);
+
+/* The client's id of a top-up among the latest credits, as a view of *room. Empty if it is not found. */
+struct bytes terms_find_topup_id(struct terms *t, int64_t grant, struct key_room *room);
 
 /* A credit's member of the history. Parsing it gives the bare id as the request. */
 void history_name_credit(struct buffer *out, const struct credit *credit);

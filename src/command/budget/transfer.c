@@ -6,6 +6,9 @@
 /* The byte before each text. Release 0.8.0 accepts any value, but not a result that is longer than its own. */
 enum text_presence { TEXT_MISSING, TEXT_PRESENT, TEXT_PRESENT_REPORT_REPLAY };
 
+/* The flags before the user's prefixes. Release 0.8.0 knows only the first. */
+enum { USER_HAS_ALL_NAMES = 1, USER_IS_NAMED = 2 };
+
 /* Lists the call's texts in the order in which they are sent, and returns their number. */
 static uint32_t list_texts(struct budget_call *call, struct bytes *ret_texts[TEXTS_MAX])
 {
@@ -46,7 +49,9 @@ void transfer_write_step(const struct command_context *c, struct budget_call *ca
                                               : TEXT_PRESENT);
         if (texts[i]->ptr) buffer_string(out, *texts[i]);
     }
-    buffer_u8(out, c->user->has_all_names);
+    const bool is_named = c->user->name && keyspace_may_pack_steps(c->service->keyspace);
+    buffer_u8(out, (c->user->has_all_names ? USER_HAS_ALL_NAMES : 0) | (is_named ? USER_IS_NAMED : 0));
+    if (is_named) buffer_string(out, bytes_of_text(c->user->name));
     for (uint32_t i = 0; i < c->user->prefixes_count; i++) buffer_string(out, c->user->prefixes[i]);
 }
 
@@ -57,7 +62,21 @@ static bool has_valid_counts(const struct budget_call *call)
            call->meters_count <= (call->step->has_meters ? STEP_METERS_MAX : 0);
 }
 
-bool transfer_read_step(struct bytes step, struct command_context *c, struct user *user, struct buffer *prefixes,
+static void read_user(struct reader *r, struct forwarded_user *forwarded)
+{
+    struct user *user = &forwarded->user;
+    const uint8_t flags = reader_u8(r);
+    const struct bytes name = flags & USER_IS_NAMED ? reader_string(r, USER_NAME_BYTES_MAX) : bytes_of(NULL, 0);
+    user->has_all_names = (flags & USER_HAS_ALL_NAMES) != 0;
+    if (name.len > 0) user->name = memcpy(forwarded->name, name.ptr, name.len);
+    for (; reader_left(r) > 0; user->prefixes_count++) {
+        const struct bytes prefix = reader_string(r, reader_left(r));
+        buffer_bytes(&forwarded->prefixes, bytes_of(&prefix, sizeof prefix));
+    }
+    user->prefixes = (const void *)forwarded->prefixes.ptr;
+}
+
+bool transfer_read_step(struct bytes step, struct command_context *c, struct forwarded_user *user,
                         struct budget_call *call)
 {
     struct bytes *texts[TEXTS_MAX];
@@ -73,13 +92,8 @@ bool transfer_read_step(struct bytes step, struct command_context *c, struct use
         if (presence != TEXT_MISSING) *texts[i] = reader_string(&r, step.len);
         call->reports_replay |= presence == TEXT_PRESENT_REPORT_REPLAY;
     }
-    user->has_all_names = reader_u8(&r);
-    for (; reader_left(&r) > 0; user->prefixes_count++) {
-        const struct bytes prefix = reader_string(&r, step.len);
-        buffer_bytes(prefixes, bytes_of(&prefix, sizeof prefix));
-    }
-    user->prefixes = (const void *)prefixes->ptr;
-    return !r.failed && !prefixes->failed;
+    read_user(&r, user);
+    return !r.failed && !user->prefixes.failed;
 }
 
 void transfer_write_result(const struct budget_call *call, struct buffer *out)

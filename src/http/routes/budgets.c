@@ -117,6 +117,7 @@ static void answer_call(struct exchange *x, const struct budget_call *call, enum
         [REFUSAL_WRONG_TYPE] = FAULT_WRONG_TYPE,
         [REFUSAL_RANGE] = FAULT_RANGE,
         [REFUSAL_PRECONDITION] = FAULT_PRECONDITION,
+        [REFUSAL_LEDGER_FULL] = FAULT_LEDGER_FULL,
         [REFUSAL_UNCONFIRMED] = FAULT_UNCONFIRMED,
     };
     if (err == ERR_INVALID)

@@ -11,6 +11,7 @@ http_sources += files(
   'hashes.c',
   'key_body.c',
   'keys.c',
+  'ledger.c',
   'limits.c',
   'list.c',
   'members.c',

@@ -24,7 +24,8 @@ static enum err stripe_flush(struct keyspace *k, struct stripe *s, struct flush 
         const uint32_t number = ++flush->cell;
         flush->uncommitted++;
         const struct cell *c = stripe_cell(s, number);
-        if (flush->spared_dbs >> cell_name_parts(s, c).db & 1) continue;
+        const struct name_parts name = cell_name_parts(s, c);
+        if (flush->spared_dbs >> name.db & 1 || key_is_reserved(name.key) != flush->takes_reserved) continue;
         struct read_result reading;
         stripe_read(k, s, number, by, &reading);
         flush->has_deleted_meter |= cell_exists(c) && cell_name_kind(c) == NAME_BUCKET;

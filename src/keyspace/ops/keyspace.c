@@ -130,6 +130,17 @@ void keyspace_set_catching_up(struct keyspace *k, bool is_catching_up)
     if (atomic_load(&k->is_catching_up) != is_catching_up) atomic_store(&k->is_catching_up, is_catching_up);
 }
 
+void keyspace_set_strict_writer(struct keyspace *k, struct strict_writer writer)
+{
+    if (atomic_load(&k->strict_region) != writer.region) atomic_store(&k->strict_region, writer.region);
+    if (atomic_load(&k->strict_electorate) != writer.electorate) atomic_store(&k->strict_electorate, writer.electorate);
+}
+
+struct strict_writer keyspace_strict_writer(const struct keyspace *k)
+{
+    return (struct strict_writer){ atomic_load(&k->strict_region), atomic_load(&k->strict_electorate) };
+}
+
 bool keyspace_has_collections(const struct keyspace *k)
 {
     return atomic_load(&k->has_collections);

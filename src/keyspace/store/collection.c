@@ -136,9 +136,9 @@ static void update_totals(struct stripe *s, struct collection *coll, int sign)
     struct key_index *x = stripe_index(s->keyspace, s);
     s->existing += (uint64_t)(sign * (int64_t)coll->length);
     if (sign > 0) coll->has_live_head = coll->head > 0 && coll->length > 0;
-    if (sign > 0) coll->is_volatile = collection_is_visible(coll) && collection_expires_ms(coll) > 0;
+    if (sign > 0) coll->is_volatile = collection_is_counted(coll) && collection_expires_ms(coll) > 0;
     if (coll->has_live_head) x->live_heads += (uint32_t)sign;
-    if (collection_is_visible(coll)) x->keys[coll->db] += (uint32_t)sign;
+    if (collection_is_counted(coll)) x->keys[coll->db] += (uint32_t)sign;
     if (coll->is_volatile) x->volatile_keys[coll->db] += (uint32_t)sign;
 }
 

@@ -91,6 +91,12 @@ static inline bool collection_is_visible(const struct collection *coll)
     return coll->length > 0 && !coll->is_shadowed;
 }
 
+/* Whether it counts toward the size of its database. */
+static inline bool collection_is_counted(const struct collection *coll)
+{
+    return collection_is_visible(coll) && !key_is_reserved(bytes_of(coll->key, coll->key_len));
+}
+
 /* Whether or not the key exists. */
 static inline bool collection_has_metadata(const struct collection *coll)
 {

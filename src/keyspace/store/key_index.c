@@ -249,7 +249,7 @@ const char *index_check(const struct stripe *s)
         const char *violation = collection_check(s, coll);
         if (violation) return violation;
         if (coll->is_shadowed != counter_exists(s, &key)) return "a collection is wrong about the counter of its name";
-        keys[coll->db] += collection_is_visible(coll);
+        keys[coll->db] += collection_is_counted(coll);
         existing += coll->length;
         members -= cell_set_count(&coll->members);
     }

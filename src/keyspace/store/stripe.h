@@ -95,7 +95,7 @@ struct keyspace {
     uint32_t shift; /* a stripe is the hash's top bits: hash >> 1 >> shift, as one stripe would be a shift by 64 */
     atomic_uint own, work_count; /* work_count: see keyspace_begin_work */
     atomic_int refused;
-    _Atomic(uint64_t) clock_us;
+    _Atomic(uint64_t) clock_us, strict_region, strict_electorate;
     _Atomic(int64_t) clock_lead_us, wall_ahead_s;
     atomic_bool ignores_wall, ttls_refused;
     atomic_bool has_collections, is_catching_up;

@@ -256,6 +256,8 @@ static bool give_up(struct node *n, enum strict_refusal refusal)
 static void run_commands(struct node *n, bool is_proposal)
 {
     const struct vote_id number = proposer_open(n);
+    const struct strict_writer writer = { electorate_configuration(n, 0)->region, electorate_id(n) };
+    keyspace_set_strict_writer(n->keyspace, writer);
     if (is_proposal) commit_begin_proposal(n);
     runner_run(n, number);
     n->turns->stage = TURN_RUNNING;

@@ -148,6 +148,7 @@ static void reply_call(struct resp_session *s, const struct budget_call *call, e
         [REFUSAL_INVALID] = "ERR",        [REFUSAL_ID_REUSED] = "IDREUSED", [REFUSAL_CROSS_SLOT] = "CROSSSLOT",
         [REFUSAL_NO_ZONE] = "NOREPLICAS", [REFUSAL_DENIED] = "NOPERM",      [REFUSAL_WRONG_TYPE] = "WRONGTYPE",
         [REFUSAL_RANGE] = "ERR",          [REFUSAL_PRECONDITION] = "ERR",   [REFUSAL_UNCONFIRMED] = "UNCONFIRMED",
+        [REFUSAL_LEDGER_FULL] = "OOM",
     };
     if (err == ERR_INVALID) reply_errorf(&s->reply, "%s %s", codes[call->refusal], call->detail);
     if (err == ERR_INVALID || !succeeded(s, err)) return;

@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/ledger/ledger.h"
+
+#include "command/admin.h"
+#include "command/atomic.h"
+
+void ledger_read_status(const struct service *service, struct ledger_status *ret_status)
+{
+    struct command_context c = { .service = service };
+    const struct queue_size size = queue_read_size(&c);
+    *ret_status = (struct ledger_status){ .settings = ledger_settings_read(&c),
+                                          .consumer = ledger_consumer_read(&c),
+                                          .waiting = size.rows,
+                                          .waiting_max = size.rows_max,
+                                          .oldest_ms = queue_read_oldest_ms(&c),
+                                          .now_ms = (int64_t)keyspace_clock_ms(service->keyspace) };
+}
+
+static enum err ignore_limits(void *context, struct write_limits limits)
+{
+    (void)context;
+    (void)limits;
+    return ERR_OK;
+}
+
+/* An operator must be able to change the settings at the memory limit. */
+static enum err begin_section(struct command_context *c)
+{
+    return command_atomic_begin(c, ledger_settings_lock(c), ignore_limits, NULL);
+}
+
+enum err ledger_configure(struct command_context *c, bool is_enabled, const enum ledger_when_full *when_full)
+{
+    struct keyspace *k = c->service->keyspace;
+    if (is_enabled && !keyspace_may_pack_steps(k)) return ERR_STALE;
+    enum err err = begin_section(c);
+    if (err != ERR_OK) return err;
+    struct ledger_settings s = ledger_settings_read(c);
+    if (is_enabled) keyspace_use_packed_steps(k); /* from now on, the cluster refuses release 0.8.0 */
+    if (is_enabled && !s.is_enabled) s.enabled_ms = (int64_t)keyspace_clock_ms(k);
+    if (s.since_ms == 0) s.since_ms = s.enabled_ms;
+    if (when_full) s.when_full = *when_full;
+    s.is_enabled = is_enabled;
+    if (s.since_ms > 0) err = ledger_settings_write(c, &s);
+    command_atomic_end(c);
+    return err;
+}
+
+enum err ledger_read(struct command_context *c, uint32_t limit, ledger_visitor *visit, void *context)
+{
+    REQUIRE(limit <= LEDGER_PAGE_ROWS_MAX);
+    if (!command_authorize(c, RIGHT_READ_ALL)) return ERR_DENIED;
+    (void)ledger_settings_read(c); /* the reply may show them, so it waits for their commit */
+    return queue_visit(c, limit, visit, context);
+}
+
+static bool has_name(const struct ledger_consumer *consumer, struct bytes name)
+{
+    return bytes_equal(bytes_of(consumer->name, consumer->len), name);
+}
+
+/* A ledger that was never enabled stores nothing, since a member of release 0.8.0 would show its keys. */
+static enum err claim(struct command_context *c, const struct ledger_ack *ack)
+{
+    struct ledger_consumer stored = ledger_consumer_read(c);
+    if (has_name(&stored, ack->consumer) || ledger_settings_read(c).since_ms == 0) return ERR_OK;
+    enum err err = begin_section(c);
+    if (err != ERR_OK) return err;
+    stored = ledger_consumer_read(c);
+    if (!has_name(&stored, ack->consumer))
+        err = stored.len > 0 && !ack->replaces ? ERR_EXISTS : ledger_consumer_write(c, ack->consumer);
+    command_atomic_end(c);
+    return err;
+}
+
+enum err ledger_acknowledge(struct command_context *c, struct ledger_ack *ack)
+{
+    REQUIRE(ack->consumer.len > 0 && ack->consumer.len <= CONSUMER_BYTES_MAX);
+    ack->acknowledged = 0;
+    const enum err err = c->is_unrestricted ? claim(c, ack) : ERR_DENIED;
+    return err == ERR_OK ? queue_remove(c, ack->keys, ack->count, &ack->acknowledged) : err;
+}
+
+enum err ledger_discard_begin(struct command_context *c, struct flush *flush)
+{
+    flush->takes_reserved = true;
+    return ledger_settings_read(c).is_enabled ? ERR_EXISTS : command_flush_begin(c, flush);
+}

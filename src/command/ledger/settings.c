@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/ledger/settings.h"
+
+#include "command/ledger/reserved.h"
+
+#define SETTINGS_KEY LEDGER_KEY("settings")
+#define CONSUMER_FIELD "consumer"
+#define CONSUMER_MARK '='
+
+const char *const ledger_when_full_names[WHEN_FULL_COUNT] = { "summarize", "refuse" };
+
+enum { IS_ENABLED, WHEN_FULL, SINCE, ENABLED_AT, FIELDS };
+
+static void name_fields(struct member_value fields[FIELDS])
+{
+    static const char *const names[FIELDS] = { "enabled", "when_full", "since", "enabled_at" };
+    for (size_t i = 0; i < FIELDS; i++) fields[i].name = bytes_of_text(names[i]);
+}
+
+struct ledger_settings ledger_settings_read(struct command_context *c)
+{
+    const struct key_ref key = reserved_key(c, SETTINGS_KEY);
+    struct member_value fields[FIELDS] = { 0 };
+    struct read_result hash = { 0 };
+    name_fields(fields);
+    const enum err err = keyspace_members_read(c->service->keyspace, &key, KEY_HASH, fields, FIELDS, NULL, &hash);
+    command_depend_on(c, hash.commit);
+    if (err != ERR_OK) return (struct ledger_settings){ 0 }; /* a client of release 0.8.0 has used the name */
+    return (struct ledger_settings){ fields[IS_ENABLED].value != 0,
+                                     fields[WHEN_FULL].value != 0 ? WHEN_FULL_REFUSE : WHEN_FULL_SUMMARIZE,
+                                     fields[SINCE].value, fields[ENABLED_AT].value };
+}
+
+lock_set ledger_settings_lock(const struct command_context *c)
+{
+    return command_lock_of(c, reserved_key(c, SETTINGS_KEY).hash);
+}
+
+enum err ledger_settings_write(struct command_context *c, const struct ledger_settings *settings)
+{
+    struct member_value fields[FIELDS] = { [IS_ENABLED] = { .value = settings->is_enabled },
+                                           [WHEN_FULL] = { .value = settings->when_full },
+                                           [SINCE] = { .value = settings->since_ms },
+                                           [ENABLED_AT] = { .value = settings->enabled_ms } };
+    name_fields(fields);
+    return reserved_write(c, SETTINGS_KEY, KEY_HASH, (struct member_write){ .kind = CHANGE_SET }, fields, FIELDS);
+}
+
+struct ledger_consumer ledger_consumer_read(struct command_context *c)
+{
+    struct ledger_consumer consumer = { 0 };
+    struct buffer room = { 0 };
+    struct bytes name;
+    if (reserved_read_field(c, SETTINGS_KEY, bytes_of_text(CONSUMER_FIELD), &room, &name) != ERR_OK)
+        name = bytes_of_text("=\xff"); /* JSON has no such text */
+    if (bytes_take_byte(&name, CONSUMER_MARK)) consumer.len = lesser(name.len, CONSUMER_BYTES_MAX);
+    if (consumer.len > 0) memcpy(consumer.name, name.ptr, consumer.len);
+    buffer_release(&room);
+    return consumer;
+}
+
+/* The mark keeps a name such as 7 from being stored as a number. */
+enum err ledger_consumer_write(struct command_context *c, struct bytes name)
+{
+    uint8_t value[1 + CONSUMER_BYTES_MAX] = { CONSUMER_MARK };
+    memcpy(value + 1, name.ptr, name.len);
+    return reserved_write_field(c, SETTINGS_KEY, bytes_of_text(CONSUMER_FIELD), bytes_of(value, 1 + name.len), 0);
+}
