@@ -373,5 +373,6 @@ handler *router_find(struct exchange *x)
     if (r->method == METHOD_GET || r->method == METHOD_HEAD) return handle;
     if (r->method != METHOD_DELETE && !check_body(x, route, handle)) return NULL;
     /* Keys and budgets test preconditions as they write. The others have no representation that could match. */
-    return route->has_acks || route->put || precondition_holds(r, false) ? handle : refuse(x, FAULT_PRECONDITION, NULL);
+    const bool tests_preconditions = route->has_acks || (route->put && route->has_db);
+    return tests_preconditions || precondition_holds(r, false) ? handle : refuse(x, FAULT_PRECONDITION, NULL);
 }

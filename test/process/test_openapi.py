@@ -51,6 +51,8 @@ BUDGET_STEPS = {
     "charge": {"id": "c", "amount": 1},
 }
 ALLOWANCE = {"allowance": 10, "period": "month", "start": "2026-01-31"}
+LEDGER_WRITES = (("PUT", "/v1/ledger", {"enabled": True}), ("DELETE", "/v1/ledger", None),
+                 ("POST", "/v1/ledger/ack", {"consumer": "third", "replace": True}))
 
 # Orders between a node's last commit and its end; test_an_order_answers_with_what_came_of_it plays them.
 UNSEEN = {("DELETE", "/v1/cluster/members/{node}", 503), ("POST", "/v1/cluster/leave", 503)}
@@ -234,6 +236,28 @@ def ask_about_budgets(http: Http) -> None:
     assert http("DELETE", "/v1/budgets/b?db=9").status == 404
 
 
+def ask_about_the_ledger(http: Http) -> None:
+    """Also provokes the optional fields of a row."""
+    assert [http("PUT", "/v1/ledger", body).status for body in ({}, {"enabled": True})] == [400, 200]
+    assert http("PUT", "/v1/budgets/%FF?db=13", ALLOWANCE).status == 200
+    cost = {"id": "c", "amount": 1, "meters": [{"name_base64": "/g==", "amount": 2}]}
+    assert http.post("/v1/budgets/%FF/charge?db=13", cost).status == 200
+    plan, charge = http.get("/v1/ledger").json["rows"]
+    assert "detail" in plan and {"budget_base64", "meters"} <= set(charge)
+    assert http.get("/v1/cluster").json["ledger"]["waiting"] == 2
+    assert http.get("/v1/ledger?limit=4001").status == 400
+    assert [http.get(f"/v1/ledger/due?db={db}").status for db in (0, 13, 16)] == [200, 200, 400]
+    for consumer, status in ("first", 200), ("second", 409), ("", 400):
+        assert http.post("/v1/ledger/ack", {"consumer": consumer, "keys": [plan["key"]]}).status == status
+    assert http("DELETE", "/v1/ledger").status == 409
+    for method, path, body in LEDGER_WRITES:
+        assert http(method, path, body, {"If-Match": '"x"'}).status == 412
+    assert "consumer" in http("PUT", "/v1/ledger", {"enabled": False, "when_full": "refuse"}).json
+    assert http("DELETE", "/v1/ledger").status == 204
+    for is_enabled in True, False:  # leaves a ledger in which each of LEDGER_WRITES has something to write
+        assert http("PUT", "/v1/ledger", {"enabled": is_enabled}).status == 200
+
+
 def ask_limit(http: Http, query: str = "") -> list[int]:
     """Each operation has its own client."""
     body = {"limits": [{"name": "l", "limit": 1, "window": "1d"}]}
@@ -258,6 +282,7 @@ def ask_what_is_there(node: Node, http: Http) -> None:
     ask_about_keys(http)
     ask_about_meters(http)
     ask_about_budgets(http)
+    ask_about_the_ledger(http)
     ask_about_limits(http)
     ask_for_redis_commands(http)
     for path, field in (("/v1/counters/a/increment", "delta"), ("/increment", "increment_count")):
@@ -310,6 +335,7 @@ def ask_while_leaving(node: Node, http: Http, other: Http) -> None:
         ask_all(http, 503)
         ask_redis_writes(http, 503)
         assert ask_limit(http) == [503] * 3
+        assert [http(*request).status for request in LEDGER_WRITES] == [503] * 3
         assert leaving.result(30).status == 409
 
 
@@ -319,6 +345,7 @@ def ask_without_room(cluster: Cluster, contract: Contract) -> None:
     http = Http(node.host, node.port, 30, contract)
     gone = cluster.new(*Cluster.QUICK, peers=[node]).start()
     wait_mesh([node, gone])
+    eventually(lambda: http("PUT", "/v1/ledger?consistency=local", {"enabled": True}).status == 200)
     gone.kill()
     eventually(lambda: node.members()[gone.id]["state"] == "down", 10)
     assert ask_budget_steps(http, "") + ask_about_a_budget(http, "") == [503] * 11
@@ -334,6 +361,7 @@ def ask_without_room(cluster: Cluster, contract: Contract) -> None:
         assert ask_budget_steps(http, "consistency=local") == [507] * 7
         assert http("DELETE", "/v1/budgets/b?consistency=local").status == 507
         ask_redis_writes(http, 507)
+        assert http(*LEDGER_WRITES[-1]).status == 507
         assert ask_limit(http, "&consistency=local") == [507] * 3
         assert http("DELETE", f"/v1/cluster/members/{gone.id}").status == 507
         powered.mend()
@@ -348,6 +376,14 @@ def ask_without_memory(cluster: Cluster, contract: Contract) -> None:
     assert http("PUT", "/v1/budgets/b", ALLOWANCE).status == ask_to_import(http, "") == 507
 
 
+def ask_without_knowing_a_members_release(cluster: Cluster, contract: Contract) -> None:
+    node, absent = cluster.start(2, *Cluster.QUICK)
+    absent.kill()
+    node.stop()
+    http = Http(node.start().host, node.port, 30, contract)
+    eventually(lambda: http("PUT", "/v1/ledger?consistency=local", {"enabled": True}).status == 409, 15)
+
+
 def test_every_promise_is_kept(cluster, contract):
     """Each route is asked until it has given each answer that the document names."""
     node = cluster.new().start()
@@ -358,6 +394,7 @@ def test_every_promise_is_kept(cluster, contract):
     ask_while_leaving(node, http, other)
     ask_without_room(cluster, contract)
     ask_without_memory(cluster, contract)
+    ask_without_knowing_a_members_release(cluster, contract)
     leaver = cluster.start(2, *Cluster.QUICK)[1]
     leaver.may_be_dead = True
     assert Http(leaver.host, leaver.port, 30, contract).post("/v1/cluster/leave").status == 204
