@@ -486,3 +486,41 @@ tests:
           - exp_labels: { instance: bad, severity: critical }
             exp_annotations:
               summary: Budgets and strict commands keep failing with NOREPLICAS. The node's /readyz/strict says why.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_ledger_oldest_row_age_seconds{instance="bad"}', values: '0+60x60' }
+      - { series: 'quipu_ledger_oldest_row_age_seconds{instance="good"}', values: '1x60' }
+      - { series: 'quipu_ledger_oldest_row_age_seconds{instance="brief"}', values: '0+60x9 0x50' }
+    alert_rule_test:
+      - alertname: QuipuLedgerExportStalled
+        eval_time: 10m
+      - alertname: QuipuLedgerExportStalled
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning }
+            exp_annotations:
+              summary: A ledger row has waited over 10 minutes. Start quipu ledger export, or read its log.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_ledger_waiting_rows{instance="bad"}', values: '250x60' }
+      - { series: 'quipu_ledger_waiting_rows_limit{instance="bad"}', values: '1000x60' }
+      - { series: 'quipu_ledger_waiting_rows{instance="good"}', values: '249x60' }
+      - { series: 'quipu_ledger_waiting_rows_limit{instance="good"}', values: '1000x60' }
+    alert_rule_test:
+      - alertname: QuipuLedgerFilling
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: critical }
+            exp_annotations:
+              summary: Waiting ledger rows use a quarter of their limit. Export them, or raise --max-memory.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_ledger_unlisted_costs_total{instance="bad"}', values: '0+5x60' }
+      - { series: 'quipu_ledger_unlisted_costs_total{instance="good"}', values: '0x10 7x50' }
+    alert_rule_test:
+      - alertname: QuipuLedgerCostsUnlisted
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: critical }
+            exp_annotations:
+              summary: The ledger is full, so statements show costs only as sums. Run quipu ledger export.

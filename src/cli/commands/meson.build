@@ -17,6 +17,7 @@ cli_sources += files(
   'restore.c',
   'saving.c',
   'status.c',
+  'status_ledger.c',
   'status_memory.c',
   'top.c',
   'top_changes.c',

@@ -3,6 +3,7 @@
 #include "cli/commands/status.h"
 
 #include "cli/ask.h"
+#include "cli/commands/status_ledger.h"
 #include "cli/commands/status_memory.h"
 #include "cli/commands/voters.h"
 #include "cli/dispatch.h"
@@ -422,6 +423,7 @@ static int show_status(const struct options *o, struct output *out, const json_t
     sheet_end(&sheet, out);
     if (out->table) show_levels(out, members);
     if (out->table) voters_show(out, cluster);
+    if (out->table) status_ledger_show(out, cluster);
     if (out->table) status_memory_show(out, cluster);
     return EXIT_OK;
 }
@@ -448,6 +450,7 @@ static int report_status(const struct options *o, struct output *out, void *cont
     if (status == EXIT_OK) warned |= warn_of_tls_refusal(o, out, cluster, &tls_refusal);
     if (status == EXIT_OK) warned |= voters_warn(out, cluster, reports);
     if (status == EXIT_OK) warned |= warn_of_unverified_usage(out, cluster);
+    if (status == EXIT_OK) warned |= status_ledger_warn(out, reports);
     if (status == EXIT_OK && o->check) warned |= warn_of_unasked(out, json_object_get(cluster, "members"), reports);
     if (o->check && (warned || !all_are_alive(json_object_get(cluster, "members")))) status = EXIT_FAILED;
     json_decref(reports);

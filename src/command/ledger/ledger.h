@@ -25,6 +25,13 @@ struct ledger_status {
 /* It needs no admission, but may then count the rows of a turn that is not decided. */
 void ledger_read_status(const struct service *service, struct ledger_status *ret_status);
 
+/* 0 if no row waits, or if a peer whose clock is ahead has written the oldest. */
+static inline uint64_t ledger_oldest_age_ms(const struct ledger_status *status)
+{
+    return status->oldest_ms > 0 && status->oldest_ms < status->now_ms ? (uint64_t)(status->now_ms - status->oldest_ms)
+                                                                       : 0;
+}
+
 /* when_full may be NULL, which keeps it. ERR_STALE: a member may run release 0.8.0. Also the errors of a write. */
 MUST_USE enum err ledger_configure(struct command_context *c, bool is_enabled, const enum ledger_when_full *when_full);
 

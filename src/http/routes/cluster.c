@@ -2,6 +2,7 @@
 /* This node's view of the cluster, membership changes, the digest for verify, and health checks. */
 #include "command/admin.h"
 #include "command/admission.h"
+#include "command/ledger/ledger.h"
 #include "command/memory_report.h"
 #include "command/meter/calendar.h"
 #include "command/meter/unverified.h"
@@ -147,6 +148,18 @@ static void write_memory(struct buffer *out, const struct service *service)
     buffer_u8(out, '}');
 }
 
+static void write_ledger(struct buffer *out, const struct service *service)
+{
+    struct ledger_status status;
+    ledger_read_status(service, &status);
+    if (!status.settings.is_enabled && status.waiting == 0) return;
+    buffer_printf(out, ",\"ledger\":{\"enabled\":%s", status.settings.is_enabled ? "true" : "false");
+    write_text(out, "when_full", ledger_when_full_names[status.settings.when_full]);
+    buffer_printf(out, ",\"waiting\":%" PRIu64 ",\"waiting_max\":%" PRIu64, status.waiting, status.waiting_max);
+    buffer_printf(out, ",\"oldest_age_ms\":%" PRIu64 ",\"unlisted_costs\":%" PRIu64 "}", ledger_oldest_age_ms(&status),
+                  service->ops->stat(service->server, STAT_ledger_unlisted_costs));
+}
+
 static void write_strict(struct buffer *out, const struct view_strict *strict, const char *obstacle)
 {
     buffer_printf(out, ",\"strict\":{\"available\":%s,\"voters_chosen\":%s,\"used\":%s", obstacle ? "false" : "true",
@@ -191,6 +204,7 @@ void cluster_get(struct exchange *x)
     write_waits(body, view);
     write_strict(body, &view->strict, command_strict_obstacle(x->service, view));
     write_memory(body, x->service);
+    write_ledger(body, x->service);
     write_range(body, ",\"unverified_usage\":", command_unverified_range(x->service));
     buffer_u8(body, '}');
     view_drop(view);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Prometheus text, format 0.0.4. Base units; one label per peer, never one per counter. */
+#include "command/ledger/ledger.h"
 #include "command/memory_report.h"
 #include "command/meter/meters.h"
 #include "command/meter/unverified.h"
@@ -76,6 +77,18 @@ static void write_memory_contents(struct buffer *out, const struct service *serv
     for (enum memory_kind kind = 0; kind < MEMORY_KINDS; kind++)
         buffer_printf(out, "quipu_memory_contents_bytes{kind=\"%s\"} %" PRIu64 "\n", memory_kind_name(kind),
                       contents.bytes[kind]);
+}
+
+static void write_ledger(struct buffer *out, const struct service *service)
+{
+    struct ledger_status status;
+    ledger_read_status(service, &status);
+    metric_gauge(out, "quipu_ledger_enabled", status.settings.is_enabled, "Whether budget steps write ledger rows.");
+    metric_gauge(out, "quipu_ledger_waiting_rows", status.waiting, "Ledger rows that have not been exported yet.");
+    metric_gauge(out, "quipu_ledger_waiting_rows_limit", status.waiting_max,
+                 "Waiting rows at which costs get no row of their own, or are refused.");
+    metric_gauge(out, "quipu_ledger_oldest_row_age_seconds", ledger_oldest_age_ms(&status) / 1000,
+                 "How long the oldest ledger row has waited for its export, 0 if none waits.");
 }
 
 static void write_stats(struct buffer *out, const struct service *service)
@@ -270,6 +283,7 @@ void metrics_get(struct exchange *x)
     write_ids(body, x->service);
     write_expiry(body, x->service);
     write_memory_contents(body, x->service);
+    write_ledger(body, x->service);
     write_cluster(body, x->service);
     if (x->service->ops->metrics) x->service->ops->metrics(x->service->server, body);
 }

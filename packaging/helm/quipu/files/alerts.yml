@@ -155,6 +155,25 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Ids use over 80 % of --id-memory. Restore absent members or raise the limit.
+  - name: quipu-ledger
+    rules:
+      - alert: QuipuLedgerExportStalled
+        expr: quipu_ledger_oldest_row_age_seconds > 600
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: A ledger row has waited over 10 minutes. Start quipu ledger export, or read its log.
+      - alert: QuipuLedgerFilling
+        expr: quipu_ledger_waiting_rows / (quipu_ledger_waiting_rows_limit > 0) >= 0.25
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Waiting ledger rows use a quarter of their limit. Export them, or raise --max-memory.
+      - alert: QuipuLedgerCostsUnlisted
+        expr: increase(quipu_ledger_unlisted_costs_total[10m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: The ledger is full, so statements show costs only as sums. Run quipu ledger export.
   - name: quipu-storage
     rules:
       - alert: QuipuMemoryHigh
