@@ -20,6 +20,7 @@ fuzz_targets = {
   'import': cli,
   'journal': sim,
   'json': http,
+  'ledger': http,
   'limit': resp,
   'lua_struct': resp,
   'lz4': cluster,
