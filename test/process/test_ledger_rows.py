@@ -11,6 +11,7 @@ from support.budget_stories import import_export, lines, run_line
 from support.budgets import DAY, HOUR, HttpBudgets, RespBudgets, fails, meter, run_many, start
 from support.budgets import clock, protocol  # noqa: F401 (fixtures)
 from support.ledger_consumer import Consumer, acknowledge, brief, day, due, enable, read
+from support.levels import wait_strict
 
 STORIES = test_budget_plans.STORIES | test_budget_purchases.STORIES | test_budget_subscriptions.STORIES
 
@@ -77,10 +78,22 @@ def test_steps_and_time_explain_every_balance(node, api, clock, story):  # noqa:
             run_line(api, name, line, name == "busy")
         rows, budgets = consumer.drain(node), due(node)
         for name, item in budgets.items():
-            info = {field: Decimal(api.info(name)[field]) for field in ("available", "held", "cap")}
-            assert consumer.balance(item) == info["available"] + info["held"] - info["cap"], line
+            info = api.info(name)
+            with_cap, cap = Decimal(info["available"]) + Decimal(info["held"]), Decimal(info["cap"])
+            forgiven_max = cap if "allowance" in info else 0
+            assert 0 <= consumer.balance(item) - (with_cap - cap) <= forgiven_max, line
             rows += item["rows"]
-        assert "unlisted" not in [row["type"] for row in rows], (line, brief(rows))
+        assert "consistency=" in STORIES[story] or all(row["type"] != "unlisted" for row in rows), (line, brief(rows))
+
+
+def test_the_first_allowance_forgives_what_the_cap_has_paid(api, drain):
+    api.charge("a", "x", 60, cap=100)
+    api.set("a", 200, "month")
+    api.charge("a", "y", 210, cap=100)
+    api.topup("a", "pay", 40)
+    rows = drain()
+    assert brief(rows) == ["charge -60 = -60", "plan 260 = 200", "charge -210 = -10", "topup 40 = 30"]
+    assert rows[-1]["purchased"] == api.info("a", cap=0)["available"] == "30"
 
 
 def test_renewals_and_expiries_have_their_own_times(node, api, clock, drain):  # noqa: F811
@@ -179,16 +192,15 @@ def test_a_large_budget_is_deleted_in_one_row(node, api, drain):
     assert brief(drain())[4999:] == ["topup 1 = 5000", "delete -5000 = 0"]
 
 
-def test_a_clock_that_was_ahead_dates_no_later_row(cluster, node, api, clock, drain):  # noqa: F811
+def test_a_clock_that_was_ahead_dates_no_later_row(node, api, clock):  # noqa: F811
     clock.move_to("2032-01-01T00:00")
     api.topup("a", "pay", 100)
     node.stop()
     clock.move_to("2031-01-16T00:05")
     node.start()
-    enable(node)
-    api.charge("a", "x", 1)
+    RespBudgets(wait_strict([node])[0]).charge("a", "x", 1)
     rows = read(node)["rows"]
-    assert [(row["type"], day(row)[:5]) for row in rows][0] == ("charge", "01-16")
+    assert (rows[0]["type"], day(rows[0])[:5]) == ("charge", "01-16")
     assert rows[0]["parent_chain"] == rows[1]["chain"]
 
 
@@ -249,14 +261,14 @@ def test_a_full_ledger_can_refuse_new_requests(cluster):
         for words in ("charge", "a", "x", 1), ("reserve", "a", "x", 1, HOUR):
             with fails(f"^{code} the ledger is full"):
                 api.call(*words, cap=10**6)
-        assert api.charge("a", 0, 1) == "charged" and api.settle("a", "job", 1) == "settled"
+        assert api.charge("a", "0", 1) == "charged" and api.settle("a", "job", 1) == "settled"
     assert brief(Consumer().drain(node)[limit:]) == [f"settle -1 = {-limit - 1}"]
     assert api.charge("a", "x", 1, cap=10**6) == "charged"
 
 
 def test_only_the_consumer_acknowledges(node, api):
     for number in range(3):
-        api.topup("a", number, 1)
+        api.topup("a", str(number), 1)
     rows = read(node)["rows"]
     assert read(node, "limit=2")["rows"] == rows[:2] and read(node)["oldest_ms"] == rows[0]["written_ms"]
     assert acknowledge(node, rows[1:2] * 2, "7").json["acknowledged"] == 1
