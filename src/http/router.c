@@ -18,6 +18,7 @@ struct route {
     bool is_node_local;     /* concerns this node's part of a key */
     bool derives_keys;      /* the name in the path is not itself the key, so the handler authorizes it */
     bool is_observer;       /* its keys do not count as requests in the sample */
+    bool has_own_level;     /* the default is `strict` for an admin's request, and otherwise `local` */
     bool get_writes;        /* for proxies that can only send GET */
     bool has_db;            /* takes ?db= */
     bool repeats;           /* query parameters may repeat */
@@ -44,7 +45,7 @@ static void probe_root(struct exchange *x)
 #define REDIS_ROUTE .runs_commands = true, .has_db = true, .needs_body = true, .write_right = RIGHT_READ
 #define CONDITIONAL_ROUTE READ_ROUTE, .parses_first = true, .derives_keys = true, .write_right = RIGHT_WRITE
 #define BUDGET_STEP .needs_body = true, CONDITIONAL_ROUTE
-#define LEDGER_ROUTE .needs_data = true, .parses_first = true, .read_right = RIGHT_READ_ALL
+#define LEDGER_ROUTE .needs_data = true, .has_own_level = true, .read_right = RIGHT_READ_ALL
 #define LIMIT_OPTIONS "force, sync, status, key_header, ipv6_prefix"
 
 static const struct route routes[] = {
@@ -365,6 +366,7 @@ handler *router_find(struct exchange *x)
     x->context->has_chosen_level = false;
     x->writes = route->get_writes || (r->method != METHOD_GET && r->method != METHOD_HEAD);
     x->level = uses_counters(route) ? x->service->consistency : CONSISTENCY_LOCAL;
+    if (route->has_own_level) x->level = x->is_admin ? CONSISTENCY_STRICT : CONSISTENCY_LOCAL;
     if (r->query.len > 0 && uses_counters(route) && !select_consistency(x)) return NULL;
     /* A stream has no single reply to confirm, and a backup has to be possible without a majority. */
     if (x->level == CONSISTENCY_STRICT && (handle == watch_get || handle == backup_get)) x->level = CONSISTENCY_EXACT;

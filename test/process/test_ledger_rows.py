@@ -252,6 +252,15 @@ def test_a_full_ledger_summarizes_costs(cluster, clock):  # noqa: F811
     assert node.metric("quipu_ledger_unlisted_costs_total") == 5
 
 
+def test_waiting_rows_do_not_take_the_last_memory(cluster):
+    [node] = start(cluster, 1, "--max-memory", 16 << 20)
+    for number in range(270):
+        node.redis().set(number, "x" * 50_000)
+    enable(node)
+    run_many(node, [("CHARGE", "a", number, 1, "CAP", 10**6) for number in range(20_000)])
+    assert 600 < read(node)["waiting"] < 10_000 and HttpBudgets(node).balance("a")[0] == 20_000
+
+
 def test_a_full_ledger_can_refuse_new_requests(cluster):
     [node] = start(cluster, 1, "--max-memory", 8 << 20)
     enable(node, when_full="refuse")

@@ -3,6 +3,7 @@
 
 #include "command/admin.h"
 #include "command/atomic.h"
+#include "command/audit.h"
 
 void ledger_read_status(const struct service *service, struct ledger_status *ret_status)
 {
@@ -67,9 +68,11 @@ static enum err claim(struct command_context *c, const struct ledger_ack *ack)
     enum err err = begin_section(c);
     if (err != ERR_OK) return err;
     stored = ledger_consumer_read(c);
-    if (!has_name(&stored, ack->consumer))
-        err = stored.len > 0 && !ack->replaces ? ERR_EXISTS : ledger_consumer_write(c, ack->consumer);
+    const bool is_new = !has_name(&stored, ack->consumer);
+    if (is_new) err = stored.len > 0 && !ack->replaces ? ERR_EXISTS : ledger_consumer_write(c, ack->consumer);
     command_atomic_end(c);
+    const struct bytes words[] = { bytes_of_text("new ledger consumer"), ack->consumer };
+    if (is_new && err == ERR_OK) command_audit(c, AUDIT_ADMIN_COMMAND, words, 2);
     return err;
 }
 
@@ -84,5 +87,8 @@ enum err ledger_acknowledge(struct command_context *c, struct ledger_ack *ack)
 enum err ledger_discard_begin(struct command_context *c, struct flush *flush)
 {
     flush->takes_reserved = true;
-    return ledger_settings_read(c).is_enabled ? ERR_EXISTS : command_flush_begin(c, flush);
+    if (ledger_settings_read(c).is_enabled) return ERR_EXISTS;
+    const struct bytes words[] = { bytes_of_text("discard the ledger") };
+    command_audit(c, AUDIT_ADMIN_COMMAND, words, 1);
+    return command_flush_begin(c, flush);
 }

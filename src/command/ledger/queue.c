@@ -25,12 +25,21 @@ static uint64_t count_members(struct command_context *c, struct bytes name)
     return reading.exists ? (uint64_t)reading.value : 0;
 }
 
+/* The rows must not take the last tenth of --max-memory, since steps are refused at that limit. They keep a small share
+ * even then, which a running consumer does not exceed. */
+static uint64_t share_bytes(const struct service *service, uint64_t queue_bytes)
+{
+    const uint64_t limit = keyspace_bytes_limit(service->keyspace);
+    if (limit == 0) return service->machine_bytes > 0 ? service->machine_bytes / 8 : INT64_MAX;
+    const uint64_t usable = limit - limit / 10 + queue_bytes, used = keyspace_bytes_cached(service->keyspace);
+    return lesser(limit / 4, greater(usable - lesser(used, usable), limit / 64));
+}
+
 struct queue_size queue_read_size(struct command_context *c)
 {
-    const uint64_t max_memory = keyspace_bytes_limit(c->service->keyspace), machine = c->service->machine_bytes;
-    const uint64_t share = max_memory > 0 ? max_memory / 4 : machine > 0 ? machine / 8 : INT64_MAX;
-    const uint64_t rows_max = share / QUEUE_ROW_BYTES, excess = count_members(c, LONG_ROWS_KEY) * LONG_ROW_WEIGHT;
-    return (struct queue_size){ count_members(c, ROWS_KEY), rows_max - lesser(excess, rows_max) };
+    const uint64_t rows = count_members(c, ROWS_KEY), excess = count_members(c, LONG_ROWS_KEY) * LONG_ROW_WEIGHT;
+    const uint64_t rows_max = share_bytes(c->service, (rows + excess) * QUEUE_ROW_BYTES) / QUEUE_ROW_BYTES;
+    return (struct queue_size){ rows, rows_max - lesser(excess, rows_max) };
 }
 
 static enum err read_range(struct command_context *c, const struct sorted_range *range, struct scored_page *page)

@@ -12,13 +12,6 @@
 #define PAGE_ROWS_DEFAULT 1000
 #define PAGE_BYTES_MAX (2u << 20) /* approximate; a row can be long */
 
-/* The node's default level does not apply: an export should not take the region's turns. */
-static bool admit(struct exchange *x, enum consistency default_level)
-{
-    if (!x->context->has_chosen_level) x->level = default_level;
-    return exchange_admit(x, true);
-}
-
 /* A consumer behind a load balancer cannot tell otherwise which region and shard have answered. */
 static void write_origin(struct exchange *x)
 {
@@ -67,7 +60,7 @@ void ledger_get(struct exchange *x)
         (void)exchange_refuse(x, "limit must be an integer from 0 to %u", LEDGER_PAGE_ROWS_MAX);
         return;
     }
-    if (admit(x, CONSISTENCY_LOCAL)) answer_page(x, (uint32_t)limit);
+    answer_page(x, (uint32_t)limit);
 }
 
 static void add_due_budget(void *context, const struct due_budget *budget)
@@ -96,8 +89,7 @@ void ledger_get_due(struct exchange *x)
     struct key_scan scan = { .cursor = WALK_FIRST_COLLECTION };
     struct cursor from;
     if (!paging_read(x, &(int64_t){ 1 }, &from) ||
-        !paging_has_resumed(x, command_resume_scan(x->context, from, DUE_SLICE_KEYS, &scan)) ||
-        !admit(x, CONSISTENCY_LOCAL))
+        !paging_has_resumed(x, command_resume_scan(x->context, from, DUE_SLICE_KEYS, &scan)))
         return;
     struct ledger_status status;
     ledger_read_status(x->service, &status);
@@ -159,8 +151,7 @@ void ledger_post_ack(struct exchange *x)
 {
     struct key_body body;
     struct ledger_ack ack = { 0 };
-    if (key_body_read(x, "consumer, keys, replace", &body) && read_ack(&body, &ack) && admit(x, CONSISTENCY_LOCAL))
-        acknowledge(x, &ack);
+    if (key_body_read(x, "consumer, keys, replace", &body) && read_ack(&body, &ack)) acknowledge(x, &ack);
     mem_free(ack.keys);
     key_body_release(&body);
 }
@@ -183,8 +174,7 @@ static void configure(struct exchange *x, struct key_body *b)
         (void)key_body_fail(b, "enabled is missing");
         return;
     }
-    if (!read_flag(b, "enabled", &is_enabled) || !read_when_full(b, &when_full) || !admit(x, CONSISTENCY_STRICT))
-        return;
+    if (!read_flag(b, "enabled", &is_enabled) || !read_when_full(b, &when_full)) return;
     const enum err err = ledger_configure(x->context, is_enabled, when_full < WHEN_FULL_COUNT ? &when_full : NULL);
     if (err == ERR_STALE)
         answer_fail(x->answer, FAULT_CONFLICT,
@@ -228,7 +218,6 @@ static void discard_slice(struct exchange *x)
 
 void ledger_delete(struct exchange *x)
 {
-    if (!admit(x, CONSISTENCY_STRICT)) return;
     struct discard *d = mem_alloc_zero(1, sizeof *d);
     if (!exchange_succeeded(x, d ? ERR_OK : ERR_NOMEM) || !d) return;
     *d = (struct discard){ .context = x->context, .level = x->level };
