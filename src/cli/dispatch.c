@@ -344,6 +344,7 @@ static int run_connected(const struct subcommand *subcommand, const struct optio
         return err == ERR_INVALID ? EXIT_USAGE : EXIT_FAILED;
     }
     if (!check_usage(subcommand, &resolved, out)) return EXIT_USAGE;
+    resolved.retries_nodes = subcommand->run == subcommand_ledger && strcmp(resolved.words[0], "export") == 0;
     const int status = login_read(out, &resolved, &secret) ? subcommand->run(&resolved, out) : EXIT_FAILED;
     login_release(&resolved, &secret);
     shard_set_release(&shards);

@@ -145,7 +145,7 @@ bool login_read(const struct output *out, struct options *o, struct buffer *ret_
 {
     char error[TLS_KEYS_ERROR_BYTES];
     if (o->tls && tls_keys_read(&o->tls_files, &o->caller.tls, error) != ERR_OK) return output_error(out, "%s", error);
-    return nodes_choose(o, out) && read_password(out, o, ret_secret);
+    return (o->retries_nodes || nodes_choose(o, out)) && read_password(out, o, ret_secret);
 }
 
 void login_release(struct options *o, struct buffer *secret)

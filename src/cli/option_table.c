@@ -108,7 +108,7 @@ const struct option_row option_table[] = {
       "for enable: if too many rows wait, summarize costs (default) or refuse new ones" },
     { "ledger", "--discard", NULL, FIELD(flags.discard), ONLY_ONCE, "disable also deletes the rows that wait" },
     { "ledger", "--max-age", "DURATION", FIELD(flags.max_age), ONLY_ONCE,
-      "status warns if a row has waited longer (default: 15m)" },
+      "status warns if a row has waited longer (default: 10m)" },
     { "ledger", "--follow", NULL, FIELD(flags.follow), ONLY_ONCE, "export keeps running, and retries without limit" },
     { "ledger", "--take-over", NULL, FIELD(flags.take_over), ONLY_ONCE,
       "export to this database although earlier rows went to another" },

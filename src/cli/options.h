@@ -53,6 +53,7 @@ struct options {
     struct endpoint node; /* from here to tls_files: set by connection_resolve */
     const char *nodes;    /* the list that `node` is chosen from: see nodes.h */
     uint32_t nodes_count;
+    bool retries_nodes;               /* the subcommand chooses among them itself, and waits if none responds */
     uint16_t port;                    /* for hosts in the list that have none */
     const char *token_file;           /* or NULL */
     const char *user, *password_file; /* NULL: no login */

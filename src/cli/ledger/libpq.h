@@ -35,6 +35,7 @@ typedef void pg_notice_processor(void *context, const char *message);
     X(struct pg_result *, getResult, (struct pg_conn *))                                                               \
     X(int, resultStatus, (const struct pg_result *))                                                                   \
     X(char *, resultErrorField, (const struct pg_result *, int))                                                       \
+    X(char *, cmdTuples, (struct pg_result *))                                                                         \
     X(int, ntuples, (const struct pg_result *))                                                                        \
     X(int, nfields, (const struct pg_result *))                                                                        \
     X(unsigned, ftype, (const struct pg_result *, int))                                                                \

@@ -46,6 +46,12 @@ static bool create_tables(struct database *d)
     return database_run(d, ledger_tables[d->driver->kind]) &&
            database_run(d, "CREATE INDEX IF NOT EXISTS quipu_ledger_provisional ON quipu_ledger (budget, db) "
                            "WHERE provisional") &&
+           database_run(d,
+                        "CREATE INDEX IF NOT EXISTS quipu_ledger_chains ON quipu_ledger (budget, db, at, chain, seq) "
+                        "WHERE seq = 1 OR parent_chain IS NOT NULL") &&
+           database_run(d,
+                        "CREATE INDEX IF NOT EXISTS quipu_ledger_events ON quipu_ledger (budget, db, at, chain, seq) "
+                        "WHERE type = 'unlisted' OR type = 'delete'") &&
            database_run(d, "CREATE TABLE IF NOT EXISTS quipu_ledger_state (name text NOT NULL, shard text NOT NULL, "
                            "region text NOT NULL, value text NOT NULL, PRIMARY KEY (name, shard, region))") &&
            database_run(d, "DELETE FROM quipu_ledger_state") &&

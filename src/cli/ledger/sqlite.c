@@ -73,6 +73,7 @@ static bool sqlite_query(struct database *d, const struct query *query)
     if (!statement) return fail(d);
     const bool is_done =
         (bind_parameters(statement, query) == SQLITE_OK && step_rows(statement, query) == SQLITE_DONE) || fail(d);
+    if (is_done && query->changes) *query->changes = (uint64_t)sqlite3_changes(sqlite3_db_handle(statement));
     sqlite3_reset(statement); /* it only repeats the error of the last step */
     sqlite3_clear_bindings(statement);
     return is_done;
@@ -121,13 +122,17 @@ static bool check_not_moved(struct database *d)
     const struct sqlite *s = d->connection;
     int has_moved = 0;
     if (sqlite3_file_control(s->handle, "main", SQLITE_FCNTL_HAS_MOVED, &has_moved) != SQLITE_OK) return fail(d);
-    return !has_moved || driver_fail(d, "the file was moved, replaced or deleted");
+    if (!has_moved) return true;
+    /* The latest rows are in the -wal file, which has stayed behind. This copies them to the moved file. */
+    if (sqlite3_wal_checkpoint_v2(s->handle, "main", SQLITE_CHECKPOINT_TRUNCATE, NULL, NULL) != SQLITE_OK)
+        return fail(d);
+    return driver_fail(d, "the file was moved, replaced or deleted");
 }
 
 static bool sqlite_begin(struct database *d)
 {
     if (d->access == DATABASE_READ) return database_run(d, "BEGIN");
-    return database_run(d, "BEGIN IMMEDIATE") && check_not_moved(d);
+    return check_not_moved(d) && database_run(d, "BEGIN IMMEDIATE");
 }
 
 /* Not the device, whose number can change with a reboot or a new mount. */

@@ -18,6 +18,7 @@ from pathlib import Path
 
 import pytest
 
+from cluster import QUIPU, clean_environment, free_port
 from programs import install, missing
 from waiting import eventually
 
@@ -90,6 +91,14 @@ class Database:
 
     def query(self, sql):
         raise NotImplementedError
+
+    def create_tables(self):
+        """An export creates them before it contacts a node. This one finds none, and is stopped."""
+        words = [QUIPU, "ledger", "export", self.location, "--follow", "--node", f"127.0.0.1:{free_port()}"]
+        with subprocess.Popen(words, stderr=subprocess.PIPE, text=True, env=clean_environment()) as exporter:
+            line = exporter.stderr.readline()
+            exporter.kill()
+        assert "exporting to" in line, line
 
     def rows(self, where="true"):
         """The ledger in the order of budget and time, with the same Python types for both kinds."""
@@ -176,7 +185,10 @@ def postgres():
 def database(request, tmp_path):
     """An empty database, without the ledger's tables."""
     if request.param == "sqlite":
-        return SqliteDatabase(tmp_path / "ledger.db")
+        yield SqliteDatabase(tmp_path / "ledger.db")
+        return
     server = request.getfixturevalue("postgres")
     server.start()  # an earlier test may have killed it
-    return server.create()
+    created = server.create()
+    yield created
+    server.psql("postgres", f"DROP DATABASE {created.name} (FORCE)", check=False)  # before its files reach the disk

@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/ledger/state.h"
+
+#include "cli/ledger/driver.h"
+
+#include <stdio.h>
+
+#define IS_TIME "name = 'complete_until'"
+#define IS_SOURCE IS_TIME " AND shard = $1 AND region = $2"
+
+bool state_read_consumer(struct database *d, char ret_name[CONSUMER_BYTES])
+{
+    struct buffer name = { 0 };
+    const struct query id = { "SELECT ':' || value FROM quipu_ledger_state WHERE name = 'id'",
+                              .row = driver_append_value, .context = &name };
+    bool is_ok = d->driver->instance(d, &name) && database_query(d, &id);
+    buffer_u8(&name, '\0');
+    if (is_ok && name.failed) is_ok = driver_fail(d, "%s", err_text(ERR_NOMEM));
+    if (is_ok) snprintf(ret_name, CONSUMER_BYTES, "%s", (const char *)name.ptr);
+    buffer_release(&name);
+    return is_ok;
+}
+
+struct stale_sources {
+    const struct sources *sources;
+    struct buffer names; /* of each one: its shard and its region, each with a NUL */
+};
+
+static bool collect_stale(void *context, const char *const *columns)
+{
+    struct stale_sources *stale = context;
+    if (sources_find(stale->sources, columns[0], columns[1])) return true;
+    if (strcmp(columns[1], REGION_UNKNOWN) != 0 && sources_may_lack_region(stale->sources, columns[0])) return true;
+    for (int i = 0; i < 2; i++) buffer_bytes(&stale->names, bytes_of(columns[i], strlen(columns[i]) + 1));
+    return true;
+}
+
+static bool delete_stale(struct database *d, const struct sources *sources)
+{
+    struct stale_sources stale = { .sources = sources };
+    bool is_ok = database_query(d, &(struct query){ "SELECT shard, region FROM quipu_ledger_state WHERE " IS_TIME,
+                                                    .row = collect_stale, .context = &stale });
+    if (is_ok && stale.names.failed) is_ok = driver_fail(d, "%s", err_text(ERR_NOMEM));
+    for (size_t at = 0; is_ok && at < stale.names.len;) {
+        const char *parameters[2];
+        for (int i = 0; i < 2; i++) {
+            parameters[i] = (const char *)stale.names.ptr + at;
+            at += strlen(parameters[i]) + 1;
+        }
+        is_ok = database_query(
+            d, &(struct query){ "DELETE FROM quipu_ledger_state WHERE " IS_SOURCE, parameters, .parameters_count = 2 });
+    }
+    buffer_release(&stale.names);
+    return is_ok;
+}
+
+bool state_write_sources(struct database *d, const struct sources *sources)
+{
+    int64_t earliest_ms;
+    if (!database_complete_until(d, &earliest_ms)) return false;
+    const struct database_time earliest = database_time(earliest_ms);
+    for (const struct source *s = sources->first; s; s = s->next) {
+        const struct query insert = {
+            "INSERT INTO quipu_ledger_state VALUES ('complete_until', $1, $2, $3) ON CONFLICT DO NOTHING",
+            (const char *[]){ s->shard, s->region, earliest.text }, .parameters_count = 3
+        };
+        if (!database_query(d, &insert)) return false;
+    }
+    return delete_stale(d, sources);
+}
+
+bool state_advance(struct database *d, const struct source *source, int64_t until_ms, int64_t now_ms)
+{
+    const struct database_time until = database_time(until_ms), now = database_time(now_ms);
+    return database_query(d, &(struct query){ "UPDATE quipu_ledger_state SET value = $3 WHERE " IS_SOURCE
+                                              " AND (value < $3 OR value > $4)",
+                                              (const char *[]){ source->shard, source->region, until.text, now.text },
+                                              .parameters_count = 4 });
+}

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* state: the exporter's SQL on quipu_ledger_state. The caller begins and commits the transaction. A function that
+ * returns false leaves the reason in database_error. */
+#ifndef QUIPU_CLI_LEDGER_STATE_H
+#define QUIPU_CLI_LEDGER_STATE_H
+
+#include "cli/ledger/source.h"
+
+#define CONSUMER_BYTES 201
+
+/* The name under which the cluster knows this database. A copy of the database has another. */
+MUST_USE bool state_read_consumer(struct database *d, char ret_name[CONSUMER_BYTES]);
+
+/* Gives each source a row `complete_until`, and deletes the others, unless a source may be missing from the list. A new
+ * row starts at the earliest time so far: a new shard or region has no older rows, so final periods stay final. */
+MUST_USE bool state_write_sources(struct database *d, const struct sources *sources);
+
+/* The time does not go back, unless it lies after `now_ms`, as when a clock was ahead. */
+MUST_USE bool state_advance(struct database *d, const struct source *source, int64_t until_ms, int64_t now_ms);
+
+#endif
