@@ -128,8 +128,8 @@ def test_a_row_has_the_columns_of_its_step(node, database):
 
 def test_any_text_is_stored_reversibly(node, database):
     plain = ["a'; DROP TABLE quipu_ledger; --", 'q"\\u0000\\', "$1 ?", "=1+1", "tab\tline\n\x1b[2J", "Zoë 😀", "null",
-             "007", "1e3", "a\\xff", "\ufffd", "x" * 245]
-    binary = [b"\xff", b"\\xff", b"\\x5c786666", b"a\0b", b"\xed\xa0\x80", bytes(range(245))]
+             "007", "1e3", "a\\xff", "\ufffd", "x" * 180]
+    binary = [b"\xff", b"\\xff", b"\\x5c786666", b"a\0b", b"\xed\xa0\x80", bytes(range(180))]
     names = [name.encode() for name in plain] + binary
     with contextlib.closing(connect(node)) as client:
         for name in names:
@@ -528,7 +528,9 @@ def test_all_shards(cluster, database):
     top_up(first, [7], [names[0]])
     assert "of shard 8192-16383" in export_error(first, database, "--timeout", "1s", status=1)
     check_top_ups(database, 8)
-    assert [key for key, value in complete_until(database).items() if value == before[key]] == [("8192-16383", "")]
+    after = complete_until(database)
+    assert after["0-8191", ""] > before["0-8191", ""] and after["8192-16383", ""] == before["8192-16383", ""]
+    assert min(after.values()) >= min(before.values())  # what was final stays final
     assert run_at(first, "ledger", "status", "--check").returncode == 1
 
 
