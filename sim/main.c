@@ -79,6 +79,16 @@ static bool adds_exact_run(const struct sim_arguments *a, uint64_t seed)
     return exact_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0;
 }
 
+static void run_with_ledger(uint64_t seed, struct tally *tally)
+{
+    static void (*const in_turn[])(
+        uint64_t, struct tally *) = { scenario_ledger_with_forwarding, scenario_ledger_with_subscriptions,
+                                      scenario_ledger_in_long_outage, scenario_ledger_with_resends };
+    scenario_ledger(seed, tally);
+    scenario_ledger_with_minority(seed, tally);
+    in_turn[seed / 16 % (sizeof in_turn / sizeof *in_turn)](seed, tally);
+}
+
 /* Runs the seed as a scenario, or as a random run if that is NULL. Returns the trace hash. */
 static uint64_t run_once(const struct sim_arguments *a, uint64_t seed, const struct scenario *scenario,
                          struct tally *tally)
@@ -127,6 +137,7 @@ static uint64_t run_once(const struct sim_arguments *a, uint64_t seed, const str
     if (boards_has_seed(seed)) scenario_boards(seed, tally);
     if (limits_have_seed(seed)) scenario_limits(seed, tally);
     if (operator_has_seed(seed)) scenario_operator(seed, tally);
+    if (ledger_has_seed(seed)) run_with_ledger(seed, tally);
     return tally->trace;
 }
 

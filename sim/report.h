@@ -63,6 +63,18 @@
     X(PLAN_SHORT_MONTH, "... and in a month that lacks the day of the billing cycle")                                  \
     X(PURCHASED, "a chargeback takes what is left of its purchase, and no other credit")                               \
     X(PURCHASED_REFUND, "... and a refund does not restore what that purchase has paid")                               \
+    X(LEDGER_STEP, "each step that took effect has one row in the ledger, and no other step has any")                  \
+    X(LEDGER_AGAIN, "... which is identical when it is delivered again")                                               \
+    X(LEDGER_CHAIN, "... and follows the previous row, also in a new chain")                                           \
+    X(LEDGER_MERGED, "... which names the rows that another region wrote meanwhile")                                   \
+    X(LEDGER_RENEWAL, "a renewal has a row with its time and allowance")                                               \
+    X(LEDGER_EXPIRY, "... and so has credit that lapses")                                                              \
+    X(LEDGER_DUE, "... and the rows that are due lead to an idle budget's balance")                                    \
+    X(LEDGER_UNLISTED, "a change is unlisted only if no strict step made it while the ledger was on")                  \
+    X(LEDGER_SUMMARY, "a full ledger gives the number and sum of the costs without a row")                             \
+    X(LEDGER_REFUSED, "... or refuses new charges and holds, which then have no effect")                               \
+    X(LEDGER_DRAINED, "an acknowledgement on one node ends a row's wait on all")                                       \
+    X(LEDGER_FREED, "... and the row leaves nothing in memory, also while a member is down")                           \
     X(FORWARDED, "a forwarded step has its runner's reply, and its origin can read its writes")                        \
     X(FORWARD_ORDER, "... and it has seen its client's earlier write of a lower level")                                \
     X(FORWARD_RETURNED, "a step that its runner returns is acknowledged by its origin")                                \

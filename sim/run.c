@@ -642,6 +642,7 @@ void run_seed(const struct run_options *options)
         sim_run_ms(r.sim, run_draw(&r, FINALIZE_MS_MAX));
         run_phases(&r);
     }
+    if (r.hooks.ending) r.hooks.ending(&r);
     roll_back_while_idle(&r);
     commands_end(&r);
     check_control(&r);

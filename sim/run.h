@@ -51,6 +51,7 @@ struct run_hooks {
     uint32_t (*tick)(struct run *r); /* returns the time until the next call */
     void (*healed)(
         struct run *r); /* the nodes that are not excluded have converged, and have to be so again afterwards */
+    void (*ending)(struct run *r); /* the clients have stopped for good, and all keys are about to be deleted */
 };
 
 struct run {

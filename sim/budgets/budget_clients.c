@@ -7,6 +7,7 @@
 #include "sim/budgets/budget_model.h"
 #include "sim/budgets/leaks.h"
 #include "sim/budgets/minority.h"
+#include "sim/ledger/expected_rows.h"
 #include "sim/world/world.h"
 
 #include <stdlib.h>
@@ -37,6 +38,7 @@ struct logged_step {
     uint32_t link;
     bool is_linked; /* it has replaced the link */
     bool needs_resend, has_effect;
+    struct ledger_mode mode;
 };
 
 struct budget_client {
@@ -81,6 +83,9 @@ struct budget_clients {
 
     struct budget_model model;
     uint32_t checked, link; /* steps that the model has seen, and the last of them that may have written */
+
+    struct consumer *consumer; /* NULL: the ledger stays off */
+    struct expected_rows expected_rows;
 };
 
 struct budget_clients *budget_clients_new(struct strict_clients *beside, const struct wrong_clocks *clocks,
@@ -113,8 +118,17 @@ struct budget_habits *budget_clients_habits(struct budget_clients *c)
     return &c->habits;
 }
 
+/* A refusal would leave open whether a reservation of minority.h has failed. */
+void budget_clients_add_consumer(struct budget_clients *c, uint32_t home_nodes)
+{
+    const unsigned options = CONSUMER_SWITCHES | CONSUMER_SUMMARIZES | (c->has_minority ? 0 : CONSUMER_REFUSES);
+    c->consumer = consumer_new(c->sim, home_nodes, options);
+}
+
 void budget_clients_free(struct budget_clients *c)
 {
+    if (c->consumer) consumer_free(c->consumer);
+    expected_rows_release(&c->expected_rows);
     for (uint32_t i = 1; i <= c->steps_count; i++) free(c->steps[i].reply);
     for (uint32_t i = 0; i < STRICT_CLIENTS; i++) command_end_forward(&c->clients[i].session.context);
     attempts_release(&c->attempts);
@@ -416,6 +430,9 @@ static uint32_t log_step(struct budget_clients *c, struct sim_session *session, 
     c->steps = sim_grow(c->steps, &c->steps_cap, number, sizeof *c->steps);
     c->steps[number] = (struct logged_step){ *step, reply, now_ms, run, link, .is_linked = is_linked };
     c->steps[number].sent.is_recalled = session->context.forward.state == FORWARD_UNKNOWN;
+    if (c->consumer) c->steps[number].mode = ledger_call_read_mode(session);
+    c->steps[number].sent.meets_full_ledger =
+        c->steps[number].mode.may_refuse && bytes_starts_with(bytes_of_text(reply), LEDGER_FULL_WORD);
     check_first_attempt(c, session->node, attempt, reply);
     note_step(c, step, now_ms);
     sim_trace(c->sim, session->node, "budget step: number, attempt", number, attempt);
@@ -588,6 +605,8 @@ static void send_next(struct budget_clients *c, uint32_t node, struct budget_cli
         if (client != &c->clients[2 * node] || read == FINAL_READS) return;
         client->step = draw_budgets(s, read < MODEL_BUDGETS ? BUDGET_HISTORY : BUDGET_LIST);
         client->step.budgets[0] = read % MODEL_BUDGETS;
+    } else if (c->consumer && !consumer_is_ready(c->consumer)) {
+        return;
     } else if (c->habits.only_charges) {
         client->step = draw_covered_charge(c);
     } else if (!c->has_minority || sim_random(s, client->is_cut_off ? 1 : 3) > 0 ||
@@ -668,6 +687,7 @@ static bool is_idle(const struct budget_clients *c, uint32_t node)
 
 void budget_clients_step(struct budget_clients *c)
 {
+    if (c->consumer) consumer_step(c->consumer, c->beside->is_resting);
     for (uint32_t i = 0; i < 2 * c->sim->options.nodes; i++) {
         const uint32_t node = i / 2;
         const struct machine *m = sim_machine(c->sim, node);
@@ -703,7 +723,9 @@ static void check_step(struct budget_clients *c, uint32_t number)
     if (step->is_linked) c->link = number;
     attempts_check_run(&c->attempts, s, &step->run);
     const uint32_t periods = c->model.budgets[0].credit.past_count;
+    if (c->consumer) expected_rows_begin_step(&c->expected_rows, &c->model, step->mode, step->now_ms);
     budget_model_check(&c->model, s, step->run.node, &step->sent, step->now_ms, step->reply);
+    if (c->consumer) expected_rows_end_step(&c->expected_rows, &c->model, &step->sent);
     s->tally->checks[CHECK_BUDGET_UNKNOWN] += !step->run.is_acknowledged;
     s->tally->checks[CHECK_BUDGET_PERIOD] += c->model.budgets[0].credit.past_count > periods;
 }
@@ -724,6 +746,21 @@ static void check_steps(struct budget_clients *c)
     }
 }
 
+static uint32_t serving_nodes(const struct budget_clients *c)
+{
+    uint32_t nodes = 0;
+    for (uint32_t node = 0; node < c->sim->options.nodes; node++)
+        nodes |= (uint32_t)(sim_is_up(c->sim, node) && !is_idle(c, node)) << node;
+    return nodes;
+}
+
+/* Without a majority, the outcome of the last steps is open. */
+static void check_ledger(struct budget_clients *c)
+{
+    if (c->consumer && serving_nodes(c) != 0 && consumer_conclude(c->consumer, serving_nodes(c)))
+        expected_rows_check(&c->expected_rows, &c->model, c->consumer);
+}
+
 void budget_clients_conclude(struct budget_clients *c)
 {
     struct sim *s = c->sim;
@@ -740,6 +777,7 @@ void budget_clients_conclude(struct budget_clients *c)
     c->phase = CONCLUDED;
     budget_clients_step(c);
     check_steps(c);
+    check_ledger(c);
 }
 
 void budget_clients_check_idle(struct budget_clients *c)
@@ -747,12 +785,20 @@ void budget_clients_check_idle(struct budget_clients *c)
     struct sim *s = c->sim;
     minority_check(&c->minority, s);
     c->minority_checked = c->minority.count;
+    check_ledger(c);
+    if (c->consumer) minority_check_rows(&c->minority, c->consumer);
     leaks_check(s);
 }
 
 void budget_clients_resume(struct budget_clients *c)
 {
     c->phase = DRAWING;
+    if (c->consumer) consumer_resume(c->consumer);
+}
+
+void budget_clients_discard_ledger(struct budget_clients *c)
+{
+    if (c->consumer && serving_nodes(c) != 0) consumer_discard(c->consumer, serving_nodes(c));
 }
 
 bool budget_clients_need_ids(const struct budget_clients *c)

@@ -36,6 +36,9 @@ struct budget_clients *budget_clients_new(struct strict_clients *beside, const s
                                           void (*has_written)(struct strict_clients *beside, uint32_t node));
 void budget_clients_free(struct budget_clients *c);
 struct budget_habits *budget_clients_habits(struct budget_clients *c);
+/* Adds a consumer of the ledger, whose rows are checked along with the steps (sim/ledger/expected_rows.h). `home_nodes`
+ * has a bit for each node of the clients' region. Call it before the first step. */
+void budget_clients_add_consumer(struct budget_clients *c, uint32_t home_nodes);
 
 /* Call every few milliseconds. */
 void budget_clients_step(struct budget_clients *c);
@@ -48,6 +51,8 @@ void budget_clients_conclude(struct budget_clients *c);
  * that the nodes free the records of all requests. */
 void budget_clients_check_idle(struct budget_clients *c);
 void budget_clients_resume(struct budget_clients *c);
+/* Has the consumer, if any, discard the ledger. The nodes that are not idle must have a majority. */
+void budget_clients_discard_ledger(struct budget_clients *c);
 /* Whether the nodes need the ids of costs, since a node may lack the record of one that is resent. */
 bool budget_clients_need_ids(const struct budget_clients *c);
 

@@ -42,6 +42,12 @@ static struct credit_model *credit_of(const struct spending *s, uint32_t budget)
     return &s->model->budgets[budget].credit;
 }
 
+static void note_change(struct budget_model *m, uint32_t budget)
+{
+    m->budgets[budget].exists = true;
+    m->changed_budgets |= 1u << budget;
+}
+
 /* --- Steps with an id. Each returns whether its reply goes on with the available amounts. --- */
 
 static void add_available(struct spending *s, uint32_t budget, decimal available)
@@ -94,6 +100,11 @@ static bool refuse(struct spending *s, enum budget_state state, uint32_t budget,
 static bool admit(struct spending *s)
 {
     const struct budget_step_sent *step = s->step;
+    if (step->meets_full_ledger) {
+        buffer_text(s->reply, LEDGER_FULL_WORD);
+        s->model->tally->checks[CHECK_LEDGER_REFUSED]++;
+        return false;
+    }
     FOR_EACH_BUDGET(s, b)
     {
         const decimal offer = credit_model_offer(credit_of(s, *b), step->amount, step->cap);
@@ -197,7 +208,7 @@ static bool settle(struct spending *s)
     FOR_EACH_BUDGET(s, b)
     {
         credit_model_settle(credit_of(s, *b), s->step->request, s->step->amount);
-        s->model->budgets[*b].exists = true;
+        note_change(s->model, *b);
     }
     count_usage(s);
     q->cost = amount_of(s);
@@ -215,7 +226,7 @@ static bool topup(struct spending *s)
         if (credit.end_ms > 0) credit_model_grant(&budget->credit, s->step->request, credit.amount, credit.end_ms);
         if (credit.end_ms == 0) credit_model_purchase(&budget->credit, s->step->request, credit.amount);
         s->request->in[*b].topup = credit;
-        budget->exists = true;
+        note_change(s->model, *b);
     }
     return succeed(s, BUDGET_IS_CREDITED);
 }
@@ -229,6 +240,7 @@ static bool revoke_topup(struct spending *s)
         if (q->in[*b].revoked.exists) continue;
         const decimal taken = credit_model_revoke(credit_of(s, *b), s->step->request);
         q->in[*b].revoked = (struct model_amount){ true, -taken, .at_ms = s->now_ms };
+        s->model->changed_budgets |= 1u << *b;
         s->model->tally->checks[CHECK_BUDGET_REVOKED] += taken > 0;
     }
     return succeed(s, BUDGET_IS_REVOKED);
@@ -249,7 +261,7 @@ static bool refund(struct spending *s)
     {
         const decimal lapsed = credit_model_refund(credit_of(s, *b), s->step->amount, s->step->is_to_topups);
         q->in[*b].lapsed = (struct model_amount){ lapsed > 0, -lapsed, .at_ms = s->now_ms };
-        s->model->budgets[*b].exists = true;
+        note_change(s->model, *b);
         q->in[*b].refund = amount_of(s);
     }
     count_usage(s);
@@ -335,10 +347,12 @@ static const char *import_budget(struct budget_model *m, const struct budget_ste
     struct model_budget *b = &m->budgets[step->budgets[0]];
     if (!b->exists && step->period_spent > 0 && step->plan.start_ms > b->credit.now_ms) return "ERR";
     m->tally->checks[CHECK_BUDGET_IMPORTED] += !b->exists && !step->is_dry_run;
+    if (!b->exists && !step->is_dry_run) m->changed_budgets = 1u << step->budgets[0];
     if (!b->exists) return budget_state_name(create_budget(b, step));
     if (!step->updates)
         return budget_state_name(step->amount != 0 && b->imported == 0 ? BUDGET_IS_UNCREDITED : BUDGET_IS_UNCHANGED);
     const enum plan_outcome outcome = plan_model_update(&b->plans, &b->credit, plan_call_of(step), step->is_dry_run);
+    if (outcome == PLAN_CHANGED && !step->is_dry_run) note_change(m, step->budgets[0]);
     return budget_state_name(outcome == PLAN_CHANGED   ? BUDGET_IS_UPDATED
                              : outcome == PLAN_SKIPPED ? BUDGET_IS_SKIPPED
                                                        : BUDGET_IS_UNCHANGED);
@@ -466,6 +480,7 @@ static void set_plan(struct budget_model *m, const struct budget_step_sent *step
     struct model_budget *b = &m->budgets[step->budgets[0]];
     const enum plan_outcome outcome = plan_model_set(&b->plans, &b->credit, plan_call_of(step));
     b->exists = true;
+    if (outcome == PLAN_CHANGED) note_change(m, step->budgets[0]);
     report_budget(m, step->budgets[0], step->cap, reply);
     buffer_text(reply, outcome == PLAN_OUTDATED ? "outdated " : outcome == PLAN_REPLAYED ? REPLAYED_WORD : "");
     m->tally->checks[CHECK_BUDGET_OUTDATED] += outcome == PLAN_OUTDATED;
@@ -475,6 +490,7 @@ char *budget_model_apply(struct budget_model *m, const struct budget_step_sent *
 {
     struct buffer reply = { 0 };
     const uint32_t first = step->budgets[0];
+    m->changed_budgets = 0;
     for (uint32_t i = 0; i < MODEL_BUDGETS; i++) {
         credit_model_advance(&m->budgets[i].credit, now_ms);
         const bool is_selected = !step->has_bound || credit_model_available(&m->budgets[i].credit) < step->amount;
@@ -489,6 +505,7 @@ char *budget_model_apply(struct budget_model *m, const struct budget_step_sent *
         const bool has_existed = m->budgets[first].exists;
         delete_budget(m, first);
         if (!has_existed) return NULL; /* it may have remembered a release */
+        m->changed_budgets = 1u << first;
         buffer_text(&reply, "deleted ");
     }
     for (uint32_t i = 0; i < MODEL_BUDGETS; i++) check_budget(m, i);

@@ -23,6 +23,8 @@ struct budget_model {
     struct usage_model usage;
     struct model_request *requests; /* by number */
     uint32_t requests_cap;
+    uint32_t
+        changed_budgets; /* a bit for each whose credit or plan the latest step has changed, other than by a hold */
 };
 
 /* Returns the reply, as budget_step_run does, or NULL if the reference allows several. */

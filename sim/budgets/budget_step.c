@@ -12,7 +12,6 @@
 
 #define WORD_BYTES 48u
 #define LIMIT_NAME_FORMAT STRICT_KEY_PREFIX "limit%u"
-#define METER_NAME_FORMAT STRICT_KEY_PREFIX "meter%u"
 #define COUNTER_NAME STRICT_KEY_PREFIX "counter"
 #define METER_RETENTION_MS (7 * DAY_MS)
 
@@ -101,6 +100,8 @@ static void add_error(struct buffer *reply, const struct budget_call *call)
     const struct bytes detail = bytes_of_text(call->detail);
     if (bytes_starts_with(detail, "limits[") || bytes_starts_with(detail, "meters["))
         buffer_printf(reply, "%.*s ", (int)strcspn(call->detail, " "), call->detail);
+    else if (call->refusal == REFUSAL_LEDGER_FULL)
+        buffer_text(reply, LEDGER_FULL_WORD);
     else
         buffer_text(reply, call->refusal == REFUSAL_ID_REUSED ? "IDREUSED " : "ERR ");
 }
@@ -219,8 +220,7 @@ static void add_parts(struct budget_call *call, const struct budget_step_sent *s
         add_limit(call, l->name, l->limit, l->window, l->cost);
     }
     for (uint32_t i = 0; i < step->meters_count; i++) {
-        snprintf(w->meters[i], WORD_BYTES, METER_NAME_FORMAT,
-                 step->budgets[step->reverses_meters ? step->meters_count - 1 - i : i]);
+        snprintf(w->meters[i], WORD_BYTES, METER_NAME_FORMAT, step_meter(step, i));
         add_meter(call, w->meters[i], w->metered.text);
     }
     const enum step_flaw flaw = step->limit_flaw ? step->limit_flaw : step->meter_flaw;

@@ -12,8 +12,10 @@
 
 #define MODEL_BUDGETS 3u /* they are numbered from 0; minority.h has the others */
 #define BUDGET_NAME_FORMAT STRICT_KEY_PREFIX "b%u"
+#define METER_NAME_FORMAT STRICT_KEY_PREFIX "meter%u"
 #define REQUEST_ID_FORMAT "r%u"
 #define REPLAYED_WORD "replayed "
+#define LEDGER_FULL_WORD "ledger_full "
 #define STEP_LIMITS 2u
 #define REQUESTS_PER_LIMIT 16u /* with consecutive numbers */
 
@@ -40,6 +42,7 @@ struct budget_step_sent {
     bool updates, is_dry_run; /* of `import`, which also has a plan. `amount` is its balance */
     decimal period_spent;     /* likewise */
     bool is_recalled;         /* a peer may have run its copy, so the node may not know that it is a resend */
+    bool meets_full_ledger;   /* its node refuses new charges and holds */
     uint32_t page_rows;       /* of `list` and `history` */
 
     uint32_t limits_count; /* of step_limits */
@@ -54,6 +57,12 @@ struct budget_step_sent {
 static inline uint32_t step_limit_key(const struct budget_step_sent *step, uint32_t limit)
 {
     return step->request / REQUESTS_PER_LIMIT * STEP_LIMITS + limit;
+}
+
+/* The budget whose meter has this position in the step. */
+static inline uint32_t step_meter(const struct budget_step_sent *step, uint32_t position)
+{
+    return step->budgets[step->reverses_meters ? step->meters_count - 1 - position : position];
 }
 
 /* Opens the session if necessary, with the settings that steps need. */

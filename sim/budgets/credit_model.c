@@ -117,7 +117,7 @@ static void keep_cap_paid(struct credit_model *m, decimal paid_before)
     m->cap_forgiven = least(m->cap_forgiven, lasting_paid(m));
 }
 
-static decimal forgiven(const struct credit_model *m)
+decimal credit_model_forgiven(const struct credit_model *m)
 {
     return most(least(m->cap_forgiven, lasting_paid(m)), 0);
 }
@@ -125,7 +125,7 @@ static decimal forgiven(const struct credit_model *m)
 /* What the cap has paid, and no top-up has repaid. */
 static decimal cap_in_use(const struct credit_model *m)
 {
-    return least(m->cap, most(forgiven(m), -purchased_left(m)));
+    return least(m->cap, most(credit_model_forgiven(m), -purchased_left(m)));
 }
 
 static decimal effective_cap(const struct credit_model *m, decimal cap)
@@ -135,7 +135,12 @@ static decimal effective_cap(const struct credit_model *m, decimal cap)
 
 decimal credit_model_purchased(const struct credit_model *m)
 {
-    return most(purchased_left(m) + forgiven(m), 0);
+    return most(purchased_left(m) + credit_model_forgiven(m), 0);
+}
+
+decimal credit_model_balance(const struct credit_model *m)
+{
+    return credit_model_available(m) + credit_model_held(m) - m->cap + credit_model_forgiven(m);
 }
 
 decimal credit_model_available_with(const struct credit_model *m, decimal cap)
@@ -182,7 +187,7 @@ static void pay_debt(struct credit_model *m)
 /* Returns the rest of the amount. What an earlier period has spent does not lower this period's spending. */
 static decimal refund_to_topups(struct credit_model *m, decimal amount)
 {
-    const decimal part = most(least(amount, lasting_paid(m) - forgiven(m)), 0);
+    const decimal part = most(least(amount, lasting_paid(m) - credit_model_forgiven(m)), 0);
     decimal earlier = part;
     (void)give_back(&m->paid_recently, &earlier);
     m->paid_earlier -= earlier;
@@ -356,7 +361,7 @@ void credit_model_purchase(struct credit_model *m, uint32_t id, decimal amount)
     REQUIRE(m->purchases_count < MODEL_PURCHASES_MAX);
     if (amount > 0) m->purchases[m->purchases_count++] = (struct model_purchase){ id, amount };
     note_topup(m, amount);
-    m->events.repaid_caps += amount > 0 && m->has_had_grant && cap_in_use(m) > forgiven(m);
+    m->events.repaid_caps += amount > 0 && m->has_had_grant && cap_in_use(m) > credit_model_forgiven(m);
     m->granted += amount;
     m->purchased += amount;
     pay_debt(m);

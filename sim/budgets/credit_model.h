@@ -126,6 +126,10 @@ decimal credit_model_held(const struct credit_model *m);
 decimal credit_model_carried(const struct credit_model *m);
 /* What is left of the top-ups without a TTL. */
 decimal credit_model_purchased(const struct credit_model *m);
+/* What the first plan has forgiven of the cap's use. */
+decimal credit_model_forgiven(const struct credit_model *m);
+/* The credit without holds and caps. What a cap has paid counts against it, unless that is forgiven. */
+decimal credit_model_balance(const struct credit_model *m);
 /* As a read shows it, without a cap and with one. */
 decimal credit_model_available(const struct credit_model *m);
 decimal credit_model_available_with(const struct credit_model *m, decimal cap);

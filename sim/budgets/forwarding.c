@@ -360,13 +360,14 @@ static bool has_all_outcomes(const struct tally *now, const struct tally *before
            now->checks[CHECK_FORWARD_RECALLED] > before->checks[CHECK_FORWARD_RECALLED];
 }
 
-void scenario_forwarding_faults(uint64_t seed, struct tally *tally)
+static void run_faults(uint64_t seed, struct tally *tally, bool has_ledger)
 {
     const struct tally before = *tally;
     struct forwarding f = { 0 };
     start(&f, (struct sim_options){ .seed = seed, .async = seed % 4 == 0, .relays = seed % 5 == 0, .sync_ms_max = 8 },
           tally);
     struct availability *a = &f.cluster;
+    if (has_ledger) budget_clients_add_consumer(a->budgets, UINT32_MAX);
     a->clients.observe = NULL;
     f.habits->mark_one_in = 2u << sim_random(a->sim, 3);
     f.habits->return_one_in = 32;
@@ -385,4 +386,14 @@ void scenario_forwarding_faults(uint64_t seed, struct tally *tally)
     }
     (void)await_runner(a);
     availability_finish(a);
+}
+
+void scenario_forwarding_faults(uint64_t seed, struct tally *tally)
+{
+    run_faults(seed, tally, false);
+}
+
+void scenario_ledger_with_forwarding(uint64_t seed, struct tally *tally)
+{
+    run_faults(seed, tally, true);
 }

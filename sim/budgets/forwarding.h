@@ -10,5 +10,7 @@
 void scenario_forwarding_costs(uint64_t seed, struct tally *tally);
 /* Late and lost messages, crashes and power losses in quick succession, while steps are being forwarded. */
 void scenario_forwarding_faults(uint64_t seed, struct tally *tally);
+/* The same with a consumer of the ledger. */
+void scenario_ledger_with_forwarding(uint64_t seed, struct tally *tally);
 
 #endif

@@ -3,6 +3,7 @@
 
 #include "node/context.h"
 #include "node/counters.h"
+#include "sim/ledger/ledger_calls.h"
 #include "sim/run.h"
 #include "sim/scenarios/scenario_common.h"
 #include "sim/world/world.h"
@@ -48,7 +49,7 @@ static void add_record(void *context, const struct visit *visit)
     struct stored_records *all = context;
     if (visit->name.len == 0) return;
     const struct name_parts name = name_decode(visit->name);
-    if (!is_record_key(name.key)) return;
+    if (!is_record_key(name.key) && !ledger_name_is_of_row(visit->name)) return;
     const struct replicas *replicas = all->node->replicas;
     struct stored_record record = { .key_hash = keyspace_hash(all->node->keyspace, name.key),
                                     .is_field = name.kind == NAME_FIELD };

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* leaks: checks that idle nodes free the records of budget requests.
+/* leaks: checks that idle nodes free the records of budget requests, and the ledger's acknowledged rows.
  *
  * GC never removes an entry of an ownerless replica above `complete` (docs/internals/GC.md). Such an entry pins its own
  * counter or field. A pinned field also keeps the head of its hash, and a pinned head keeps the fields, whose TTL it

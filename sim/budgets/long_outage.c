@@ -5,6 +5,7 @@
 #include "sim/application/cluster.h"
 #include "sim/budgets/footprint.h"
 #include "sim/budgets/paid_traffic.h"
+#include "sim/ledger/consumer.h"
 #include "sim/scenarios/scenario_common.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/regions.h"
@@ -51,7 +52,7 @@ static void start_node(struct outage_run *r, uint32_t node)
 }
 
 /* The ids of steps in one region must level off by themselves. Others may grow until they reach their limit. */
-static struct outage_run begin_run(uint64_t seed, bool has_events, struct tally *tally)
+static struct outage_run start_cluster(uint64_t seed, bool has_events, struct tally *tally)
 {
     struct random random;
     random_init(&random, seed * 15485863 + 11);
@@ -71,9 +72,20 @@ static struct outage_run begin_run(uint64_t seed, bool has_events, struct tally 
     if (nodes > HOME_NODES) sim_put_in_west(r.sim, HOME_NODES);
     for (uint32_t node = 0; node < nodes; node++) start_node(&r, node);
     sim_run_ms(r.sim, FOUNDED_MS);
-    paid_traffic_add_customer(&r.traffic, 0, HOME_NODES);
-    paid_traffic_add_customer(&r.traffic, 0, HOME_NODES);
-    if (nodes > HOME_NODES) paid_traffic_add_customer(&r.traffic, HOME_NODES, 1);
+    return r;
+}
+
+static void add_customers(struct outage_run *r)
+{
+    paid_traffic_add_customer(&r->traffic, 0, HOME_NODES);
+    paid_traffic_add_customer(&r->traffic, 0, HOME_NODES);
+    if (r->sim->options.nodes > HOME_NODES) paid_traffic_add_customer(&r->traffic, HOME_NODES, 1);
+}
+
+static struct outage_run begin_run(uint64_t seed, bool has_events, struct tally *tally)
+{
+    struct outage_run r = start_cluster(seed, has_events, tally);
+    add_customers(&r);
     return r;
 }
 
@@ -125,7 +137,7 @@ static void restart_sweeper(struct outage_run *r)
     }
 }
 
-static void end_run(struct outage_run *r)
+static void end_outage(struct outage_run *r)
 {
     start_node(r, r->absent);
     sim_run_ms(r->sim, RETURN_MS);
@@ -134,6 +146,11 @@ static void end_run(struct outage_run *r)
         skip_time(r, HOUR_MS);
     }
     paid_traffic_check_totals(&r->traffic);
+}
+
+static void end_run(struct outage_run *r)
+{
+    end_outage(r);
     sim_free(r->sim);
 }
 
@@ -170,6 +187,42 @@ void scenario_long_outage(uint64_t seed, struct tally *tally)
     restart_sweeper(&r);
     expect_level(&r, DAY_MS);
     end_run(&r);
+}
+
+/* --- The ledger --- */
+
+/* A region that is down may have rows that no other node has. */
+static void check_ledger(struct outage_run *r, struct consumer *consumer)
+{
+    sim_run_ms(r->sim, ROUND_MS); /* the other region's rows arrive */
+    REQUIRE(consumer_conclude(consumer, UINT32_MAX));
+    if (r->absent < HOME_NODES || sim_is_up(r->sim, r->absent))
+        step_counts_check(r->traffic.counts, &consumer->store, 0, PAID_CUSTOMERS_MAX);
+    consumer_expect_freed(consumer);
+    consumer_resume(consumer);
+}
+
+void scenario_ledger_in_long_outage(uint64_t seed, struct tally *tally)
+{
+    struct outage_run r = start_cluster(seed, false, tally);
+    struct step_counts counts = { 0 };
+    struct consumer *consumer = consumer_new(r.sim, (1u << HOME_NODES) - 1, 0);
+    r.traffic.counts = &counts;
+    consumer_start(consumer);
+    sim_run_ms(r.sim, ROUND_MS); /* the other region gets the settings */
+    add_customers(&r);
+    (void)run_period(&r, 0);
+    begin_outage(&r);
+    (void)run_period(&r, 0);
+    check_ledger(&r, consumer);
+    restart_sweeper(&r);
+    (void)run_period(&r, DAY_MS);
+    check_ledger(&r, consumer);
+    end_outage(&r);
+    check_ledger(&r, consumer);
+    sim_free(r.sim);
+    consumer_free(consumer);
+    step_counts_release(&counts);
 }
 
 /* --- Events outside steps --- */

@@ -12,6 +12,8 @@ static inline bool long_outage_has_seed(uint64_t seed)
 }
 
 void scenario_long_outage(uint64_t seed, struct tally *tally);
+/* The same with a consumer of the ledger. Its rows are the costs, and are freed while the member is down. */
+void scenario_ledger_in_long_outage(uint64_t seed, struct tally *tally);
 /* Other clients record events with ids, until the buckets that those keep would fill the memory. */
 void scenario_long_outage_with_events(uint64_t seed, struct tally *tally);
 void scenario_events_after_removal(uint64_t seed, struct tally *tally);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/budgets/minority.h"
 
+#include "sim/ledger/step_counts.h"
 #include "sim/world/world.h"
 
 #include <stdio.h>
@@ -9,6 +10,11 @@
 #define SETTLEMENTS_MAX 4u /* of a request; its digit has room for each to count */
 #define OPEN_REQUESTS 6u   /* the latest ones */
 #define CORRECTION_MS_MAX 60000u
+
+static decimal cost_of(uint32_t request)
+{
+    return (decimal)DECIMAL_ONE << 3 * (request % DIGITS);
+}
 
 static uint32_t budget_of(uint32_t request)
 {
@@ -30,12 +36,13 @@ bool minority_draw(struct minority *m, struct sim *s, bool is_cut_off, struct bu
         .request = request + 1,
         .budgets = { budget_of(request), budget_of(request) + 1 },
         .count = 2,
-        .amount = (decimal)DECIMAL_ONE << 3 * (request % DIGITS),
+        .amount = cost_of(request),
         .cap = { true, (decimal)DECIMAL_ONE << 3 * DIGITS },
         .ttl_ms = 1000,
         .meters_count = !is_new,
     };
     ret_step->metered = ret_step->amount;
+    m->requests[request].has_lower_level |= ret_step->level != CONSISTENCY_STRICT;
     return true;
 }
 
@@ -77,4 +84,24 @@ void minority_check(const struct minority *m, struct sim *s)
         }
         s->tally->checks[CHECK_BUDGET_MINORITY] += q->settlements > 1;
     }
+}
+
+void minority_check_rows(const struct minority *m, const struct consumer *consumer)
+{
+    struct step_counts counts = { 0 };
+    decimal spent[STORED_BUDGETS_MAX] = { 0 };
+    for (uint32_t i = 0; i < m->count; i++) {
+        const bool may_be_unlisted = m->requests[i].has_lower_level || !consumer_lists_all(consumer);
+        for (uint32_t budget = budget_of(i); budget < budget_of(i) + 2; budget++) {
+            const uint32_t times = times_counted(consumer->store.sim, 0, budget, i);
+            (void)step_counts_add(&counts, (struct counted_step){ budget, STORED_SETTLE, i + 1, cost_of(i),
+                                                                  may_be_unlisted ? 0 : times, times });
+            counts.unlisted_budgets |= (uint64_t)may_be_unlisted << budget;
+            spent[budget] += times * cost_of(i);
+        }
+    }
+    step_counts_check(&counts, &consumer->store, MODEL_BUDGETS, STORED_BUDGETS_MAX);
+    step_counts_release(&counts);
+    for (uint32_t budget = MODEL_BUDGETS; budget < STORED_BUDGETS_MAX; budget++)
+        consumer_expect_balance(consumer, budget, -spent[budget]);
 }

@@ -7,7 +7,7 @@
 #define QUIPU_SIM_BUDGETS_MINORITY_H
 
 #include "sim/budgets/budget_step.h"
-#include "sim/sim.h"
+#include "sim/ledger/consumer.h"
 
 #define MINORITY_REQUESTS_MAX 480u
 
@@ -17,6 +17,7 @@ struct minority {
         uint64_t began_ms;    /* simulated time */
         uint32_t settlements; /* that were sent */
         bool is_acknowledged;
+        bool has_lower_level; /* one of those was below `strict` */
     } requests[MINORITY_REQUESTS_MAX];
     uint32_t count;
 };
@@ -34,5 +35,8 @@ void minority_acknowledge(struct minority *m, const struct budget_step_sent *ste
 /* Requires that each cost soon counts at most once on every node, and an acknowledged one exactly once. All nodes are
  * connected, and none has lost a write. */
 void minority_check(const struct minority *m, struct sim *s);
+/* After that, and once the consumer has concluded: a cost has at most one row, and exactly one if it counts and all its
+ * settlements were strict. The rows add up to what each budget has spent. */
+void minority_check_rows(const struct minority *m, const struct consumer *consumer);
 
 #endif

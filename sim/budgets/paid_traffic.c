@@ -105,6 +105,7 @@ static void run_step(struct paid_traffic *t, struct step step, enum budget_state
         oracle_fail(s, node, "BUDGET_KEEPS_RUNNING", "%s of request %u: %s %s", call.step->name, step.request,
                     err == ERR_OK ? budget_state_name(call.state) : err_text(err), call.detail);
     if (call.meters_count > 0) t->customers[step.customer].spent += COST;
+    if (t->counts) step_counts_add_once(t->counts, step.customer, call.step->name, step.request, COST * DECIMAL_ONE);
     budget_call_release(&call);
 
     sim_session_end_feed(&session);

@@ -5,7 +5,7 @@
 #define QUIPU_SIM_BUDGETS_PAID_TRAFFIC_H
 
 #include "node/meters.h"
-#include "sim/sim.h"
+#include "sim/ledger/step_counts.h"
 
 #define PAID_CUSTOMERS_MAX 4u
 #define PAID_REQUEST_RETENTION_MS 4000u
@@ -15,6 +15,7 @@ extern const struct meter_times paid_meter_retention;
 /* Set `sim`, and zero the rest. */
 struct paid_traffic {
     struct sim *sim;
+    struct step_counts *counts; /* gets the steps that need a row in the ledger; may be NULL */
     uint32_t requests, customers_count;
     struct paid_customer {
         uint32_t first_node, nodes_count; /* of its region */

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/budgets/resend_client.h"
 
+#include "sim/ledger/step_counts.h"
 #include "sim/scenarios/scenario_common.h"
 #include "sim/world/lifecycle.h"
+#include "sim/world/regions.h"
 #include "sim/world/world.h"
 
 #include <stdio.h>
@@ -12,7 +14,7 @@
 #define COMMIT_MS_MAX 200u /* between a step and the date of its receipts */
 #define DIGIT_BITS 2u
 
-enum { TRACKED_BUDGETS = 2, DELETED_BUDGET = TRACKED_BUDGETS, LOAD_BUDGET };
+enum { DELETED_BUDGET = TRACKED_BUDGETS, LOAD_BUDGET };
 
 /* --- Steps --- */
 
@@ -22,8 +24,13 @@ static void wait_for_node(struct sim *s, uint64_t sent_ms)
     sim_run_ms(s, 1);
 }
 
-/* Returns the node's time at which the step ran. */
-static uint64_t begin_step(struct sim_session *session, struct sim *s, uint32_t node, struct budget_step_sent step)
+struct step_run {
+    uint64_t ran_ms; /* the node's time */
+    bool is_replay;
+};
+
+static struct step_run begin_step(struct sim_session *session, struct sim *s, uint32_t node,
+                                  struct budget_step_sent step)
 {
     const uint64_t sent_ms = s->now_ms;
     budget_step_send(session, s, node, &step);
@@ -32,21 +39,23 @@ static uint64_t begin_step(struct sim_session *session, struct sim *s, uint32_t 
         wait_for_node(s, sent_ms);
     char *reply = budget_step_run(&session->context, &step);
     scenario_expect(s, reply && strstr(reply, step.action == BUDGET_DELETE ? "deleted" : "settled"), "a step succeeds");
+    const bool is_replay = strstr(reply, REPLAYED_WORD) != NULL;
     free(reply);
     sim_session_end_feed(session);
-    return sim_expiry_clock_ms(s, node);
+    return (struct step_run){ sim_expiry_clock_ms(s, node), is_replay };
 }
 
 /* The same, with the acknowledgement. */
-static uint64_t run_step(struct sim *s, uint32_t node, struct budget_step_sent step)
+static struct step_run run_step(struct sim *s, uint32_t node, struct budget_step_sent step)
 {
     struct sim_session session = { 0 };
-    const uint64_t sent_ms = s->now_ms, ran_ms = begin_step(&session, s, node, step);
+    const uint64_t sent_ms = s->now_ms;
+    const struct step_run run = begin_step(&session, s, node, step);
     while (sim_session_reply(&session) != REPLIES_LEAVE) wait_for_node(s, sent_ms);
     while (flush_acknowledged(&sim_machine(s, node)->flush.state) < session.context.wait_commit)
         wait_for_node(s, sent_ms);
     sim_session_close(&session);
-    return ran_ms;
+    return run;
 }
 
 static struct budget_step_sent settlement(uint32_t id, uint32_t budget, decimal amount)
@@ -66,8 +75,11 @@ static struct budget_step_sent tracked_step(uint32_t request, enum consistency l
     return step;
 }
 
-static void note_copy(struct tracked_request *t, uint32_t node, uint64_t ran_ms)
+static void note_copy(struct resend_client *c, uint32_t request, uint32_t node, enum consistency level, uint64_t ran_ms)
 {
+    struct tracked_request *t = &c->tracked[request];
+    if (level == CONSISTENCY_STRICT) t->strict_regions |= 1u << sim_is_in_west(c->sim, node);
+    t->has_lower_level |= level != CONSISTENCY_STRICT;
     t->nodes |= 1u << node;
     t->sent = time_range_union(t->sent, (struct time_range){ ran_ms, ran_ms });
 }
@@ -81,14 +93,16 @@ uint32_t resend_client_track(struct resend_client *c)
 void resend_client_settle(struct resend_client *c, uint32_t request, uint32_t node, enum consistency level)
 {
     sim_trace(c->sim, node, "settle: request, level", request, level);
-    note_copy(&c->tracked[request], node, run_step(c->sim, node, tracked_step(request, level)));
+    const struct step_run run = run_step(c->sim, node, tracked_step(request, level));
+    note_copy(c, request, node, level, run.ran_ms);
+    c->tracked[request].new_copies += level == CONSISTENCY_STRICT && !run.is_replay;
 }
 
 void resend_client_lose_reply(struct resend_client *c, uint32_t request, uint32_t node)
 {
     struct sim_session session = { 0 };
-    note_copy(&c->tracked[request], node,
-              begin_step(&session, c->sim, node, tracked_step(request, CONSISTENCY_STRICT)));
+    note_copy(c, request, node, CONSISTENCY_STRICT,
+              begin_step(&session, c->sim, node, tracked_step(request, CONSISTENCY_STRICT)).ran_ms);
     sim_run_ms(c->sim, sim_random(c->sim, 4));
     sim_isolate(c->sim, node);
     sim_session_close(&session);
@@ -173,4 +187,23 @@ void resend_client_check_budgets(struct resend_client *c, uint32_t node)
         check_sum(c, node, read_spent(c->sim, node, budget), "a budget");
     scenario_expect(c->sim, read_spent(c->sim, node, DELETED_BUDGET) == c->deleted_spent,
                     "a budget counts a resend after its deletion");
+}
+
+void resend_client_check_rows(struct resend_client *c, uint32_t node, const struct consumer *consumer)
+{
+    struct step_counts counts = { .unlisted_budgets = (1u << TRACKED_BUDGETS) - 1 };
+    for (uint32_t request = 0; request < c->tracked_count; request++) {
+        const struct tracked_request *t = &c->tracked[request];
+        const struct budget_step_sent step = tracked_step(request, CONSISTENCY_STRICT);
+        const uint32_t rows_min = (uint32_t)greater(t->new_copies, !t->has_lower_level);
+        const uint32_t rows_max = (uint32_t)__builtin_popcount(t->strict_regions);
+        for (uint32_t budget = 0; budget < TRACKED_BUDGETS; budget++) {
+            (void)step_counts_add(
+                &counts, (struct counted_step){ budget, STORED_SETTLE, step.request, step.amount, rows_min, rows_max });
+        }
+    }
+    step_counts_check(&counts, &consumer->store, 0, TRACKED_BUDGETS);
+    step_counts_release(&counts);
+    for (uint32_t budget = 0; budget <= LOAD_BUDGET; budget++)
+        consumer_expect_balance(consumer, budget, -(decimal)read_spent(c->sim, node, budget) * DECIMAL_ONE);
 }

@@ -10,7 +10,9 @@
 
 #include "keyspace/receipts/unverified.h"
 #include "sim/budgets/budget_step.h"
+#include "sim/ledger/consumer.h"
 
+#define TRACKED_BUDGETS 2u
 #define TRACKED_REQUESTS_MAX 24u
 #define RESEND_RETENTION_MS 240000u /* --budget-id-retention */
 
@@ -18,6 +20,9 @@ struct tracked_request {
     uint32_t nodes; /* a bit for each that has run a copy */
     struct time_range sent;
     bool may_be_unverified;
+    uint32_t strict_regions; /* a bit for each that has run a strict copy */
+    uint32_t new_copies;     /* strict ones that were acknowledged, and not as a replay */
+    bool has_lower_level;
 };
 
 /* Set `sim`, and leave the rest zero. */
@@ -45,5 +50,8 @@ bool resend_client_confirm(struct sim *s, uint32_t node);
 /* Reads the meters after a confirmation. Returns whether only the unverified range could make that incomplete. */
 bool resend_client_check_meters(struct resend_client *c, uint32_t node);
 void resend_client_check_budgets(struct resend_client *c, uint32_t node);
+/* Once the consumer has concluded: a request has a row for each strict copy that was no replay, and at most one from
+ * each region. The last balances are those of this node. */
+void resend_client_check_rows(struct resend_client *c, uint32_t node, const struct consumer *consumer);
 
 #endif

@@ -395,6 +395,44 @@ void scenario_resends_of_forgotten_members(uint64_t seed, struct tally *tally)
     run_plans(plans, sizeof plans / sizeof *plans, seed, tally);
 }
 
+/* --- The ledger --- */
+
+/* One more step makes a region continue the other's rows. */
+static void check_ledger(struct outage *o, struct consumer *consumer)
+{
+    for (uint32_t round = 0; round < 2; round++) {
+        if (round > 0) settle_on_survivor(o, resend_client_track(&o->client));
+        check_sums(o);
+        REQUIRE(consumer_conclude(consumer, UINT32_MAX));
+        resend_client_check_rows(&o->client, draw_survivor(o), consumer);
+    }
+    for (uint32_t budget = 0; budget < TRACKED_BUDGETS; budget++) row_store_check_joined(&consumer->store, budget);
+}
+
+void scenario_ledger_with_resends(uint64_t seed, struct tally *tally)
+{
+    static const struct outage_plan plans[] = {
+        { ONE_REGION, AT_FAILOVER | AFTER_ABANDONMENT | JUST_BEFORE_RETURN, .ending = RETURNS },
+        { ABSENT_REGION, AT_FAILOVER | AFTER_ABANDONMENT, RETURNS, .is_unverified = true },
+        { ABSENT_BESIDE_REGION, AT_FAILOVER | AFTER_ABANDONMENT, .ending = RETURNS },
+    };
+    struct random random;
+    random_init(&random, seed);
+    for (const struct outage_plan *plan = plans; plan < plans + sizeof plans / sizeof *plans; plan++) {
+        struct outage o = { .plan = *plan };
+        start_cluster(&o, seed, &random, tally);
+        struct consumer *consumer = consumer_new(o.sim, o.foreign == NO_NODE ? UINT32_MAX : ~(1u << o.foreign), 0);
+        consumer_start(consumer);
+        sim_run_ms(o.sim, RECONNECT_MS); /* the other region gets the settings */
+        delete_and_resend(&o);
+        run_outage(&o);
+        end_outage(&o);
+        check_ledger(&o, consumer);
+        sim_free(o.sim);
+        consumer_free(consumer);
+    }
+}
+
 /* --- Resends while a region catches up --- */
 
 enum catch_up { AT_INFORMED_NODE, AT_ITS_PEER, WITHOUT_ROOM, CATCH_UP_KINDS };

@@ -16,5 +16,7 @@ void scenario_resends_in_one_region(uint64_t seed, struct tally *tally);
 void scenario_resends_in_two_regions(uint64_t seed, struct tally *tally);
 void scenario_resends_of_forgotten_members(uint64_t seed, struct tally *tally);
 void scenario_resends_during_catch_up(uint64_t seed, struct tally *tally);
+/* Some of those outages with a consumer of the ledger. */
+void scenario_ledger_with_resends(uint64_t seed, struct tally *tally);
 
 #endif

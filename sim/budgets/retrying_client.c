@@ -3,6 +3,7 @@
 
 #include "command/meter/calendar.h"
 #include "sim/budgets/budget_step.h"
+#include "sim/ledger/statement.h"
 #include "sim/scenarios/scenario_common.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
@@ -58,7 +59,7 @@ static void add_fault(struct retrying_client *c, uint32_t serving)
     c->has_fault = true;
 }
 
-static void repair(struct retrying_client *c)
+void retrying_client_repair(struct retrying_client *c)
 {
     sim_heal_all(c->sim);
     for (uint32_t node = 0; node < NODES; node++) {
@@ -135,6 +136,7 @@ static bool run_call(struct retrying_client *c, struct sim_session *session, str
     sim_trace(c->sim, session->node, call.step->name, sent->budget, err);
     if (err == ERR_OK && c->sim->tally->prints_trace) print_call(c, sent, &call);
     if (err == ERR_OK && reading) read_budget(&call, reading);
+    if (reading) reading->ran_ms = (int64_t)keyspace_clock_ms(session->service.keyspace);
     sent->state = call.state;
     budget_call_release(&call);
     return err == ERR_OK;
@@ -177,7 +179,7 @@ static void send_until_acknowledged(struct retrying_client *c, struct text_call 
                                     struct budget_reading *reading)
 {
     const uint64_t sent_ms = c->sim->now_ms;
-    if (c->has_fault && sim_random(c->sim, REPAIR_ONE_IN - 1) == 0) repair(c);
+    if (c->has_fault && sim_random(c->sim, REPAIR_ONE_IN - 1) == 0) retrying_client_repair(c);
     for (uint32_t node = sim_random(c->sim, NODES - 1);; node = (node + 1) % NODES) {
         struct sim_session session = { 0 };
         if (!sim_is_up(c->sim, node)) continue;
@@ -193,11 +195,13 @@ static void send_until_acknowledged(struct retrying_client *c, struct text_call 
 void retrying_client_send(struct retrying_client *c, struct text_call *calls, uint32_t count)
 {
     send_until_acknowledged(c, calls, count, NULL);
+    for (uint32_t i = 0; c->statement && i < count; i++) statement_note_call(c->statement, &calls[i]);
 }
 
 struct budget_reading retrying_client_read(struct retrying_client *c, uint32_t budget)
 {
     struct budget_reading reading = { .sent_ms = retrying_client_now_ms(c) };
     send_until_acknowledged(c, &(struct text_call){ BUDGET_GET, .budget = budget }, 1, &reading);
+    if (c->statement) statement_note_reading(c->statement, budget, &reading);
     return reading;
 }

@@ -10,10 +10,13 @@
 
 #define CALL_TEXT_BYTES 32u
 
+struct statement;
+
 struct retrying_client {
     struct sim *sim;
     int64_t skipped_ms;
     bool has_fault;
+    struct statement *statement; /* gets each call; may be NULL */
 };
 
 struct text_call {
@@ -25,7 +28,7 @@ struct text_call {
 
 /* Some fields of a read. A missing number is -1. */
 struct budget_reading {
-    int64_t sent_ms;
+    int64_t sent_ms, ran_ms; /* the latter by its node's clock */
     int64_t available, spent, purchased, allowance, next_allowance, period_end_ms;
     char period[CALL_TEXT_BYTES], next_period[CALL_TEXT_BYTES];
 };
@@ -33,6 +36,8 @@ struct budget_reading {
 /* Creates and starts the cluster. Free it with sim_free. */
 struct retrying_client retrying_client_start(uint64_t seed, struct tally *tally);
 int64_t retrying_client_now_ms(const struct retrying_client *c);
+/* Ends the current fault, if any. */
+void retrying_client_repair(struct retrying_client *c);
 void retrying_client_wait_until(struct retrying_client *c, int64_t ms);
 /* The calls share a pipeline. An error reply fails the run. */
 void retrying_client_send(struct retrying_client *c, struct text_call *calls, uint32_t count);

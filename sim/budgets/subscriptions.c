@@ -4,6 +4,8 @@
 #include "command/meter/calendar.h"
 #include "keyspace/meter/bucket.h"
 #include "sim/budgets/customer.h"
+#include "sim/ledger/consumer.h"
+#include "sim/ledger/statement.h"
 #include "sim/world/world.h"
 
 #include <stdio.h>
@@ -11,6 +13,7 @@
 
 #define CUSTOMERS 3u /* the last one's handler sends no as_of */
 #define RUN_MS (520 * (int64_t)DAY_MS)
+#define IDLE_MONTHS 4u
 #define PIPELINED_MAX 2u
 
 enum task_kind {
@@ -289,15 +292,41 @@ static void add_customer(struct run *r, uint32_t budget)
     add_within(r, (struct task){ TASK_VISIT, a, .is_repeated = true }, 60 * DAY_MS);
 }
 
+static void run_tasks(struct run *r)
+{
+    const int64_t end_ms = retrying_client_now_ms(&r->client) + RUN_MS;
+    for (uint32_t i = 0; i < CUSTOMERS; i++) add_customer(r, i);
+    for (struct task task = take_next(r); task.due_ms < end_ms; task = take_next(r)) {
+        retrying_client_wait_until(&r->client, task.due_ms - task.account->lead_ms);
+        run_task(r, task);
+    }
+    free(r->tasks);
+}
+
 void scenario_subscriptions(uint64_t seed, struct tally *tally)
 {
     struct run r = { .client = retrying_client_start(seed, tally) };
-    const int64_t end_ms = retrying_client_now_ms(&r.client) + RUN_MS;
-    for (uint32_t i = 0; i < CUSTOMERS; i++) add_customer(&r, i);
-    for (struct task task = take_next(&r); task.due_ms < end_ms; task = take_next(&r)) {
-        retrying_client_wait_until(&r.client, task.due_ms - task.account->lead_ms);
-        run_task(&r, task);
-    }
-    free(r.tasks);
+    run_tasks(&r);
     sim_free(r.client.sim);
+}
+
+/* The budgets are idle for some months at the end, so that their last rows are due ones. */
+void scenario_ledger_with_subscriptions(uint64_t seed, struct tally *tally)
+{
+    struct statement statement = { 0 };
+    struct run r = { .client = retrying_client_start(seed, tally) };
+    struct consumer *consumer = consumer_new(r.client.sim, UINT32_MAX, 0);
+    r.client.statement = &statement;
+    consumer_start(consumer);
+    run_tasks(&r);
+    retrying_client_repair(&r.client);
+    for (uint32_t month = 0; month < IDLE_MONTHS; month++) {
+        retrying_client_wait_until(&r.client, retrying_client_now_ms(&r.client) + 30 * (int64_t)DAY_MS);
+        for (uint32_t i = 0; i < CUSTOMERS; i++) (void)retrying_client_read(&r.client, i);
+    }
+    REQUIRE(consumer_conclude(consumer, UINT32_MAX));
+    statement_check(&statement, &consumer->store);
+    sim_free(r.client.sim);
+    consumer_free(consumer);
+    statement_release(&statement);
 }

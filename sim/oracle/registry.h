@@ -26,12 +26,13 @@ struct counter_record {
 /* Their values are checked by sim/strict/serializability.h. The other oracles check only their entries. */
 #define STRICT_KEY_PREFIX "strict:"
 
-/* False for those keys, and for the record that holds a key's TTL, which clients cannot address. */
+/* False for those keys, the ledger's, and the record that holds a key's TTL, which clients cannot address. */
 static inline bool name_holds_value(struct bytes name)
 {
     const struct name_parts parts = name_decode(name);
     const size_t prefix_len = sizeof STRICT_KEY_PREFIX - 1;
     if (parts.key.len > prefix_len && memcmp(parts.key.ptr, STRICT_KEY_PREFIX, prefix_len) == 0) return false;
+    if (key_is_reserved(parts.key)) return false;
     return parts.kind == NAME_COUNTER || parts.kind == NAME_FIELD;
 }
 

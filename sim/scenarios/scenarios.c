@@ -339,6 +339,12 @@ static const struct scenario scenarios[] = {
     { "SIM-91", "rate limits admit and count what an application expects, at every level", scenario_limits },
     { "SIM-91b", "... and wait for a stuck disk, however seldom a client calls", scenario_limits_with_pauses },
     { "SIM-91c", "forced costs keep a rate limit's key small", scenario_limits_with_forced_costs },
+    { "SIM-92", "the ledger's rows equal the steps that took effect, under all faults", scenario_ledger },
+    { "SIM-92b", "... and explain the costs of lower levels", scenario_ledger_with_minority },
+    { "SIM-92f", "... also when steps are forwarded, returned and recalled", scenario_ledger_with_forwarding },
+    { "SIM-92i", "... and give a subscriber's balance at any time", scenario_ledger_with_subscriptions },
+    { "SIM-92m", "... and leave no memory behind while a member is down", scenario_ledger_in_long_outage },
+    { "SIM-92r", "... and merge the chains of two regions that both ran a resent step", scenario_ledger_with_resends },
     { "SIM-95", "an operator follows the manual's procedures while clients use the cluster", scenario_operator },
 };
 _Static_assert(sizeof scenarios / sizeof *scenarios <= SCENARIOS_MAX, "SCENARIOS_MAX is too small");

@@ -44,6 +44,7 @@ struct safety {
     uint32_t disk_faults;              /* when that was last read */
     bool is_founded, is_checking_recovery;
     bool is_intact; /* the members are fixed, and no node loses a write */
+    bool has_ledger;
 };
 
 static bool takes_part(const struct machine *m)
@@ -284,6 +285,17 @@ static void check_recovery(struct run *r)
     if (safety->budgets) budget_clients_resume(safety->budgets);
 }
 
+/* No other request deletes the ledger's keys. */
+static void discard_ledger(struct run *r)
+{
+    struct safety *safety = r->options.extension;
+    if (!safety->has_ledger) return;
+    safety->clients.idle_nodes = ~find_serving(safety);
+    budget_clients_discard_ledger(safety->budgets);
+    safety->clients.idle_nodes = safety->west_nodes;
+    run_converge(r, "after the ledger was discarded");
+}
+
 /* So that a majority mostly goes on after an aimed fault. */
 static void make_faults_rare(struct run *r)
 {
@@ -314,7 +326,7 @@ static void shape_all_faults(struct run *r)
     for (uint32_t i = 0; i < o->nodes; i++) {
         if (!is_east(safety, i)) sim_put_in_west(r->sim, i);
     }
-    r->hooks = (struct run_hooks){ permits, tick, check_recovery };
+    r->hooks = (struct run_hooks){ permits, tick, check_recovery, discard_ledger };
     commands_allow(r, 0);
     commands_enable_gc(r);
 }
@@ -358,6 +370,7 @@ static void add_budgets(struct run *r)
     wrong_clocks_init(&safety->clocks, r);
     rollouts_init(&safety->rollouts, r, safety->west_nodes, safety->is_intact);
     safety->budgets = budget_clients_new(&safety->clients, &safety->clocks, safety->is_intact, aim_at);
+    if (safety->has_ledger) budget_clients_add_consumer(safety->budgets, ~safety->west_nodes);
 }
 
 static void shape_minority(struct run *r)
@@ -373,6 +386,18 @@ static void shape_minority(struct run *r)
     r->corrupts = r->sim->options.async = false;
     r->sim->options.forget_after_ms = 0;
     r->sim->options.retention_ms = 1000; /* each failed turn leaves a replica without an owner */
+}
+
+static void shape_ledger(struct run *r)
+{
+    ((struct safety *)r->options.extension)->has_ledger = true;
+    add_budgets(r);
+}
+
+static void shape_ledger_with_minority(struct run *r)
+{
+    ((struct safety *)r->options.extension)->has_ledger = true;
+    shape_minority(r);
 }
 
 static void run_with(uint64_t seed, struct tally *tally, void (*shape)(struct run *r))
@@ -405,4 +430,14 @@ void scenario_budgets(uint64_t seed, struct tally *tally)
 void scenario_budgets_with_minority(uint64_t seed, struct tally *tally)
 {
     run_with(seed, tally, shape_minority);
+}
+
+void scenario_ledger(uint64_t seed, struct tally *tally)
+{
+    run_with(seed, tally, shape_ledger);
+}
+
+void scenario_ledger_with_minority(uint64_t seed, struct tally *tally)
+{
+    run_with(seed, tally, shape_ledger_with_minority);
 }

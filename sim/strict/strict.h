@@ -17,6 +17,9 @@ void scenario_strict_in_churn(uint64_t seed, struct tally *tally);
 void scenario_budgets(uint64_t seed, struct tally *tally);
 /* The same with fixed members and intact disks. The clients also settle below `strict`, and memory must be freed. */
 void scenario_budgets_with_minority(uint64_t seed, struct tally *tally);
+/* Those two with a consumer of the ledger. */
+void scenario_ledger(uint64_t seed, struct tally *tally);
+void scenario_ledger_with_minority(uint64_t seed, struct tally *tally);
 /* One fault at a time. Clients of the other nodes get no error and wait under a second; without a majority, they are
  * refused within a second. */
 void scenario_strict_availability(uint64_t seed, struct tally *tally);
@@ -74,6 +77,11 @@ static inline bool strict_has_seed(uint64_t seed)
 static inline bool budgets_have_seed(uint64_t seed)
 {
     return seed % 16 == 13;
+}
+
+static inline bool ledger_has_seed(uint64_t seed)
+{
+    return seed % 16 == 7;
 }
 
 #endif

@@ -15,4 +15,10 @@ static inline void sim_put_in_west(struct sim *s, uint32_t node)
     }
 }
 
+static inline bool sim_is_in_west(const struct sim *s, uint32_t node)
+{
+    const char *region = sim_machine(s, node)->region;
+    return region && strcmp(region, "west") == 0;
+}
+
 #endif

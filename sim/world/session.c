@@ -105,6 +105,7 @@ void sim_session_open(struct sim_session *x, struct sim *s, uint32_t node)
                      .is_loading = node_loading_flag(m->node),
                      .waits = &x->waits,
                      .stats = &m->stats,
+                     .machine_bytes = s->machine_bytes,
                      .random = &s->random },
         .waker.due_ms = UINT64_MAX,
         .loading_wait.due_ms = UINT64_MAX,

@@ -130,6 +130,7 @@ struct machine {
 struct sim {
     struct sim_options options;
     const char *default_region; /* of a machine that is added; NULL: none */
+    uint64_t machine_bytes;     /* the memory that sessions report; 0: unknown */
     struct random random;
     uint64_t now_ms, trace;
     struct schedule schedule;

@@ -1,0 +1,9 @@
+# SPDX-License-Identifier: Apache-2.0
+sim_sources += files(
+  'consumer.c',
+  'expected_rows.c',
+  'ledger_calls.c',
+  'row_store.c',
+  'statement.c',
+  'step_counts.c',
+)
