@@ -17,6 +17,7 @@ from mutant_list_disks import DISK_MUTANTS
 from mutant_list_exact import EXACT_MUTANTS
 from mutant_list_expiry import EXPIRY_MUTANTS
 from mutant_list_gc import GC_MUTANTS
+from mutant_list_ledger import LEDGER_MUTANTS
 from mutant_list_limits import LIMIT_MUTANTS
 from mutant_list_meters import METER_MUTANTS
 from mutant_list_operator import OPERATOR_MUTANTS
@@ -29,7 +30,7 @@ from .tree import listed_lines
 
 MUTANTS = (CORE_MUTANTS + GC_MUTANTS + EXPIRY_MUTANTS + EXACT_MUTANTS + METER_MUTANTS + TYPE_MUTANTS + STRICT_MUTANTS
            + COMMIT_MUTANTS + ADMISSION_MUTANTS + BULK_MUTANTS + BUDGET_MUTANTS + LIMIT_MUTANTS + CURSOR_MUTANTS
-           + TIME_MUTANTS + DISK_MUTANTS + OPERATOR_MUTANTS + PLAN_MUTANTS)
+           + TIME_MUTANTS + DISK_MUTANTS + OPERATOR_MUTANTS + PLAN_MUTANTS + LEDGER_MUTANTS)
 CATCHES_FILE = "tools/mutant_catches.txt"
 CATCHES_HEADER = """\
 # Each line is `MUTANT SEED CHECK`: with that seed, the mutant makes that check of the simulator fail.
