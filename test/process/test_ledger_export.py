@@ -13,13 +13,16 @@ import pytest
 
 from cluster import QUIPU, Process, clean_environment, free_port, wait_digests
 from sharding import all_nodes, start_shards
+from support import ledger
 from support.balancer import balancer, forward
-from support.budgets import FLAGS, HttpBudgets, RespBudgets, Resending, clock, run_many, start  # noqa: F401
+from support.budgets import FLAGS, HttpBudgets, RespBudgets, Resending, Clock, run_many, start
 from support.cli import output_at, run_at, run_quipu
-from support.ledger import SqliteDatabase, database, postgres  # noqa: F401
+from support.ledger import SqliteDatabase
 from support.levels import connect, wait_strict
 from support.voters import forget, start_regions, wait_probes
 from waiting import eventually
+
+database, postgres = ledger.database, ledger.postgres  # fixtures
 
 NEVER = "1970-01-01T00:00:00.000Z"
 BAD_GATEWAY = 502, b"<h1>Bad Gateway</h1>"
@@ -34,6 +37,11 @@ def start_enabled(cluster, count=1, *flags, **options):
 @pytest.fixture
 def node(cluster):
     return start_enabled(cluster)[0]
+
+
+@pytest.fixture
+def clock(tmp_path):
+    return Clock(tmp_path, "2031-01-15T12:10")
 
 
 @pytest.fixture
