@@ -48,7 +48,7 @@ struct query {
     int parameters_count;
     database_row *row; /* or NULL */
     void *context;
-    uint64_t *changes; /* receives the number of rows that an INSERT, UPDATE or DELETE has changed; or NULL */
+    uint64_t *changes; /* grows by the number of rows that an INSERT, UPDATE or DELETE has changed; or NULL */
 };
 
 /* Streams the rows, so a result of any size needs little memory. */

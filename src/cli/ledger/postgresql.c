@@ -49,7 +49,7 @@ static bool postgresql_query(struct database *d, const struct query *query)
             is_ok = fail(d, result);
         int64_t changes;
         if (is_ok && query->changes && bytes_to_int64(bytes_of_text(pq->cmdTuples(result)), &changes) == ERR_OK)
-            *query->changes = (uint64_t)changes;
+            *query->changes += (uint64_t)changes;
         for (int row = 0; is_ok && wants_rows && row < pq->ntuples(result); row++)
             wants_rows = deliver_row(result, row, query);
     }

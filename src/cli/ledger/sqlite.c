@@ -73,10 +73,19 @@ static bool sqlite_query(struct database *d, const struct query *query)
     if (!statement) return fail(d);
     const bool is_done =
         (bind_parameters(statement, query) == SQLITE_OK && step_rows(statement, query) == SQLITE_DONE) || fail(d);
-    if (is_done && query->changes) *query->changes = (uint64_t)sqlite3_changes(sqlite3_db_handle(statement));
+    if (is_done && query->changes) *query->changes += (uint64_t)sqlite3_changes(sqlite3_db_handle(statement));
     sqlite3_reset(statement); /* it only repeats the error of the last step */
     sqlite3_clear_bindings(statement);
     return is_done;
+}
+
+/* Without stable plans, a partial index makes SQLite compile a statement again for each new parameter. */
+static bool configure(struct database *d)
+{
+    const struct sqlite *s = d->connection;
+    return (sqlite3_busy_timeout(s->handle, BUSY_TIMEOUT_MS) == SQLITE_OK &&
+            sqlite3_db_config(s->handle, SQLITE_DBCONFIG_ENABLE_QPSG, 1, (int *)NULL) == SQLITE_OK) ||
+           fail(d);
 }
 
 /* With the -wal and -shm files left in place, a user who cannot write to the directory can still read. */
@@ -101,8 +110,7 @@ static enum err sqlite_open(struct database *d, const char *location)
         s && path ? sqlite3_open_v2(path, &s->handle, flags | SQLITE_OPEN_NOMUTEX, NULL) == SQLITE_OK || fail(d)
                   : driver_fail(d, "%s", err_text(ERR_NOMEM));
     sqlite3_free(path);
-    if (is_open) sqlite3_busy_timeout(s->handle, BUSY_TIMEOUT_MS);
-    if (is_open && (d->access == DATABASE_READ || configure_writer(d))) return ERR_OK;
+    if (is_open && configure(d) && (d->access == DATABASE_READ || configure_writer(d))) return ERR_OK;
     const int code = s ? sqlite3_errcode(s->handle) : SQLITE_NOMEM;
     return code == SQLITE_OK || code == SQLITE_CANTOPEN || code == SQLITE_NOTADB ? ERR_INVALID : ERR_IO;
 }

@@ -7,68 +7,54 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* A statement is a macro that takes the dialect: SQLITE or POSTGRESQL. */
-#define IN_BOTH(STATEMENT)                                                                                             \
-    {                                                                                                                  \
-        [DATABASE_SQLITE] = STATEMENT(SQLITE), [DATABASE_POSTGRESQL] = STATEMENT(POSTGRESQL)                           \
-    }
-
-/* The items of the parameter, as `value`, and their positions. */
-#define SQLITE_ITEMS "json_each($1)"
-#define POSTGRESQL_ITEMS "jsonb_array_elements(CAST($1 AS jsonb)) WITH ORDINALITY AS items (value, number)"
-#define SQLITE_POSITION "key"
-#define POSTGRESQL_POSITION "number - 1"
-#define SQLITE_FIELD(index, type) "(value->>" #index ")"
-#define POSTGRESQL_FIELD(index, type) "CAST(value->>" #index " AS " #type ")"
-/* Without statistics, SQLite would prefer the primary key, and read all rows of a budget. */
-#define SQLITE_PROVISIONAL " INDEXED BY quipu_ledger_provisional "
-#define POSTGRESQL_PROVISIONAL " "
-
-#define BUDGET(D) D##_FIELD(0, text)
-#define DB(D) D##_FIELD(1, integer)
-#define CHAIN(D) D##_FIELD(2, text)
-#define SEQ(D) D##_FIELD(3, bigint)
-#define AT(D) D##_FIELD(4, timestamptz)
-#define OF_BUDGET(D) "budget = " BUDGET(D) " AND db = " DB(D)
-
 /* clang-format off */
-#define INSERT_ROWS(D)                                                                                                 \
-    "INSERT INTO quipu_ledger (" EXPORT_COLUMNS ", provisional) SELECT "                                               \
-    BUDGET(D) ", " DB(D) ", " CHAIN(D) ", " SEQ(D) ", " AT(D) ", " D##_FIELD(5, text) ", " D##_FIELD(6, text) ", "     \
-    D##_FIELD(7, numeric) ", " D##_FIELD(8, jsonb) ", " D##_FIELD(9, text) ", " D##_FIELD(10, numeric) ", "            \
-    D##_FIELD(11, numeric) ", " D##_FIELD(12, numeric) ", " D##_FIELD(13, jsonb) ", " D##_FIELD(14, text) ", "         \
-    D##_FIELD(15, bigint) ", " CHAIN(D) " = '" PROVISIONAL_CHAIN "' "                                                  \
-    "FROM " D##_ITEMS " WHERE true ON CONFLICT DO NOTHING"
 
-/* A row supersedes nothing if the provisional rows follow from it, or if it is stored already. PostgreSQL could turn
- * EXISTS into a join that reads the whole table, but runs a scalar subquery as an index lookup. */
-#define DELETE_SUPERSEDED(D)                                                                                           \
-    "DELETE FROM quipu_ledger" D##_PROVISIONAL "WHERE provisional AND (budget, db) IN ("                               \
-    "SELECT " BUDGET(D) ", " DB(D) " FROM " D##_ITEMS " WHERE CASE "                                                   \
-    "WHEN (SELECT max(CASE WHEN parent_chain = " CHAIN(D) " AND parent_seq >= " SEQ(D) " THEN 1 ELSE 0 END) "          \
-    "      FROM quipu_ledger" D##_PROVISIONAL "WHERE provisional AND " OF_BUDGET(D) ") = 0 "                           \
-    "THEN (SELECT 1 FROM quipu_ledger WHERE " OF_BUDGET(D) " AND at = " AT(D) " AND chain = " CHAIN(D)                 \
-    "      AND seq = " SEQ(D) ") IS NULL ELSE false END)"
+/* --- PostgreSQL. A statement gets all items as one JSON array, which saves a round trip for each. The planner could
+ * turn EXISTS or a plain join into a scan of the whole table, so lookups are scalar subqueries, or have OFFSET. --- */
 
-#define DELETE_PROVISIONAL(D)                                                                                          \
-    "DELETE FROM quipu_ledger" D##_PROVISIONAL "WHERE provisional AND (budget, db) IN ("                               \
-    "SELECT " BUDGET(D) ", " DB(D) " FROM " D##_ITEMS ")"
+#define ITEMS "jsonb_array_elements($1::jsonb) WITH ORDINALITY AS items (item, number)"
+#define GIVEN_BUDGETS                                                                                                  \
+    "(SELECT number - 1 AS place, item->>0 AS name, (item->>1)::integer AS number FROM " ITEMS ") given"
+#define FOR_EACH_BUDGET(lookup)                                                                                        \
+    "SELECT place, " EXPORT_COLUMNS " FROM " GIVEN_BUDGETS ", LATERAL (" lookup " OFFSET 0) found ORDER BY seq"
 
-/* The rows of each item's budget that meet a condition. OFFSET keeps PostgreSQL from planning a join of its own. */
-#define GIVEN(D)                                                                                                       \
-    "(SELECT " D##_POSITION " AS place, " BUDGET(D) " AS name, " DB(D) " AS number FROM " D##_ITEMS ") given"
-#define SQLITE_ROWS(index, condition)                                                                                  \
-    "SELECT place, " EXPORT_COLUMNS " FROM " GIVEN(SQLITE) " CROSS JOIN quipu_ledger" index                            \
-    "WHERE budget = name AND db = number AND " condition " ORDER BY seq"
-#define POSTGRESQL_ROWS(index, condition)                                                                              \
-    "SELECT place, " EXPORT_COLUMNS " FROM " GIVEN(POSTGRESQL) ", LATERAL (SELECT * FROM quipu_ledger "                \
-    "WHERE budget = name AND db = number AND " condition " OFFSET 0) found ORDER BY seq"
+#define POSTGRESQL_ADD_ROWS                                                                                            \
+    "WITH given (" EXPORT_COLUMNS ") AS (SELECT item->>0, (item->>1)::integer, item->>2, (item->>3)::bigint, "         \
+    "  (item->>4)::timestamptz, item->>5, item->>6, (item->>7)::numeric, nullif(item->8, 'null'), item->>9, "          \
+    "  (item->>10)::numeric, (item->>11)::numeric, (item->>12)::numeric, nullif(item->13, 'null'), item->>14, "        \
+    "  (item->>15)::bigint FROM " ITEMS "), "                                                                          \
+    "superseded AS (DELETE FROM quipu_ledger WHERE provisional AND (budget, db) IN ("                                  \
+    "  SELECT budget, db FROM given g WHERE g.chain <> '" PROVISIONAL_CHAIN "' AND CASE "                              \
+    "  WHEN (SELECT bool_or((parent_chain = g.chain AND parent_seq >= g.seq) IS TRUE) FROM quipu_ledger "              \
+    "        WHERE provisional AND budget = g.budget AND db = g.db) IS FALSE "                                         \
+    "  THEN (SELECT 1 FROM quipu_ledger "                                                                              \
+    "        WHERE (budget, db, at, chain, seq) = (g.budget, g.db, g.at, g.chain, g.seq)) IS NULL END)) "              \
+    "INSERT INTO quipu_ledger (" EXPORT_COLUMNS ", provisional) "                                                      \
+    "SELECT *, chain = '" PROVISIONAL_CHAIN "' FROM given ON CONFLICT DO NOTHING"
 
-#define SELECT_PROVISIONAL(D) D##_ROWS(D##_PROVISIONAL, "provisional")
-#define SELECT_LATEST(D)                                                                                               \
-    D##_ROWS(" ", "(at, chain, seq) = (SELECT at, chain, seq FROM quipu_ledger WHERE budget = name AND db = number "   \
-                  "AND NOT provisional AND at = (SELECT at FROM quipu_ledger WHERE budget = name AND db = number "     \
-                  "AND NOT provisional ORDER BY at DESC LIMIT 1) ORDER BY seq DESC LIMIT 1)")
+#define POSTGRESQL_DELETE_PROVISIONAL                                                                                  \
+    "DELETE FROM quipu_ledger WHERE provisional AND (budget, db) IN (SELECT name, number FROM " GIVEN_BUDGETS ")"
+
+/* --- SQLite. A statement runs once for each item, with its values as $1 to $16 and its place as $17. Without
+ * statistics, SQLite would prefer the primary key to the partial index, and read all rows of a budget. --- */
+
+#define OWN_PROVISIONAL "quipu_ledger INDEXED BY quipu_ledger_provisional WHERE provisional AND budget = $1 AND db = $2"
+
+#define SQLITE_DELETE_SUPERSEDED                                                                                       \
+    "DELETE FROM " OWN_PROVISIONAL " AND $3 <> '" PROVISIONAL_CHAIN "' "                                               \
+    "AND NOT EXISTS (SELECT 1 FROM " OWN_PROVISIONAL " AND parent_chain = $3 AND parent_seq >= $4) "                   \
+    "AND NOT EXISTS (SELECT 1 FROM quipu_ledger WHERE (budget, db, at, chain, seq) = ($1, $2, $5, $3, $4))"
+
+#define SQLITE_INSERT_ROW                                                                                              \
+    "INSERT INTO quipu_ledger (" EXPORT_COLUMNS ", provisional) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, "     \
+    "$11, $12, $13, $14, $15, $16, $3 = '" PROVISIONAL_CHAIN "') ON CONFLICT DO NOTHING"
+
+/* --- Both --- */
+
+#define FROM_LATEST(name, number)                                                                                      \
+    " FROM quipu_ledger WHERE budget = " name " AND db = " number " AND NOT provisional AND at = ("                    \
+    "SELECT at FROM quipu_ledger WHERE budget = " name " AND db = " number " AND NOT provisional "                     \
+    "ORDER BY at DESC LIMIT 1) ORDER BY seq DESC LIMIT 1"
 
 /* It skips through the primary key, so its time does not depend on the number of rows. */
 #define SELECT_BUDGETS                                                                                                 \
@@ -83,47 +69,83 @@
     "SELECT name, number FROM budgets WHERE number >= 0 ORDER BY name, number"
 /* clang-format on */
 
-static const char *const insert_rows[] = IN_BOTH(INSERT_ROWS);
-static const char *const delete_superseded[] = IN_BOTH(DELETE_SUPERSEDED);
-static const char *const delete_provisional[] = IN_BOTH(DELETE_PROVISIONAL);
-static const char *const select_provisional[] = IN_BOTH(SELECT_PROVISIONAL);
-static const char *const select_latest[] = IN_BOTH(SELECT_LATEST);
+struct statement {
+    const char *postgresql, *sqlite;
+    const char *sqlite_before; /* or NULL */
+};
+
+/* A row supersedes no provisional rows if they follow from it, or if it is stored already. */
+static const struct statement add_rows = { POSTGRESQL_ADD_ROWS, SQLITE_INSERT_ROW, SQLITE_DELETE_SUPERSEDED };
+static const struct statement delete_provisional = { POSTGRESQL_DELETE_PROVISIONAL,
+                                                     .sqlite = "DELETE FROM " OWN_PROVISIONAL };
+static const struct statement select_provisional = {
+    FOR_EACH_BUDGET("SELECT * FROM quipu_ledger WHERE provisional AND budget = name AND db = number"),
+    .sqlite = "SELECT $17, " EXPORT_COLUMNS " FROM " OWN_PROVISIONAL " ORDER BY seq"
+};
+static const struct statement select_latest = { FOR_EACH_BUDGET("SELECT *" FROM_LATEST("name", "number")),
+                                                .sqlite = "SELECT $17, " EXPORT_COLUMNS FROM_LATEST("$1", "$2") };
 
 static bool fail_without_memory(struct database *d)
 {
     return driver_fail(d, "%s", err_text(ERR_NOMEM));
 }
 
-/* Runs the query once for each statement, with the items as the parameter. The list ends with NULL. */
-static bool run_with_items(struct database *d, const char *const *const *statements, const json_t *items,
-                           struct query query)
+static bool run_with_array(struct database *d, const char *sql, const json_t *items, struct query query)
 {
-    if (json_array_size(items) == 0) return true;
     char *text = json_dumps(items, JSON_COMPACT);
-    bool is_ok = text || fail_without_memory(d);
-    const char *const parameters[] = { text };
-    query.parameters = parameters;
+    query.sql = sql;
+    query.parameters = (const char *[]){ text };
     query.parameters_count = 1;
-    for (; is_ok && *statements; statements++) {
-        query.sql = (*statements)[database_kind(d)];
-        is_ok = database_query(d, &query);
-    }
+    const bool is_ok = text ? database_query(d, &query) : fail_without_memory(d);
     free(text);
     return is_ok;
 }
 
-#define STATEMENTS(...) ((const char *const *const[]){ __VA_ARGS__, NULL })
+static bool run_with_item(struct database *d, const struct statement *statement, const json_t *item, size_t place,
+                          struct query query)
+{
+    const char *parameters[EXPORT_COLUMNS_COUNT + 1];
+    char numbers[EXPORT_COLUMNS_COUNT + 1][INT128_TEXT_BYTES], *documents[EXPORT_COLUMNS_COUNT] = { 0 };
+    bool is_ok = true;
+    for (size_t i = 0; i < EXPORT_COLUMNS_COUNT; i++) {
+        const json_t *value = json_array_get(item, i);
+        parameters[i] =
+            json_is_integer(value) ? int128_text(json_integer_value(value), numbers[i]) : json_string_value(value);
+        if (!json_is_array(value) && !json_is_object(value)) continue;
+        parameters[i] = documents[i] = json_dumps(value, JSON_COMPACT);
+        if (!documents[i]) is_ok = fail_without_memory(d);
+    }
+    parameters[EXPORT_COLUMNS_COUNT] = int128_text(place, numbers[EXPORT_COLUMNS_COUNT]);
+    query.sql = statement->sqlite;
+    query.parameters = parameters;
+    query.parameters_count = EXPORT_COLUMNS_COUNT + 1;
+    const struct query before = { statement->sqlite_before, parameters, .parameters_count = query.parameters_count };
+    is_ok = is_ok && (!before.sql || database_query(d, &before)) && database_query(d, &query);
+    for (size_t i = 0; i < EXPORT_COLUMNS_COUNT; i++) free(documents[i]);
+    return is_ok;
+}
+
+static bool run_with_items(struct database *d, const struct statement *statement, const json_t *items,
+                           struct query query)
+{
+    if (database_kind(d) == DATABASE_POSTGRESQL)
+        return json_array_size(items) == 0 || run_with_array(d, statement->postgresql, items, query);
+    bool is_ok = true;
+    for (size_t i = 0; is_ok && i < json_array_size(items); i++)
+        is_ok = run_with_item(d, statement, json_array_get(items, i), i, query);
+    return is_ok;
+}
 
 bool store_add_rows(struct database *d, const json_t *rows, uint64_t *ret_added)
 {
     *ret_added = 0;
-    return run_with_items(d, STATEMENTS(delete_superseded, insert_rows), rows, (struct query){ .changes = ret_added });
+    return run_with_items(d, &add_rows, rows, (struct query){ .changes = ret_added });
 }
 
 bool store_replace_provisional(struct database *d, const json_t *budgets, const json_t *rows)
 {
-    return run_with_items(d, STATEMENTS(delete_provisional), budgets, (struct query){ 0 }) &&
-           run_with_items(d, STATEMENTS(insert_rows), rows, (struct query){ 0 });
+    return run_with_items(d, &delete_provisional, budgets, (struct query){ 0 }) &&
+           run_with_items(d, &add_rows, rows, (struct query){ 0 });
 }
 
 struct collection {
@@ -144,29 +166,29 @@ static bool collect_row(void *context, const char *const *columns)
     struct collection *c = context;
     int64_t place;
     REQUIRE(bytes_to_int64(bytes_of_text(columns[0]), &place) == ERR_OK);
-    c->has_failed =
+    c->has_failed |=
         json_array_append_new(json_array_get(c->array, (size_t)place), export_row_from_database(columns + 1)) != 0;
     return !c->has_failed;
 }
 
-static json_t *read_rows(struct database *d, const char *const *statement, const json_t *budgets)
+static json_t *read_rows(struct database *d, const struct statement *statement, const json_t *budgets)
 {
     struct collection c = { .array = json_array() };
     c.has_failed = !c.array;
     for (size_t i = 0; !c.has_failed && i < json_array_size(budgets); i++)
         c.has_failed = json_array_append_new(c.array, json_array()) != 0;
     const struct query query = { .row = collect_row, .context = &c };
-    return finish_collection(d, &c, !c.has_failed && run_with_items(d, STATEMENTS(statement), budgets, query));
+    return finish_collection(d, &c, !c.has_failed && run_with_items(d, statement, budgets, query));
 }
 
 json_t *store_read_latest(struct database *d, const json_t *budgets)
 {
-    return read_rows(d, select_latest, budgets);
+    return read_rows(d, &select_latest, budgets);
 }
 
 json_t *store_read_provisional(struct database *d, const json_t *budgets)
 {
-    return read_rows(d, select_provisional, budgets);
+    return read_rows(d, &select_provisional, budgets);
 }
 
 static bool note_row(void *context, const char *const *columns)

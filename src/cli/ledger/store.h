@@ -2,8 +2,7 @@
 /* store: the exporter's SQL on quipu_ledger. `rows` is a JSON array of the rows of export_row.h. `budgets` is an array
  * of arrays that start with a budget and its db, so rows can serve as budgets.
  *
- * Each statement takes a whole page as one JSON parameter, which saves a round trip for each row. The caller begins and
- * commits the transaction. A function that returns false leaves the reason in database_error. */
+ * The caller begins and commits the transaction. A function that returns false leaves the reason in database_error. */
 #ifndef QUIPU_CLI_LEDGER_STORE_H
 #define QUIPU_CLI_LEDGER_STORE_H
 
