@@ -23,6 +23,7 @@ fuzz_targets = {
   'ledger': http,
   'ledger_rows': cli,
   'limit': resp,
+  'lineage': cli,
   'lua_struct': resp,
   'lz4': cluster,
   'operations': keyspace,
@@ -53,7 +54,8 @@ foreach name, library : fuzz_targets
   fuzz_program = executable('fuzz_' + name, 'fuzz_' + name + '.c',
     name == 'operations' ? ['operations_model.c'] : [],
     include_directories: root,
-    dependencies: { 'json': jansson, 'ledger_rows': jansson, 'lua_struct': lua, 'redis_http': jansson }.get(name, []),
+    dependencies: { 'json': jansson, 'ledger_rows': jansson, 'lineage': jansson,
+                    'lua_struct': lua, 'redis_http': jansson }.get(name, []),
     link_with: [fuzz_replay, fuzz_harness, library],
     link_args: get_option('fuzzer') ? ['-fsanitize=fuzzer'] : [])
   if not get_option('fuzzer')

@@ -117,7 +117,7 @@ const struct option_row option_table[] = {
     { "ledger", "--month", "YYYY-MM", FIELD(flags.month), ONLY_ONCE, "the statement's calendar month" },
     { "ledger", "--from", "TIME", FIELD(flags.from), ONLY_ONCE, "the start of the statement, inclusive" },
     { "ledger", "--to", "TIME", FIELD(flags.to), ONLY_ONCE, "its end, exclusive" },
-    { "ledger", "--at", "TIME", FIELD(flags.at), ONLY_ONCE, "the time of the balances (default: now)" },
+    { "ledger", "--at", "TIME", FIELD(flags.at), ONLY_ONCE, "the time of the balances (default: after all rows)" },
     { "ledger", "--tz", "ZONE", FIELD(flags.zone), ONLY_ONCE,
       "of dates and months, such as Europe/Berlin or +02:00 (default: UTC)" },
     { "ledger", "--format", "FORMAT", FIELD(flags.format), ONLY_ONCE,
