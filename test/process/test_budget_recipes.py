@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The table of subscription events and the recipes in docs/guides/budgets.md, with repeated and late webhooks."""
+"""The subscription events of docs/guides/budgets.md and the recipes for plans, with repeated and late webhooks."""
 import pytest
 
 from support.budget_stories import run_story

@@ -42,11 +42,13 @@ def test_erased_names_leave_the_data_directories_and_new_backups(cluster):
     section = (ROOT / "docs" / "reference" / "recovery.md").read_text().split("## Erase a customer")[1]
     delete, force_snapshot = (commands for _, commands in BLOCK.findall(section.split("\n## ")[0]))
     nodes = wait_strict(cluster.start(3, "--id-window-ms", "1s"))
+    output_at(nodes[0], "ledger", "enable")
     for name in (CUSTOMER, OTHER):
         use_everything(nodes, name)
     wait_digests(nodes)
 
     shell(delete.replace("acme", CUSTOMER), nodes[0])
+    output_at(nodes[0], "ledger", "export", cluster.folder / "ledger.db")
     wait_digests(nodes)
     assert nodes[0].redis().keys(f"*{CUSTOMER}*") == []
     for node in nodes:

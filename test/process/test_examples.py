@@ -244,6 +244,7 @@ def test_refusals_reach_the_caller(app, node):
 
 def test_the_guide_shows_what_the_application_prints(app, node):
     needs("curl")
+    shell(re.search(r"Run `(.*?)`", PAID_API.read_text())[1], node)
     app.start(node.id)
     text = re.sub(r"localhost:800\d\b", node.id, PAID_API.read_text())
     text = text.replace("localhost:3000/", f"127.0.0.1:{app.port}/").replace("date -u", f"date -u -d {NOW}")

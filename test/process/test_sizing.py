@@ -41,7 +41,7 @@ def default_ms(setting):
     return int(count) * {"m": MINUTE, "h": HOUR, "d": DAY}[unit]
 
 
-(BASE_TITLE, BASE), *UNIT_ROWS, EXAMPLE = read_table()
+(BASE_TITLE, BASE), *UNIT_ROWS, EXAMPLE, (LEDGER_TITLE, LEDGER) = read_table()
 CHART_LOAD = read_load((CHART / "values.yaml").read_text())
 
 
@@ -146,6 +146,7 @@ def test_the_table_adds_up():
     for unit, (title, sizes) in zip(UNITS, UNIT_ROWS, strict=True):
         assert unit in title and sizes.machine == 2 * sizes.keys + sizes.ids
     assert table_sizes(*read_load(EXAMPLE[0]), base=BASE) == pytest.approx(EXAMPLE[1])
+    assert LEDGER.machine == 2 * LEDGER.keys + LEDGER.ids
 
 
 def test_requests(service):
@@ -176,6 +177,20 @@ def test_customers(service):
 def test_meters(service):
     service.fill_meters(16)
     check_figure(service.growth(), table_sizes(meters=16).keys)
+
+
+def test_waiting_ledger_rows(cluster):
+    count, growth = 5000, []
+    for is_enabled in False, True:
+        nodes = start(cluster, 3, "--durability", "async", "--cluster", f"ledger-{is_enabled}")
+        assert nodes[0].http("PUT", "/v1/ledger", {"enabled": is_enabled}).status == 200
+        send_all(nodes[0], [("QUIPU.BUDGET", "TOPUP", "customer:0000001", "payment", 10 ** 6)])
+        send_all(nodes[0], (charge("customer:0000001", "tokens:customer:0000001", "calls:customer:0000001")
+                            for _ in range(count)))
+        wait_digests(nodes, 30)
+        growth.append(max(map(used_bytes, nodes)))
+    rows_per_hour = read_load(LEDGER_TITLE)[0] * 3600
+    check_figure((growth[True] - growth[False]) / count * rows_per_hour, LEDGER.keys)
 
 
 def test_the_charts_default_holds_its_load(service):

@@ -3,7 +3,7 @@
 
 A `pycon` block is a doctest, and a `console` block has `$ command` lines, each followed by its output. Blocks run in
 page order and share their variables. In expected output, `...` matches any text.
-A line that ends with a comma continues its command.
+A line that ends with a comma continues its command. `sql` blocks are left to test_ledger_docs.py.
 """
 import doctest
 import os
@@ -30,6 +30,8 @@ def as_shell_call(command):
 def as_doctest(block):
     """Replaces the fences with empty lines, so that failures have the page's line numbers."""
     language, body = block.groups()
+    if language == "sql":
+        return "\n" * (body.count("\n") + 1)
     assert language in ("pycon", "console", "sh"), f"cannot run a '{language}' block; use pycon, console or sh"
     if language == "console":
         body = re.sub(r"^\$ ((?:.*,\n)*.*)", as_shell_call, body, flags=re.MULTILINE)
