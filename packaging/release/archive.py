@@ -68,8 +68,9 @@ def add_documents(sysroot: Sysroot, tree: Path, packages: dict[str, Package]) ->
     documents = tree / "share/doc/quipu"
     shutil.copytree(ROOT / "docs", documents / "docs")
     shutil.copytree(ROOT / "packaging/proxy", documents / "examples/proxy")
-    for example in ("quipu.conf", "debian/quipu.service"):
+    for example in ("quipu.conf", "ledger.env", "debian/quipu.service"):
         shutil.copy(ROOT / "packaging" / example, documents / "examples")
+    shutil.copy(ROOT / "packaging/debian/quipu.quipu-ledger.service", documents / "examples/quipu-ledger.service")
     shutil.copy(ROOT / "README.md", documents)
     shutil.copy(ROOT / "LICENSE", tree)
     shutil.copytree("/usr/share/common-licenses", documents / "licenses/common-licenses")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The systemd unit, the packaged settings and the build's dependency lists."""
+"""The systemd units, the packaged settings and the build's dependency lists."""
 import re
 import shutil
 import socket
@@ -7,17 +7,34 @@ import subprocess
 
 import pytest
 
-from cluster import ROOT
+from cluster import QUIPU, ROOT
 from programs import needs
+from support.ledger_service import check_follower
 from test_users import hash_of
 
 PACKAGING = ROOT / "packaging"
+LEDGER_UNIT = PACKAGING / "debian" / "quipu.quipu-ledger.service"
 
 
-def test_unit_is_sandboxed():
+@pytest.mark.parametrize("unit", ["quipu.service", LEDGER_UNIT.name])
+def test_unit_is_sandboxed(unit):
     report = subprocess.check_output([needs("systemd-analyze"), "security", "--offline=yes",
-                                      PACKAGING / "debian" / "quipu.service"], text=True)
-    assert float(re.search(r"Overall exposure level for quipu.service: ([\d.]+)", report)[1]) < 2.5
+                                      PACKAGING / "debian" / unit], text=True)
+    assert float(re.search(rf"Overall exposure level for {unit}: ([\d.]+)", report)[1]) < 2.5
+
+
+def test_ledger_unit_exports_with_the_packaged_environment(cluster):
+    token = subprocess.check_output([QUIPU, "create-token", cluster.folder / "users", "root", "admin"], text=True)
+    (cluster.folder / "ledger.token").write_bytes(
+        subprocess.check_output([QUIPU, "create-token", cluster.folder / "users", "ledger", "writer"]))
+    node = cluster.new("--users-file", cluster.folder / "users").start()
+    node.login = tuple(token.strip().split("."))
+    node.http = node.new_http()
+    text = (PACKAGING / "ledger.env").read_text().replace("#QUIPU_TOKEN_FILE", "QUIPU_TOKEN_FILE")
+    text = re.sub("/etc/quipu|/var/lib/quipu-ledger", str(cluster.folder), text)
+    variables = dict(re.findall(r"^(\w+)=(.*)", text, re.MULTILINE))
+    arguments = re.search(r"^ExecStart=/usr/bin/quipu (.*)", LEDGER_UNIT.read_text(), re.MULTILINE)[1].split()
+    check_follower(node, arguments, variables, variables["QUIPU_LEDGER_DATABASE"])
 
 
 @pytest.mark.parametrize("prefix", ["", "@"])
@@ -67,7 +84,7 @@ def test_deployment_restarts_a_node_that_already_runs():
     assert "systemctl restart quipu" in section
 
 
-@pytest.mark.parametrize("action, calls", [("remove", "stop quipu.service\n"), ("upgrade", "")])
+@pytest.mark.parametrize("action, calls", [("remove", "stop quipu-ledger.service quipu.service\n"), ("upgrade", "")])
 def test_removing_the_package_stops_the_service(tmp_path, action, calls):
     if subprocess.run(["unshare", "--mount", "true"], check=False).returncode != 0:
         pytest.skip("mount namespaces are not available")
