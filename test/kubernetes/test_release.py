@@ -20,7 +20,7 @@ def release(request):
     yield made
     print(made.kubectl("get", "pods"))  # shown after a failure
     print(made.kubectl("logs", "--selector=app=quipu", "--prefix", "--tail=40", "--ignore-errors"))
-    made.kubectl("delete", "cronjobs,jobs,statefulsets,pods", "--all", "--force", "--grace-period=0")
+    made.kubectl("delete", "cronjobs,jobs,deployments,statefulsets,pods", "--all", "--force", "--grace-period=0")
 
 
 @contextlib.contextmanager
@@ -30,6 +30,26 @@ def step(load):
         load.wait_for_writes()
         yield
         load.wait_for_writes()
+
+
+def create_claim(release, name):
+    release.kubectl("create", "-f", "-", stdin=json.dumps({
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name},
+        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}))
+
+
+def create_certificate(release, authority):
+    names = f"DNS:{release.service},DNS:*.quipu-peers.{release.namespace}.svc"
+    cert, key = authority.vouch("node", "serverAuth", names)
+    release.kubectl("create", "secret", "generic", "certificate", f"--from-file=tls.crt={cert}",
+                    f"--from-file=tls.key={key}", f"--from-file=ca.crt={authority.ca}")
+    return names
+
+
+def previous_chart(folder):
+    _, commit = listed_versions()[-1]
+    run("git", "-C", ROOT, "archive", "-o", folder / "chart.tgz", f"{commit}:packaging/helm", "quipu")
+    return folder / "chart.tgz"
 
 
 def test_upgrade_and_failures(release):
@@ -138,9 +158,7 @@ def test_ip_versions(release):
 
 
 def test_upgrade_from_the_previous_release(release, tmp_path):
-    _, commit = listed_versions()[-1]
-    run("git", "-C", ROOT, "archive", "-o", tmp_path / "chart.tgz", f"{commit}:packaging/helm", "quipu")
-    release.deploy("install", {"image.tag": "old"}, chart=tmp_path / "chart.tgz")
+    release.deploy("install", {"image.tag": "old"}, chart=previous_chart(tmp_path))
     release.wait_until_synced()
     load, secrets = Load(release), release.read("secret/quipu")["data"]
     with step(load):
@@ -175,10 +193,7 @@ def test_changed_secrets(release):
 
 def test_tls_and_own_secret(release, tmp_path):
     authority = Authority(tmp_path)
-    names = f"DNS:{release.service},DNS:*.quipu-peers.{release.namespace}.svc"
-    cert, key = authority.vouch("node", "serverAuth", names)
-    release.kubectl("create", "secret", "generic", "certificate", f"--from-file=tls.crt={cert}",
-                    f"--from-file=tls.key={key}", f"--from-file=ca.crt={authority.ca}")
+    names = create_certificate(release, authority)
     release.password = "open $esame"
     release.kubectl("create", "secret", "generic", "own", f"--from-literal=password={release.password}",
                     f"--from-literal=peers.secret={'s' * 64}", "--from-literal=admin-token=root.sesame")
@@ -253,9 +268,7 @@ def test_rendered_manifests_cannot_change_shards(release):
                          ids=["strict", "shards"])
 def test_backup_and_restore(release, values):
     """Follows docs/reference/recovery.md."""
-    release.kubectl("create", "-f", "-", stdin=json.dumps({
-        "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"},
-        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}))
+    create_claim(release, "backups")
     release.deploy("install", values | {"backup.existingClaim": "backups", "backup.schedule": "@yearly"})
     load = Load(release)
     with load:
@@ -275,3 +288,29 @@ def test_backup_and_restore(release, values):
     load.check()
     with step(load):
         release.deploy("upgrade", {"replicas": values["replicas"], "backup.restore": ""})
+
+
+def test_ledger_export(release, tmp_path):
+    """With shards and TLS, on a release that has the values of the previous chart."""
+    create_claim(release, "ledger")
+    create_certificate(release, Authority(tmp_path))
+    release.deploy("install", {"shards": 2, "replicas": 1, "tls.existingSecret": "certificate"},
+                   chart=previous_chart(tmp_path))
+    release.deploy("upgrade", {"ledger.existingClaim": "ledger"}, "--reuse-values", "--wait")
+
+    def quipu(where, *words):
+        return release.kubectl("exec", where, "--", "quipu", *words)
+
+    def top_up_and_find(payment, total):
+        for key in KEYS:
+            wait(lambda: quipu("quipu-shard0-0", "budget", "topup", f"{{{key}}}", 5, "--id", payment), "a top-up")
+        wait(lambda: [f"{{{key}}},{total}" in quipu("deployment/quipu-ledger", "ledger", "balances", "--format", "csv")
+                      for key in KEYS] == [True, True], "both shards' rows are exported")
+
+    wait(lambda: quipu("quipu-shard0-0", "ledger", "enable") is not None, "the ledger is enabled")
+    top_up_and_find("first", 5)
+    release.kubectl("rollout", "restart", "deployment/quipu-ledger", *(f"sts/{n}" for n in release.stateful_sets()))
+    release.kubectl("rollout", "status", "deployment/quipu-ledger", f"--timeout={TIMEOUT_S}s")
+    release.wait_for_pods()
+    top_up_and_find("second", 10)
+    release.helm("test", "quipu")

@@ -10,6 +10,7 @@ import pytest
 
 from cluster import QUIPU, ROOT
 from programs import needs_helm, needs_module
+from support.ledger_service import check_follower
 
 CHART = ROOT / "packaging" / "helm" / "quipu"
 
@@ -54,6 +55,7 @@ def test_chart_passes_lint_and_has_the_version_of_the_program():
     ("settings.consistency=exakt", "allowed: local, fresh, exact, strict"), ("settings.slot-map=2", "is invalid"),
     ("backup.schedule=@daily", "need backup.existingClaim"),
     ("backup.existingClaim=b,backup.restore=a.tar", "needs replicas: 1"),
+    ("ledger.existingSecret=s,ledger.existingClaim=c", "the ledger has one database"), ("ledger.url=u", "url"),
     ("shards=2,settings.sentinel=m", "needs shards: 1"),
     ("settings.cluster-mode=true,settings.sentinel=m", "conflicts with settings.cluster-mode")])
 def test_bad_values_are_refused(values, message):
@@ -197,6 +199,43 @@ def test_backups_are_pruned_only_after_a_success_and_restored_only_once(cluster,
     node.stop()
     assert restore(newest).returncode == 0 and restore(kept).returncode != 0
     assert node.start().count() == 6
+
+
+def exporter_of(values):
+    deployment = render(values)["Deployment", "quipu-ledger"]["spec"]
+    container, = deployment["template"]["spec"]["containers"]
+    return deployment, container, {item["name"]: item.get("value") or item["valueFrom"] for item in container["env"]}
+
+
+def test_the_ledgers_exporter_takes_its_url_from_a_secret_and_joins_no_service():
+    assert ("Deployment", "quipu-ledger") not in render()
+    deployment, container, variables = exporter_of("ledger.existingSecret=pg,ledger.secretKey=uri,shards=2,"
+                                                   "tls.existingSecret=tls,podLabels.team=billing")
+    assert variables["QUIPU_LEDGER_DATABASE"] == {"secretKeyRef": {"name": "pg", "key": "uri"}}
+    assert variables["QUIPU_TLS_CA"] == "/run/quipu/ca.crt" and "--take-over" not in container["args"]
+    labels, selector = deployment["template"]["metadata"]["labels"], deployment["selector"]["matchLabels"]
+    assert labels == {**selector, "team": "billing"} and "app" not in labels
+
+
+@pytest.mark.parametrize("values, replicas", [("replicas=3", 1), ("replicas=0", 0),
+                                              ("replicas=1,backup.existingClaim=b,backup.restore=a.tar", 0)])
+def test_the_ledgers_exporter_pauses_for_a_restore(values, replicas):
+    assert exporter_of(f"ledger.existingClaim=c,{values}")[0]["replicas"] == replicas
+
+
+def test_the_ledgers_exporter_needs_no_default_from_the_values():
+    """`helm upgrade --reuse-values` from a chart without the ledger brings none."""
+    assert ("Deployment", "quipu-ledger") not in render("ledger=null")
+    without = "ledger.existingClaim=null,ledger.secretKey=null,ledger.takeOver=null,ledger.resources=null"
+    assert exporter_of(f"ledger.existingSecret=pg,{without}") == exporter_of("ledger.existingSecret=pg")
+
+
+def test_the_ledgers_exporter_can_take_over(cluster):
+    node = cluster.new().start()
+    for name, values in ("first.db", ""), ("second.db", ",ledger.takeOver=true"):
+        _, container, variables = exporter_of(f"ledger.existingClaim=c{values}")
+        assert variables["QUIPU_LEDGER_DATABASE"] == "/ledger/ledger.db"
+        check_follower(node, container["args"], {"QUIPU_LEDGER_DATABASE": name}, cluster.folder / name)
 
 
 def test_monitoring_has_the_packaged_rules_and_selects_one_service():

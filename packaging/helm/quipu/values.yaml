@@ -40,12 +40,24 @@ backup:
   # claim, so with shards on several machines, it needs the access mode ReadWriteMany.
   restore: ""
 
+# Set one of the first two to run the Deployment NAME-ledger, which exports the ledger; see docs/reference/ledger.md.
+# Rows are written once you have run `quipu ledger enable`.
+ledger:
+  # For PostgreSQL, a Secret with a URL such as postgresql://USER:PASSWORD@HOST/DATABASE. Its other keys are files in
+  # /run/database, for parameters such as sslrootcert. Restart the Deployment after a change.
+  existingSecret: ""
+  # For SQLite, a claim that you have created for the file ledger.db. SQLite needs block storage, not NFS.
+  existingClaim: ""
+  secretKey: url   # the Secret's key that has the URL
+  takeOver: false  # set it for one upgrade, to export to another database than before
+  resources: {}    # default: a limit of 256Mi, and a request of 100m CPU
+
 # By default, a Helm hook generates the Secret NAME. You may edit it: upgrades only add missing keys, and rollbacks and
 # `helm uninstall` leave it alone. Name your own here if you deploy with `--no-hooks`, or with `helm template` or
 # Argo CD, which would generate new values each time. Its keys:
 #   peers.secret   required; authenticates the nodes to each other
 #   password       of the user "default", a writer; for clients and `helm test`
-#   admin-token    USER.PASSWORD of an admin; for `kubectl exec POD -- quipu status` and backups
+#   admin-token    USER.PASSWORD of an admin; for `kubectl exec POD -- quipu status`, backups and the ledger
 #   metrics-token  USER.PASSWORD of a reader; for Prometheus
 #   users          further lines of a users file, which take precedence; you can also add it to the generated Secret
 # After each change, run `kubectl rollout restart statefulset -l app=NAME`, and wait until all pods have restarted.

@@ -37,6 +37,11 @@
 {{- fail "backup.restore needs replicas: 1; once that pod is ready, set backup.restore to \"\" and add the others" -}}
 {{- end -}}
 
+{{- $ledger := .Values.ledger | default dict -}}
+{{- if and $ledger.existingSecret $ledger.existingClaim -}}
+{{- fail "the ledger has one database; set ledger.existingSecret for PostgreSQL or ledger.existingClaim for SQLite" -}}
+{{- end -}}
+
 {{- /* Claims outlive `helm uninstall`, and have the labels of their StatefulSet's selector. */ -}}
 {{- $existing := dict -}}
 {{- range concat ((lookup "apps/v1" "StatefulSet" .Release.Namespace "").items | default list)
