@@ -17,14 +17,15 @@ from servers import (HOST, TIMEOUT_S, TMPFS, BenchError, Config, LinkDelay, Proc
                      reserve_port)
 
 ENVIRONMENT = {"PATH": os.defpath}  # without variables such as PGDATA
-# Prepared statements keep one plan, which must use the indexes although the tables are empty when it is made.
-SETTINGS = f"""listen_addresses = '{HOST}'
+SERVER_SETTINGS = f"""listen_addresses = '{HOST}'
 unix_socket_directories = ''
 shared_buffers = 256MB
 max_wal_size = 1GB
-wal_keep_size = 256MB
 wal_sync_method = fdatasync
 synchronous_commit = on
+"""
+# Prepared statements keep one plan, which must use the indexes although the tables are empty when it is made.
+SETTINGS = SERVER_SETTINGS + """wal_keep_size = 256MB
 synchronous_standby_names = 'ANY 1 (standby1, standby2)'
 plan_cache_mode = force_generic_plan
 enable_seqscan = off
@@ -149,8 +150,9 @@ def initialize(product: Product, data: Path, password: str) -> None:
     password_file.write_text(password)
     hand_over(data.parent)
     initdb = subprocess.run([Path(product.command[0]).with_name("initdb"), "--no-sync", "--locale=C", "--auth=password",
-                             "--username=postgres", f"--pwfile={password_file}", data], cwd=data.parent,
-                            env=ENVIRONMENT, capture_output=True, text=True, timeout=TIMEOUT_S, **account())
+                             "--encoding=UTF8", "--username=postgres", f"--pwfile={password_file}", data],
+                            cwd=data.parent, env=ENVIRONMENT, capture_output=True, text=True, timeout=TIMEOUT_S,
+                            **account())
     if initdb.returncode != 0:
         raise BenchError(f"initdb failed:\n{initdb.stderr}")
 
@@ -174,6 +176,19 @@ def running_postgres(product: Product, config: Config) -> Iterator[list[Postgres
         quorum = "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum' AND state = 'streaming'"
         servers[0].wait_for("both standbys streamed", lambda: servers[0].call(quorum) == "2")
         yield servers
+
+
+@contextlib.contextmanager
+def single_postgres(config: Config) -> Iterator[Postgres]:
+    """Starts a server without standbys on tmpfs. Its syncs have the config's delay, and its planner the defaults."""
+    if not debian_postgres():
+        raise BenchError("Debian's package postgresql is missing; ./dev bench installs it")
+    with contextlib.ExitStack() as stack:
+        data = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="quipu-bench-", dir=TMPFS))) / "data"
+        product, password = debian_postgres()[0], secrets.token_hex()
+        initialize(product, data, password)
+        (data / "postgresql.auto.conf").write_text(SERVER_SETTINGS)
+        yield Postgres(product, config, data, password, stack)
 
 
 def wait_replayed(servers: list[Postgres]) -> None:

@@ -8,6 +8,7 @@ from bad_link import BadLink
 from budgets import Reservations
 from bulk_events import EVENT_ROWS
 from cloud import CLOUD_ROWS
+from ledger_export import LEDGER_ROWS
 from meters import METER_ROWS
 from paid_request import REQUEST_ROWS
 from rate_limits import LIMIT_ROWS
@@ -37,6 +38,7 @@ HIT_SCRIPT = "EVALSHA {sha} 1 {key} 3600000"
 ROWS: list[Workload] = [
     *CLOUD_ROWS,
     *REQUEST_ROWS,
+    *LEDGER_ROWS,
     *EVENT_ROWS,
     Steady("steady-5k", "5,000 a second, sync", SYNC, rate=5000),
     Steady("steady-15k", "15,000 a second, sync", SYNC, rate=15000),

@@ -97,6 +97,17 @@ def test_budget_rows_have_their_own_table_with_postgresql():
         assert re.search(rf"\| {unit} (\| \S+ \S+ ){{2}}\| \d", result.stdout.split("/ PostgreSQL")[1]), result.stdout
 
 
+@pytest.mark.parametrize("row, unit", [
+    ("ledger-request", "CPU with the exporter, on / off"), ("ledger-export", "k rows/s"),
+    ("ledger-memory", "bytes/row toward --max-memory"), ("ledger-statement", "ms"),
+    pytest.param("ledger-export-pg", "peak MB", marks=needs_postgresql),
+    pytest.param("ledger-statement-pg", "ms", marks=needs_postgresql)])
+def test_ledger_rows_measure_quipu_alone(row, unit):
+    result = bench(row, "--runs", "1", "--seconds", "0.05")
+    assert result.returncode == 0, result.stderr
+    assert re.search(rf"\| {unit} \| \d[^|]*\|$", result.stdout, re.MULTILINE), result.stdout
+
+
 @pytest.fixture
 def ledgers(monkeypatch):
     monkeypatch.syspath_prepend(ROOT / "bench")
