@@ -147,6 +147,16 @@ def test_an_older_budget_opens_when_the_ledger_was_enabled(node, clock, drain): 
     assert [day(row)[:5] for row in rows[1:3]] == ["03-01", "03-01"] and "02-09" <= day(rows[0]) < "02-11"
 
 
+def test_a_budget_that_began_with_a_hold_has_no_opening_balance(api, clock, drain):  # noqa: F811
+    clock.move_to("2031-03-10T00:10")
+    api.reserve("a", "job", 5, HOUR, cap=10)
+    assert drain() == []
+    api.settle("a", "job", 4, consistency="exact")
+    api.charge("a", "x", 1, cap=10)
+    rows = drain()
+    assert brief(rows) == ["unlisted -4 = -4", "charge -1 = -5"] and day(rows[0])[:5] == "03-10"
+
+
 def test_other_writers_are_unlisted(node, api, drain):
     api.topup("a", "pay", 100)
     api.charge("a", "low", 5, consistency="local")
@@ -291,7 +301,8 @@ def test_only_the_consumer_acknowledges(node, api):
     ("GET", "?limit=4001", None, "limit"), ("GET", "/due?cursor=x", None, "cursor"), ("PUT", "", {}, "enabled"),
     ("PUT", "", {"enabled": "yes"}, "enabled"), ("PUT", "", {"enabled": True, "when_full": "drop"}, "when_full"),
     ("POST", "/ack", {"keys": []}, "consumer"), ("POST", "/ack", {"consumer": "c" * 201}, "consumer"),
-    ("POST", "/ack", {"consumer": "c", "keys": "k"}, "keys"), ("POST", "/ack", {"consumer": "c", "keys": [1]}, "keys[0]"),
+    ("POST", "/ack", {"consumer": "c", "keys": "k"}, "keys"),
+    ("POST", "/ack", {"consumer": "c", "keys": [1]}, "keys[0]"),
     ("POST", "/ack", {"consumer": "c", "keys": ["0" * 32] * 4001}, "4000")])
 def test_bad_input_names_its_cause(node, method, path, body, cause):
     answer = node.http(method, f"/v1/ledger{path}", body)

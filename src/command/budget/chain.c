@@ -55,7 +55,8 @@ static void begin_root(struct chain *chain)
     const struct budget_run *r = run_of(chain);
     char digits[INT128_TEXT_BYTES];
     add_detail(chain, "since", bytes_of_text(int128_text(r->ledger.since_ms, digits)));
-    if (r->ledger.since_ms <= r->now_ms + AHEAD_MS_MAX) chain->heads.latest.at_ms = r->ledger.since_ms;
+    if (r->ledger.since_ms > chain->heads.latest.at_ms && r->ledger.since_ms <= r->now_ms + AHEAD_MS_MAX)
+        chain->heads.latest.at_ms = r->ledger.since_ms;
 }
 
 static void begin_chain(struct chain *chain, struct ledger_row *first)
@@ -174,7 +175,7 @@ static void add_due_rows(struct chain *chain)
     const struct buffer *list = &chain->balance->terms.events;
     const struct credit_event *events = (const void *)list->ptr;
     const size_t count = list->len / sizeof *events;
-    const bool is_opening = chain->heads.latest.position.chain == CHAIN_NONE;
+    const bool is_opening = !chain->heads.exist;
     const int64_t opening_ms = r->ledger.enabled_ms < r->now_ms ? r->ledger.enabled_ms : r->now_ms;
     if (has_vanished(chain)) add_deletion(chain, bytes_of(NULL, 0));
     size_t first = 0;
@@ -327,6 +328,15 @@ static void store(struct chain *chain)
     if (r->err == ERR_OK) (void)run_note(r, heads_write(r->context, chain->balance->name, &chain->heads));
 }
 
+/* A budget that has only holds gets a head without a row, so that a later difference is not taken for an opening
+ * balance. */
+static void note_first_hold(struct chain *chain)
+{
+    if (chain->heads.exist || chain->has_changed || chain->balance->held == 0) return;
+    chain->heads.latest.at_ms = run_of(chain)->now_ms;
+    chain->has_changed = true;
+}
+
 void chain_release(struct chain *chain)
 {
     buffer_release(&chain->heads.merged);
@@ -344,6 +354,7 @@ void chain_close(struct chain *chain)
         if (chain->is_new && chain->heads.latest.at_ms < run_of(chain)->now_ms) /* rule (4) */
             add_difference(chain, run_of(chain)->now_ms, 0);
         REQUIRE(unexplained(chain) == 0);
+        note_first_hold(chain);
         store(chain);
     }
     chain_release(chain);

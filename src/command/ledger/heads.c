@@ -74,6 +74,7 @@ static bool next_head(struct member_page *page, uint64_t own_region, struct stor
 /* A row is never older than its parent, so a tie goes to the higher seq. */
 static bool is_later(const struct chain_head *a, const struct chain_head *b)
 {
+    if (a->position.chain == CHAIN_NONE || b->position.chain == CHAIN_NONE) return b->position.chain == CHAIN_NONE;
     return a->at_ms != b->at_ms ? a->at_ms > b->at_ms : a->position.seq > b->position.seq;
 }
 
@@ -84,7 +85,7 @@ static void list_merged(struct member_page *page, struct heads *heads)
     page->read = 0;
     for (struct stored_head stored; next_head(page, 0, &stored);) {
         const struct ledger_position at = stored.head.position;
-        if (at.chain == heads->latest.position.chain) continue;
+        if (at.chain == CHAIN_NONE || at.chain == heads->latest.position.chain) continue;
         buffer_printf(&heads->merged, "%s%s:%lld", heads->merged.len > 0 ? " " : "", ledger_chain_text(at.chain, room),
                       (long long)at.seq);
     }
@@ -102,7 +103,9 @@ static void choose_head(struct member_page *page, struct strict_writer writer, s
     if (!has_foreign_news) latest = own;
     heads->latest = latest.head;
     if (has_foreign_news) list_merged(page, heads);
-    if (!has_foreign_news && own.electorate == writer.electorate)
+    if (latest.head.position.chain == CHAIN_NONE)
+        heads->succession = SUCCESSION_NEW_CHAIN;
+    else if (!has_foreign_news && own.electorate == writer.electorate)
         heads->succession = SUCCESSION_SAME_CHAIN;
     else
         heads->succession = latest.is_own ? SUCCESSION_RESET : SUCCESSION_NEW_CHAIN;
@@ -117,7 +120,7 @@ enum err heads_read(struct command_context *c, struct bytes budget, struct heads
     struct read_result hash = { 0 };
     const enum err err = keyspace_scan_members(k, &key, KEY_HASH, UINT16_MAX, &page, &hash);
     command_depend_on(c, hash.commit);
-    *ret_heads = (struct heads){ .has_ttl = hash.exists && hash.expires_ms > 0 };
+    *ret_heads = (struct heads){ .exist = hash.exists, .has_ttl = hash.exists && hash.expires_ms > 0 };
     if (err == ERR_OK) choose_head(&page, keyspace_strict_writer(k), ret_heads);
     buffer_release(&page.bytes);
     return err == ERR_OK ? buffer_end(&ret_heads->merged) : err;

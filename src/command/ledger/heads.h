@@ -18,7 +18,7 @@ struct unlisted_costs {
     decimal sum, purchased; /* `purchased` is as of the latest */
 };
 
-/* The latest row. All zeroes if there is none. */
+/* The latest row. Its chain is CHAIN_NONE if there is none. */
 struct chain_head {
     struct ledger_position position;
     int64_t at_ms;
@@ -34,6 +34,7 @@ enum succession {
 };
 
 struct heads {
+    bool exist; /* a strict step has used the budget, even if it has no row yet */
     struct chain_head latest;
     enum succession succession;
     struct buffer merged; /* "CHAIN:SEQ" of the other heads, with spaces between them; the caller releases it */
