@@ -5,6 +5,7 @@ import itertools
 import json
 import shutil
 import signal
+import subprocess
 import threading
 from datetime import datetime
 from decimal import Decimal
@@ -277,6 +278,14 @@ def test_follow_waits_for_the_nodes_and_for_the_ledger(cluster, sqlite, follow):
     assert exporter.wait(10) == 0
 
 
+def test_an_interrupted_run_fails(cluster, sqlite):
+    words = [QUIPU, "ledger", "export", sqlite.location, "--node", cluster.new().id]
+    with subprocess.Popen(words, stderr=subprocess.PIPE, text=True, env=clean_environment()) as exporter:
+        line = exporter.stderr.readline()
+        exporter.terminate()
+        assert "retrying" in line and exporter.wait(10) == 1 and "interrupted" in exporter.stderr.read()
+
+
 # --- Which database
 
 
@@ -354,6 +363,17 @@ def test_a_missing_libpq_is_explained(tmp_path):
 # --- Idle budgets
 
 
+def replaying(node, pages):
+    """Returns the lists of rows that are added to `pages`, as a node that lags would."""
+    def respond(method, path, body):
+        status, text = forward(node, method, path, body)
+        if pages and path.startswith("/v1/ledger?limit=4000"):
+            rows = pages.pop()
+            text = json.dumps(json.loads(text) | {"rows": rows, "waiting": len(rows)}).encode()
+        return status, text
+    return balancer(respond)
+
+
 def test_provisional_rows_stand_in_until_a_step_writes_them(cluster, clock, database):
     node, = start_enabled(cluster, environment=clock.environment)
     api = Resending(RespBudgets(node))
@@ -373,18 +393,12 @@ def test_provisional_rows_stand_in_until_a_step_writes_them(cluster, clock, data
         (seq, kind, False) for seq, kind in enumerate(["plan", "charge", "expiry", "renewal", "charge"], 1)]
 
 
-def test_only_a_new_and_later_row_replaces_provisional_ones(cluster, clock, database, follow):
+def test_follow_surveys_each_hour_and_a_late_parent_replaces_nothing(cluster, clock, database, follow):
     node, = start_enabled(cluster, environment=clock.environment)
     api = Resending(RespBudgets(node))
     api.set("acme", 100, "month")
     old_rows, replays = node.http.get("/v1/ledger").json["rows"], []
-
-    def respond(method, path, body):
-        status, text = forward(node, method, path, body)
-        if replays and path.startswith("/v1/ledger?limit=4000"):
-            text = json.dumps(json.loads(text) | {"rows": replays.pop(), "waiting": 1}).encode()
-        return status, text
-    with balancer(respond) as proxy:
+    with replaying(node, replays) as proxy:
         follow(database, proxy)
         eventually(lambda: complete_until(database).get(("", ""), NEVER) > NEVER)
         clock.move_to("2031-02-01T00:05")
@@ -415,6 +429,22 @@ def test_a_period_is_not_complete_while_a_backdated_row_waits(cluster, clock, sq
     with balancer(respond) as proxy:
         assert export(proxy, sqlite)["complete_until"] > "2031-02-01"
     assert [row["type"] for row in sqlite.rows()] == ["plan", "expiry", "renewal", "charge"]
+
+
+@pytest.mark.parametrize("starts_chain", [False, True], ids=["same_chain", "new_chain"])
+def test_a_region_that_lags_adds_no_provisional_rows(node, database, starts_chain):
+    api = HttpBudgets(node)
+    api.topup("acme", "pay", 10)
+    api.charge("acme", "job", 3, consistency="local")
+    outdated = node.http.get("/v1/ledger/due").body
+    assert b'"unlisted"' in outdated
+    if starts_chain:
+        api.delete("acme")
+    api.topup("acme", "later", 1)
+    with balancer(lambda method, path, body: (200, outdated) if "/due?db=0&" in path else
+                  forward(node, method, path, body)) as proxy:
+        export(proxy, database)
+    assert database.rows("provisional") == []
 
 
 def test_a_change_below_strict_keeps_the_time_at_which_it_was_seen(node, database):
@@ -464,6 +494,7 @@ def test_a_restore_shows_which_rows_were_rolled_back(cluster, node, database):
     output_at(node, "backup", backup)
     for name in "changed", "created":
         RespBudgets(node).topup(name, "lost", 5)
+    lost_rows = node.http.get("/v1/ledger").json["rows"]
     export(node, database)
     node.kill()
     shutil.rmtree(node.data)
@@ -473,6 +504,11 @@ def test_a_restore_shows_which_rows_were_rolled_back(cluster, node, database):
     export(node, database)
     assert brief(database.rows("provisional"), "budget", "type", "balance", "parent_seq") == [
         ("changed", "unlisted", 10, 1), ("created", "delete", 0, 1)]
+    before, replays = database.rows(), [lost_rows]
+    with replaying(node, replays) as proxy:
+        export(proxy, database)
+    assert not replays and database.rows() == before
+
     RespBudgets(node).topup("changed", "lost", 5)
     export(node, database)
     first, lost, resent = database.rows("budget = 'changed'")

@@ -84,7 +84,7 @@ static void open_database(struct run *run)
     struct exporter *e = &run->exporter;
     char error[DATABASE_ERROR_BYTES], consumer[CONSUMER_BYTES];
     const enum err err = database_open(run->location, DATABASE_WRITE, &e->database, error);
-    if (err == ERR_INVALID) {
+    if (err == ERR_INVALID && !e->consumer[0]) { /* a location that has worked may work again */
         run->status = output_usage_error(e->out, "%s", error);
     } else if (err != ERR_OK) {
         retry_fail(&run->database_retry, e->out, 1, TASK_DATABASE, error);
@@ -163,14 +163,17 @@ static void run_survey(struct run *run, struct source *s)
     struct exporter *e = &run->exporter;
     const struct source_task task = source_task(s, TASK_SURVEY);
     struct request r;
+    const uint64_t start_ms = clock_ms();
     const enum turn turn = survey_take_turn(e, s, &r);
     if (turn == TURN_DATABASE_FAILED) {
         close_database(run);
     } else if (turn == TURN_NODE_FAILED) {
         s->survey.address++;
+        if (r.status == 0) s->drain.claim = CLAIM_UNKNOWN; /* its check finds a frozen node sooner than a page would */
         note_failure(run, &s->survey.retry, source_addresses_count(s), task.text, &r);
     } else {
-        retry_succeed(&s->survey.retry, e->out, task.text, 0);
+        /* The pause lets other writers take the database's lock. */
+        retry_succeed(&s->survey.retry, e->out, task.text, run->follows ? (clock_ms() - start_ms) / 4 : 0);
     }
 }
 
