@@ -134,6 +134,21 @@ def test_carried_credit_expires_with_its_hold(api, clock, drain):  # noqa: F811
         ["expiry -20 = 100", "charge -1 = 99"], "01-16 12:10", {"of": "carried"})
 
 
+def test_abandoned_holds_do_not_move_an_earlier_expiry(node, api, clock, drain):  # noqa: F811
+    api.set("a", 100, "day")
+    api.reserve("a", "first", 30, 13 * HOUR)
+    api.reserve("a", "second", 20, DAY)
+    drain()
+    clock.move_to("2031-01-16T00:30")
+    assert brief(due(node)["a"]["rows"]) == ["expiry -50 = 50", "renewal 100 = 150"]
+    clock.move_to("2031-01-16T20:00")
+    api.charge("a", "x", 1)
+    rows = drain()
+    assert list(zip(map(day, rows), brief(rows)))[:4] == [
+        ("01-16 00:00", "expiry -50 = 50"), ("01-16 00:00", "renewal 100 = 150"), ("01-16 01:10", "expiry -30 = 120"),
+        ("01-16 12:10", "expiry -20 = 100")]
+
+
 def test_an_older_budget_opens_when_the_ledger_was_enabled(node, clock, drain):  # noqa: F811
     api = HttpBudgets(node)
     api.set("a", 100, "month")

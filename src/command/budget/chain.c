@@ -2,6 +2,7 @@
 #include "command/budget/chain.h"
 
 #include "base/random.h"
+#include "command/budget/timeline.h"
 #include "command/ledger/queue.h"
 #include "command/meter/calendar.h"
 
@@ -172,6 +173,7 @@ static bool has_vanished(const struct chain *chain)
 static void add_due_rows(struct chain *chain)
 {
     const struct budget_run *r = run_of(chain);
+    timeline_follow_holds(chain->balance);
     const struct buffer *list = &chain->balance->terms.events;
     const struct credit_event *events = (const void *)list->ptr;
     const size_t count = list->len / sizeof *events;

@@ -21,6 +21,7 @@ command_sources += files(
   'steps.c',
   'survey.c',
   'terms.c',
+  'timeline.c',
   'transfer.c',
   'usage.c',
   'words.c',
