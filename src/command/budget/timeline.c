@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/budget/timeline.h"
 
-#define HOLDS_MAX 32u /* each takes a read of the budget */
+#define HOLDS_MAX 128u /* each takes a read of the budget */
 
 struct hold_ends {
     int64_t ms[HOLDS_MAX]; /* distinct, and the latest first */
@@ -60,8 +60,13 @@ void timeline_follow_holds(struct balance *b)
 {
     struct budget_run *r = b->run;
     if (b->terms.events.len == 0 || balance_open_holds(b) == b->holds_count) return;
-    const struct sorted_range expired = { RANGE_BY_SCORE,      .low.score = 1,     .high.score = (double)r->now_ms,
-                                          .is_reversed = true, .is_limited = true, .limit = HOLDS_MAX };
+    const struct credit_event *first = (const void *)b->terms.events.ptr;
+    const struct sorted_range expired = { RANGE_BY_SCORE,
+                                          .low.score = b->terms.had_carry_overs ? 1 : (double)first->at_ms,
+                                          .high.score = (double)r->now_ms,
+                                          .is_reversed = true,
+                                          .is_limited = true,
+                                          .limit = HOLDS_MAX };
     struct hold_ends ends = { 0 };
     run_visit(r, run_key(r, b->name, PART_ENTRIES), &expired, note_end, &ends);
 
