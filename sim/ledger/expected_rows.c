@@ -15,7 +15,7 @@ struct expected_row {
     struct stored_row row;
     decimal lapsed;        /* carried credit that the step has freed; its row may come before or after the step's */
     uint32_t first_budget; /* of the step, or NO_BUDGET if that is this one */
-    bool may_be_summarized, is_of_expired_hold;
+    bool may_be_summarized;
     bool is_of_import; /* its balance is not the step's last, or it is a gap of one millisecond */
 };
 
@@ -55,13 +55,12 @@ static void pass_time(struct expected_budget *b, struct credit_model *m, int64_t
 {
     for (int64_t at_ms = next_end_ms(m); at_ms <= now_ms; at_ms = next_end_ms(m)) {
         const decimal before = credit_model_balance(m), forgiven = credit_model_forgiven(m);
-        const bool ends_hold = first_hold_end_ms(m) == at_ms;
         const bool renews = m->plan.period_ms > 0 && m->period.end_ms == at_ms;
         credit_model_advance(m, at_ms);
         if (credit_model_forgiven(m) != forgiven) add_gap(b, at_ms);
         const decimal allowance = renews ? m->period.allowance : 0,
                       lapsed = before + allowance - credit_model_balance(m);
-        if (lapsed != 0) add_row(b, STORED_EXPIRY, at_ms, -lapsed)->is_of_expired_hold = ends_hold;
+        if (lapsed != 0) (void)add_row(b, STORED_EXPIRY, at_ms, -lapsed);
         if (allowance > 0) add_row(b, STORED_RENEWAL, at_ms, allowance)->row.amount = allowance;
     }
 }
@@ -297,18 +296,6 @@ static bool is_in_gap(const struct comparison *c, int64_t at_ms)
     return began_ms >= 0;
 }
 
-/* Whether a hold has expired with carried credit between the rows of the steps around this time. */
-static bool is_near_expired_hold(const struct comparison *c, int64_t at_ms)
-{
-    bool is_found = false;
-    for (uint32_t i = 0; i < c->expected.count; i++) {
-        const struct expected_row *x = &c->expected.items[i];
-        if (stored_type_is_step(x->row.type) && x->row.at_ms > at_ms) break;
-        is_found = x->is_of_expired_hold || (is_found && !(stored_type_is_step(x->row.type) && x->row.at_ms < at_ms));
-    }
-    return is_found;
-}
-
 /* What happens in one millisecond, other than costs. */
 struct instant {
     decimal change, allowance;
@@ -335,7 +322,7 @@ static void check_instant(const struct comparison *c, int64_t at_ms)
     if (expected.has_plan ? listed.renewals < expected.renewals
                           : listed.renewals != expected.renewals || listed.allowance != expected.allowance)
         fail_at(c, at_ms, "LEDGER_RENEWAL", "a renewal does not have the model's time and allowance");
-    if (listed.change != expected.change && !is_near_expired_hold(c, at_ms))
+    if (listed.change != expected.change)
         fail_at(c, at_ms, "LEDGER_EXPIRY", "credit does not lapse at the model's time, or by its amount");
     c->checks[CHECK_LEDGER_RENEWAL] += expected.renewals;
     c->checks[CHECK_LEDGER_EXPIRY] += expected.change < expected.allowance;

@@ -3,9 +3,7 @@
  *
  *  (1) Each step that changed a budget's credit or plan has one row there, in the order of the steps, with its time,
  *      id, amount and meters, and the model's balance. No other step has a row.
- *  (2) Each renewal with an allowance has a row with its time and amount, and credit lapses at the model's time. But a
- *      budget notices an expired hold only at its next step. If that frees carried credit, only the sum of the expiries
- *      between the rows of two steps is the model's.
+ *  (2) Each renewal with an allowance has a row with its time and amount, and credit lapses at the model's time.
  *  (3) A full ledger may leave out costs. `unlisted` rows then give their number and sum before the next step's row.
  *  (4) Any other `unlisted` row has an import's earlier costs, or lies in a gap, where rule (2) does not apply. A gap
  *      lies between the rows of two steps, if the ledger was off meanwhile, or if a cost or a renewal has changed what
