@@ -301,11 +301,14 @@ def test_ledger_export(release, tmp_path):
     def quipu(where, *words):
         return release.kubectl("exec", where, "--", "quipu", *words)
 
+    def balances():
+        report = json.loads(quipu("deployment/quipu-ledger", "ledger", "balances", "--json"))
+        return {row["budget"]: row["balance"] for row in report["budgets"]}
+
     def top_up_and_find(payment, total):
         for key in KEYS:
             wait(lambda: quipu("quipu-shard0-0", "budget", "topup", f"{{{key}}}", 5, "--id", payment), "a top-up")
-        wait(lambda: [f"{{{key}}},{total}" in quipu("deployment/quipu-ledger", "ledger", "balances", "--format", "csv")
-                      for key in KEYS] == [True, True], "both shards' rows are exported")
+        wait(lambda: balances() == {f"{{{key}}}": str(total) for key in KEYS}, "both shards' rows are exported")
 
     wait(lambda: quipu("quipu-shard0-0", "ledger", "enable") is not None, "the ledger is enabled")
     top_up_and_find("first", 5)
