@@ -1,13 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The SQL in the paid API's guide on both databases, and the columns in docs/reference/ledger.md."""
+"""The SQL in the paid API's guide on both databases, and the columns and commands in docs/reference/ledger.md."""
+import json
 import re
 
 from cluster import ROOT
-from support.cli import output_at
-from support.guides import BLOCK, PAID_API
-from support.ledger import COLUMNS, database, postgres  # noqa: F401 (fixtures)
+from programs import needs
+from support.cli import output_at, run_quipu
+from support.guides import BLOCK, PAID_API, shell
+from support.ledger import COLUMNS, SqliteDatabase, database, postgres  # noqa: F401 (fixtures)
 from support.voters import wait_probes
 
+REFERENCE = ROOT / "docs" / "reference" / "ledger.md"
 LOW_BALANCES, ERASE_BOB = (body for language, body in BLOCK.findall(PAID_API.read_text()) if language == "sql")
 
 
@@ -41,6 +44,18 @@ def test_an_erased_customer_stays_erased_and_others_keep_their_rows(cluster, dat
 
 
 def test_the_reference_describes_every_column():
-    table = (ROOT / "docs" / "reference" / "ledger.md").read_text().split("| Column | Meaning |")[1].split("\n\n")[0]
+    table = REFERENCE.read_text().split("| Column | Meaning |")[1].split("\n\n")[0]
     described = re.findall(r"`(\w+)`", " ".join(line.split("|")[1] for line in table.splitlines() if line))
     assert sorted(described) == sorted(COLUMNS)
+
+
+def test_the_reference_moves_the_ledger_from_sqlite_to_postgresql(cluster, postgres):  # noqa: F811
+    needs("sqlite3")
+    node, old, new = start(cluster), SqliteDatabase(cluster.folder / "ledger.db"), postgres.create()
+    run_steps(node, old, "topup acme 10 --id a", 'charge acme 2.5 --id "b", --meter tokens=7')
+    output_at(node, "budget", "charge", "acme", 1, "--id", "waiting")
+    commands, = (body for _, body in BLOCK.findall(REFERENCE.read_text()) if "rows.csv" in body)
+    shell(f"URL='{new.location}'\n{commands}", node)
+    *copied, last = new.rows()
+    assert copied == old.rows() and last["id"] == "waiting"
+    assert json.loads(run_quipu("ledger", "statement", new.location, "acme", "--json").stdout)["breaks"] == []
