@@ -302,6 +302,29 @@ def test_another_database_needs_take_over(node, database, other_of):
     assert "--take-over" in export_error(node, database, status=2)
 
 
+def test_another_cluster_needs_take_over(cluster, node, database):
+    top_up(node, range(2))
+    export(node, database)
+    stored = database.rows()
+    other = wait_strict([cluster.new(*FLAGS).start()])[0]
+    output_at(other, "ledger", "enable")
+    top_up(other, [2])
+    assert "another cluster" in export_error(other, database, status=2)
+    assert database.rows() == stored and waiting(other) == 1
+    assert export(other, database, "--take-over")["rows"] == 1 and export(other, database)["rows"] == 0
+
+
+def test_rows_that_the_database_has_lost_are_a_break(node, database):
+    top_up(node, range(3))
+    export(node, database)
+    database.execute("DELETE FROM quipu_ledger WHERE seq > 1")
+    for _ in range(2):
+        export(node, database)
+        assert brief(database.rows("provisional"), "type", "change", "balance", "parent_seq") == [("unlisted", 0, 3, 3)]
+    statement = run_quipu("ledger", "statement", database.location, "acme", "--format", "json")
+    assert statement.returncode == 3 and json.loads(statement.stdout)["closing"] == "3"
+
+
 def test_a_follower_stops_when_it_loses_the_ledger(node, sqlite, follow):
     exporter = follow(sqlite, node)
     top_up(node, range(2))
@@ -459,6 +482,29 @@ def test_a_change_below_strict_keeps_the_time_at_which_it_was_seen(node, databas
     HttpBudgets(node).charge("acme", "next", 1, consistency="local")
     export(node, database)
     assert brief(database.rows("provisional"), "change", "balance") == [(-4, 6)]
+
+
+@pytest.mark.parametrize("change, found", [
+    (lambda node: HttpBudgets(node).settle("acme", "job", 3, consistency="exact"), ("unlisted", -3)),
+    (lambda node: node.redis().flushdb(), ("delete", -10))], ids=["lower_level", "flushdb"])
+def test_a_change_stays_in_the_period_in_which_it_was_seen(cluster, clock, database, change, found):
+    node, = start_enabled(cluster, environment=clock.environment)
+    RespBudgets(node).topup("acme", "pay", 10)
+    export(node, database)
+    clock.advance(3_600_000)
+    change(node)
+    export(node, database)
+    seen = brief(database.rows("provisional"), "type", "change", "at")
+    assert [row[:2] for row in seen] == [found]
+    clock.move_to("2031-03-10T00:00")
+    RespBudgets(node).topup("acme", "later", 1)
+
+    def drop_acknowledgements(method, path, body):
+        return BAD_GATEWAY if b'"keys":["' in body else forward(node, method, path, body)
+    with balancer(drop_acknowledgements) as proxy:
+        assert "502" in run_at(proxy, "ledger", "export", database.location).stderr
+    export(node, database)
+    assert brief(database.rows("seq = 2"), "type", "change", "at") == seen and not database.rows("provisional")
 
 
 def test_budgets_that_vanish_get_a_provisional_deletion(cluster, database):

@@ -2,7 +2,7 @@
 #include "cli/ledger/drain.h"
 
 #include "cli/ask.h"
-#include "cli/ledger/store.h"
+#include "cli/ledger/provisional.h"
 #include "os/clock.h"
 
 #include <stdio.h>
@@ -40,6 +40,7 @@ static json_t *fetch_page(const struct exporter *e, struct source *s, struct req
     }
     s->drain.is_enabled = ret_page->is_enabled;
     s->drain.time_ms = ret_page->time_ms;
+    s->drain.since_ms = json_integer_value(json_object_get(response, "since_ms"));
     if (s->drain.start_ms == 0) {
         s->drain.start_ms = ret_page->time_ms;
         s->drain.backlog = ret_page->waiting;
@@ -168,7 +169,8 @@ static enum turn store_rows(struct exporter *e, const struct source *s, const js
     }
     uint64_t added;
     struct database *d = e->database;
-    const bool is_stored = database_begin(d) && store_add_rows(d, rows, &added) && database_commit(d);
+    const bool is_stored =
+        database_begin(d) && provisional_keep_times(d, rows) && store_add_rows(d, rows, &added) && database_commit(d);
     json_decref(rows);
     if (is_stored) e->added_rows += added;
     return is_stored ? TURN_DONE : TURN_DATABASE_FAILED;
@@ -221,15 +223,26 @@ static enum turn export_next_page(struct exporter *e, struct source *s, struct r
     return turn;
 }
 
+static enum turn take_claim(struct exporter *e, struct source *s, struct request *r)
+{
+    struct database *d = e->database;
+    bool is_occupied;
+    if (!database_begin(d) || !state_adopt_ledger(d, &e->sources, s, &is_occupied) || !database_commit(d))
+        return TURN_DATABASE_FAILED;
+    if (is_occupied) {
+        s->drain.claim = CLAIM_OCCUPIED;
+        return TURN_DONE;
+    }
+    if (!send_ack(e, s, json_array(), r, &(int64_t){ 0 })) return TURN_NODE_FAILED;
+    note_owned(e, s);
+    return TURN_DONE;
+}
+
 enum turn drain_take_turn(struct exporter *e, struct source *s, struct request *r, uint64_t *ret_pause_ms)
 {
     *ret_pause_ms = 0;
     if (s->drain.claim == CLAIM_OWNED) return export_next_page(e, s, r, ret_pause_ms);
-    if (s->drain.claim == CLAIM_FREE) {
-        if (!send_ack(e, s, json_array(), r, &(int64_t){ 0 })) return TURN_NODE_FAILED;
-        note_owned(e, s);
-        return TURN_DONE;
-    }
+    if (s->drain.claim == CLAIM_FREE) return take_claim(e, s, r);
     if (!inspect(e, s, r)) return TURN_NODE_FAILED;
     if (s->drain.claim == CLAIM_DISABLED || s->drain.claim == CLAIM_FOREIGN) *ret_pause_ms = POLL_INTERVAL_MS;
     return TURN_DONE;

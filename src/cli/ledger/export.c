@@ -317,13 +317,23 @@ static void check_end(struct run *run)
     const struct exporter *e = &run->exporter;
     const struct source *foreign = e->database ? find_foreign(&e->sources) : NULL;
     bool is_done = e->database && e->sources.is_whole && !needs_vanished_check(e);
-    for (const struct source *s = e->sources.first; s; s = s->next) is_done &= is_finished(s);
+    bool is_occupied = false;
+    for (const struct source *s = e->sources.first; s; s = s->next) {
+        is_done &= is_finished(s);
+        is_occupied |= e->database && s->drain.claim == CLAIM_OCCUPIED;
+    }
     if (foreign) {
         run->status = output_usage_error(
             e->out,
             "%s is exported to another database than %s, or this one is a copy or was restored. Each row goes to only "
             "one. To send all further rows here, run the export once with --take-over",
             source_task(foreign, "the ledger").text, database_name(e->database));
+    } else if (is_occupied) {
+        run->status = output_usage_error(
+            e->out,
+            "%s has the rows of another cluster, or of a ledger that was discarded or enabled again after a restore. "
+            "Use another database, or continue this one by running the export once with --take-over",
+            database_name(e->database));
     } else if (run->follows) {
         if (clock_ms() >= run->disabled_warning_ms && warn_of_disabled(e))
             run->disabled_warning_ms = clock_ms() + DISABLED_WARNING_INTERVAL_MS;

@@ -22,9 +22,9 @@ static bool read_item(const json_t *item, uint32_t db, struct due_page *page)
     return true;
 }
 
-bool due_page_read(const json_t *items, uint32_t db, struct due_page *ret_page)
+bool due_page_read(const json_t *items, uint32_t db, int64_t survey_ms, struct due_page *ret_page)
 {
-    *ret_page = (struct due_page){ items, json_array(), json_array() };
+    *ret_page = (struct due_page){ items, json_array(), json_array(), survey_ms };
     bool is_ok = json_is_array(items) && ret_page->budgets && ret_page->rows;
     for (size_t i = 0; is_ok && i < json_array_size(items); i++)
         is_ok = read_item(json_array_get(items, i), db, ret_page);
@@ -47,22 +47,47 @@ static const char *detail_of(const json_t *row, const char *name)
     return ask_text(json_array_get(row, EXPORT_DETAIL), name);
 }
 
-/* A node dates a last `unlisted` row at the time of the read. The stored row is closer to the change. */
-static bool are_equivalent(const json_t *stored, const json_t *due)
+/* --- Changes that no step has made. A node dates them when it finds them, which is later each time. --- */
+
+static bool is_difference(const json_t *row)
 {
-    const size_t count = json_array_size(due);
-    if (json_array_size(stored) != count) return false;
-    for (size_t i = 0; i < count; i++) {
-        const json_t *a = json_array_get(stored, i), *b = json_array_get(due, i);
-        const bool keeps_time = i + 1 == count && is_unlisted(b) &&
-                                strcmp(export_row_text(a, EXPORT_AT), export_row_text(b, EXPORT_AT)) < 0;
-        for (size_t column = 0; column < EXPORT_COLUMNS_COUNT; column++) {
-            if (column == EXPORT_AT && keeps_time) continue;
-            if (!json_equal(json_array_get(a, column), json_array_get(b, column))) return false;
-        }
-    }
-    return true;
+    const bool is_deletion = strcmp(export_row_text(row, EXPORT_TYPE), "delete") == 0;
+    return is_deletion ? json_is_null(json_array_get(row, EXPORT_USER_NAME))
+                       : is_unlisted(row) && !detail_of(row, "costs") && export_row_integer(row, EXPORT_SEQ) > 1;
 }
+
+/* False without memory. */
+static bool keep_time(json_t *row, const json_t *stored)
+{
+    static const enum export_column columns[] = { EXPORT_SEQ, EXPORT_TYPE, EXPORT_CHANGE, EXPORT_BALANCE };
+    if (!is_difference(row) || strcmp(export_row_text(stored, EXPORT_AT), export_row_text(row, EXPORT_AT)) >= 0)
+        return true;
+    for (size_t i = 0; i < sizeof columns / sizeof *columns; i++) {
+        if (!json_equal(json_array_get(row, columns[i]), json_array_get(stored, columns[i]))) return true;
+    }
+    return json_array_set(row, EXPORT_AT, json_array_get(stored, EXPORT_AT)) == 0;
+}
+
+/* A row of 0 marks the time at which a chain began, so it keeps its own. */
+bool provisional_keep_times(struct database *d, json_t *rows)
+{
+    json_t *differences = json_array();
+    bool has_memory = differences != NULL;
+    for (size_t i = 0; has_memory && i < json_array_size(rows); i++) {
+        json_t *row = json_array_get(rows, i);
+        if (is_difference(row) && strcmp(export_row_text(row, EXPORT_CHANGE), "0") != 0)
+            has_memory = json_array_append(differences, row) == 0;
+    }
+    json_t *stored = has_memory ? store_read_earlier_difference(d, differences) : NULL;
+    for (size_t i = 0; has_memory && i < json_array_size(stored); i++)
+        has_memory = keep_time(json_array_get(differences, i), json_array_get(json_array_get(stored, i), 0));
+    const bool is_ok = has_memory ? stored != NULL : driver_fail(d, "%s", err_text(ERR_NOMEM));
+    json_decref(differences);
+    json_decref(stored);
+    return is_ok;
+}
+
+/* --- A page of budgets --- */
 
 /* New voters start a new chain although nothing was lost, as when a node was replaced. */
 static bool says_nothing(const json_t *due, const json_t *latest)
@@ -103,8 +128,32 @@ static bool check_outdated(struct database *d, const struct comparison *c, bool 
     return true;
 }
 
+/* A row of 0 that follows the item's latest one. A statement then names the missing rows, and has the right balance. */
+static bool add_checkpoint(json_t *due, const json_t *item, const json_t *budget)
+{
+    const json_int_t seq = json_integer_value(json_object_get(item, "seq"));
+    json_t *source = json_pack(
+        "{s:s,s:O,s:s,s:I,s:O,s:s,s:s,s:O,s:O,s:O,s:I}", "budget", "", "db", json_array_get(budget, EXPORT_DB), "chain",
+        PROVISIONAL_CHAIN, "seq", seq + (seq < INT64_MAX), "at_ms", json_object_get(item, "at_ms"), "type", "unlisted",
+        "change", "0", "balance", json_object_get(item, "balance"), "purchased", json_object_get(item, "purchased"),
+        "parent_chain", json_object_get(item, "chain"), "parent_seq", seq);
+    json_t *row = source ? export_row_from_node(source) : NULL;
+    json_decref(source);
+    return json_array_append_new(due, row) == 0 &&
+           json_array_set(row, EXPORT_BUDGET, json_array_get(budget, EXPORT_BUDGET)) == 0;
+}
+
+/* Whether the database has lost the budget's latest rows, as in a restore. Those since the survey began may still wait.
+ */
+static bool lacks_rows(const json_t *item, const json_t *latest, int64_t survey_ms)
+{
+    int64_t at_ms;
+    return ask_integer(item, "at_ms", &at_ms) && at_ms < survey_ms &&
+           export_row_integer(latest, EXPORT_SEQ) < json_integer_value(json_object_get(item, "seq"));
+}
+
 struct update {
-    json_t *stored, *latest; /* of the page's budgets, as store.h returns them; the second only once it is needed */
+    json_t *stored, *latest; /* of the page's budgets, as store.h returns them */
     json_t *budgets, *rows;  /* what is to be replaced */
 };
 
@@ -113,10 +162,15 @@ static bool plan_item(struct database *d, const struct due_page *page, size_t in
 {
     json_t *due = json_array_get(page->rows, index);
     const json_t *item = json_array_get(page->items, index), *stored = json_array_get(u->stored, index);
-    if (json_object_get(item, "error") || are_equivalent(stored, due)) return true;
-    if (!u->latest) u->latest = store_read_latest(d, page->budgets);
-    if (!u->latest) return false;
     const struct comparison c = { item, due, json_array_get(json_array_get(u->latest, index), 0), has_other_regions };
+    if (json_array_size(due) == 0 && lacks_rows(item, c.latest, page->survey_ms) &&
+        !add_checkpoint(due, item, json_array_get(page->budgets, index)))
+        return driver_fail(d, "cannot store a budget's balance: it is malformed, or memory is short");
+    for (size_t i = 0; i < json_array_size(due); i++) {
+        if (!keep_time(json_array_get(due, i), json_array_get(stored, i)))
+            return driver_fail(d, "%s", err_text(ERR_NOMEM));
+    }
+    if (json_object_get(item, "error") || json_equal(stored, due)) return true;
     bool is_outdated;
     if (!check_outdated(d, &c, &is_outdated)) return false;
     const bool is_empty = says_nothing(due, c.latest);
@@ -129,7 +183,8 @@ static bool plan_item(struct database *d, const struct due_page *page, size_t in
 bool provisional_apply(struct database *d, const struct due_page *page, bool has_other_regions)
 {
     struct update u = { store_read_provisional(d, page->budgets), NULL, json_array(), json_array() };
-    bool is_ok = u.stored != NULL;
+    if (u.stored) u.latest = store_read_latest(d, page->budgets);
+    bool is_ok = u.latest != NULL;
     for (size_t i = 0; is_ok && i < json_array_size(page->items); i++)
         is_ok = plan_item(d, page, i, has_other_regions, &u);
     is_ok = is_ok && store_replace_provisional(d, u.budgets, u.rows);

@@ -22,6 +22,7 @@ enum claim {
     CLAIM_FREE,     /* no database has it, or --take-over applies */
     CLAIM_OWNED,
     CLAIM_FOREIGN,
+    CLAIM_OCCUPIED, /* the database has the rows of another ledger */
 };
 
 /* See drain.h. */
@@ -31,6 +32,7 @@ struct drain {
     enum claim claim;
     bool is_enabled, may_take_over;
     uint32_t page_halvings;
+    int64_t since_ms;  /* identifies the ledger */
     int64_t time_ms;   /* the nodes' time in the latest response */
     int64_t start_ms;  /* in the first one */
     int64_t backlog;   /* the rows that waited then, less those read since */

@@ -69,6 +69,39 @@ bool state_write_sources(struct database *d, const struct sources *sources)
     return delete_stale(d, sources);
 }
 
+struct other_ledger {
+    const struct sources *sources;
+    const char *shard, *since;
+    bool exists, has_other_shards;
+};
+
+static bool find_other_ledger(void *context, const char *const *columns)
+{
+    struct other_ledger *other = context;
+    const struct source *s = other->sources->first;
+    while (s && strcmp(s->shard, columns[0]) != 0) s = s->next;
+    if (s && (strcmp(columns[0], other->shard) != 0 || strcmp(columns[1], other->since) == 0)) return true;
+    other->has_other_shards |= !s;
+    return other->exists = true;
+}
+
+bool state_adopt_ledger(struct database *d, const struct sources *sources, const struct source *source,
+                        bool *ret_is_occupied)
+{
+    const struct database_time since = database_time(source->drain.since_ms);
+    struct other_ledger other = { sources, source->shard, .since = since.text };
+    const struct query find = { "SELECT shard, value FROM quipu_ledger_state WHERE name = 'since'",
+                                .row = find_other_ledger, .context = &other };
+    if (!database_query(d, &find)) return false;
+    *ret_is_occupied = other.exists && !source->drain.may_take_over;
+    if (*ret_is_occupied) return true;
+    const char *const parameters[] = { source->shard, since.text };
+    if (other.has_other_shards && !database_run(d, "DELETE FROM quipu_ledger_state WHERE name = 'since'")) return false;
+    return database_query(d, &(struct query){ "INSERT INTO quipu_ledger_state VALUES ('since', $1, '', $2) ON CONFLICT "
+                                              "(name, shard, region) DO UPDATE SET value = excluded.value",
+                                              parameters, .parameters_count = 2 });
+}
+
 bool state_advance(struct database *d, const struct source *source, int64_t until_ms, int64_t now_ms)
 {
     const struct database_time until = database_time(until_ms), now = database_time(now_ms);

@@ -15,6 +15,11 @@ MUST_USE bool state_read_consumer(struct database *d, char ret_name[CONSUMER_BYT
  * row starts at the earliest time so far: a new shard or region has no older rows, so final periods stay final. */
 MUST_USE bool state_write_sources(struct database *d, const struct sources *sources);
 
+/* Records that the source's ledger feeds the database. If another one does, that takes drain.may_take_over; otherwise
+ * it only sets *ret_is_occupied. */
+MUST_USE bool state_adopt_ledger(struct database *d, const struct sources *sources, const struct source *source,
+                                 bool *ret_is_occupied);
+
 /* The time does not go back, unless it lies after `now_ms`, as when a clock was ahead. */
 MUST_USE bool state_advance(struct database *d, const struct source *source, int64_t until_ms, int64_t now_ms);
 

@@ -14,7 +14,7 @@
 
 #define ITEMS "jsonb_array_elements($1::jsonb) WITH ORDINALITY AS items (item, number)"
 #define GIVEN_BUDGETS                                                                                                  \
-    "(SELECT number - 1 AS place, item->>0 AS name, (item->>1)::integer AS number FROM " ITEMS ") given"
+    "(SELECT number - 1 AS place, item->>0 AS name, (item->>1)::integer AS number, item FROM " ITEMS ") given"
 #define FOR_EACH_BUDGET(lookup)                                                                                        \
     "SELECT place, " EXPORT_COLUMNS " FROM " GIVEN_BUDGETS ", LATERAL (" lookup " OFFSET 0) found ORDER BY seq"
 
@@ -56,6 +56,10 @@
     "SELECT at FROM quipu_ledger WHERE budget = " name " AND db = " number " AND NOT provisional "                     \
     "ORDER BY at DESC LIMIT 1) ORDER BY seq DESC LIMIT 1"
 
+#define EARLIER_DIFFERENCE(name, number, chain, seq, at)                                                              \
+    " WHERE (type = 'unlisted' OR type = 'delete') AND budget = " name " AND db = " number " AND at <= " at           \
+    " AND seq <= " seq " AND chain IN (" chain ", '" PROVISIONAL_CHAIN "') ORDER BY at DESC, seq DESC LIMIT 1"
+
 /* It skips through the primary key, so its time does not depend on the number of rows. */
 #define SELECT_BUDGETS                                                                                                 \
     "WITH RECURSIVE names (name, position) AS ("                                                                       \
@@ -84,6 +88,13 @@ static const struct statement select_provisional = {
 };
 static const struct statement select_latest = { FOR_EACH_BUDGET("SELECT *" FROM_LATEST("name", "number")),
                                                 .sqlite = "SELECT $17, " EXPORT_COLUMNS FROM_LATEST("$1", "$2") };
+
+static const struct statement select_difference = {
+    FOR_EACH_BUDGET("SELECT * FROM quipu_ledger" EARLIER_DIFFERENCE("name", "number", "item->>2", "(item->>3)::bigint",
+                                                                    "(item->>4)::timestamptz")),
+    .sqlite = "SELECT $17, " EXPORT_COLUMNS
+              " FROM quipu_ledger INDEXED BY quipu_ledger_events" EARLIER_DIFFERENCE("$1", "$2", "$3", "$4", "$5")
+};
 
 static bool fail_without_memory(struct database *d)
 {
@@ -189,6 +200,11 @@ json_t *store_read_latest(struct database *d, const json_t *budgets)
 json_t *store_read_provisional(struct database *d, const json_t *budgets)
 {
     return read_rows(d, &select_provisional, budgets);
+}
+
+json_t *store_read_earlier_difference(struct database *d, const json_t *rows)
+{
+    return read_rows(d, &select_difference, rows);
 }
 
 static bool note_row(void *context, const char *const *columns)

@@ -20,6 +20,9 @@ MUST_USE bool store_replace_provisional(struct database *d, const json_t *budget
 json_t *store_read_latest(struct database *d, const json_t *budgets);
 json_t *store_read_provisional(struct database *d, const json_t *budgets);
 
+/* Likewise for each row: the latest `unlisted` or `delete` row up to it, of its chain or provisional. */
+json_t *store_read_earlier_difference(struct database *d, const json_t *rows);
+
 /* Whether the budget has a row with this chain and seq. It may read all of the budget's rows. */
 MUST_USE bool store_has_row(struct database *d, const json_t *budget, const char *chain, int64_t seq, bool *ret_has);
 

@@ -140,7 +140,7 @@ static enum turn store_page(struct exporter *e, struct source *s, const json_t *
     struct due_page page;
     int64_t time_ms;
     enum turn turn = TURN_DONE;
-    if (!due_page_read(json_object_get(response, "budgets"), s->survey.db, &page) ||
+    if (!due_page_read(json_object_get(response, "budgets"), s->survey.db, s->survey.start_ms, &page) ||
         !ask_integer(response, "time_ms", &time_ms) || (cursor && !json_is_string(cursor)) ||
         json_equal(cursor, s->survey.cursor)) {
         turn = fail_unexpected(s, r);

@@ -216,7 +216,7 @@ struct chain_preview chain_preview(struct chain *chain, struct balance *b)
     REQUIRE(!b->run->writes);
     if (!read_heads(chain, b)) return (struct chain_preview){ 0 };
     const bool is_strict = b->run->call->level == CONSISTENCY_STRICT;
-    const struct chain_preview preview = { chain->heads.latest.position,
+    const struct chain_preview preview = { chain->heads.latest,
                                            is_strict && chain->heads.succession == SUCCESSION_RESET };
     add_due_rows(chain);
     list_summarized_costs(chain);

@@ -43,7 +43,7 @@ void chain_add_unlisted(struct chain *chain);
 void chain_end(struct budget_run *r, struct bytes name, bool is_repeat);
 
 struct chain_preview {
-    struct ledger_position latest; /* of the stored rows */
+    struct chain_head latest; /* of the stored rows */
     bool is_reset;
 };
 /* In place of chain_open, for a run that only reads: fills chain->rows with provisional rows. Call chain_release. */

@@ -39,10 +39,17 @@ static size_t visit_budget(struct budget_run *r, struct bytes name, due_visitor 
     struct chain chain;
     balance_open(&b, r, name);
     const struct chain_preview preview = chain_preview(&chain, &b);
+    const decimal purchased = balance_purchased(&b);
     balance_close(&b);
     if (r->err == ERR_OK) {
-        visit(context,
-              &(struct due_budget){ name, preview.latest, preview.is_reset, .rows = buffer_view(&chain.rows) });
+        const struct due_budget due = { name,
+                                        preview.latest.position,
+                                        preview.latest.at_ms,
+                                        preview.latest.balance,
+                                        purchased,
+                                        preview.is_reset,
+                                        .rows = buffer_view(&chain.rows) };
+        visit(context, &due);
     } else if (run_has_met_damage(r)) {
         visit(context, &(struct due_budget){ name, .error = run_damage_text(r) });
         r->err = ERR_OK;

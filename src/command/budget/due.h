@@ -12,9 +12,11 @@
 struct due_budget {
     struct bytes name;
     struct ledger_position latest; /* of its stored rows; the chain is CHAIN_NONE if it has none */
-    bool is_reset;                 /* SUCCESSION_RESET of heads.h; only in a strict turn */
-    const char *error;             /* unless NULL, the budget is damaged, and has no rows */
-    struct bytes rows;             /* strings for ledger_row_decode, in CHAIN_PROVISIONAL */
+    int64_t latest_ms;
+    decimal balance, purchased; /* of the latest row, if none is due */
+    bool is_reset;              /* SUCCESSION_RESET of heads.h; only in a strict turn */
+    const char *error;          /* unless NULL, the budget is damaged, and has no rows */
+    struct bytes rows;          /* strings for ledger_row_decode, in CHAIN_PROVISIONAL */
 };
 typedef void due_visitor(void *context, const struct due_budget *budget);
 

@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "command/admin.h"
 #include "command/budget/due.h"
+#include "command/budget/words.h"
 #include "http/ledger_json.h"
 #include "http/routes/key_body.h"
 #include "http/routes/paging.h"
@@ -43,6 +44,7 @@ static void answer_page(struct exchange *x, uint32_t limit)
     buffer_printf(body, "{\"enabled\":%s,\"when_full\":\"%s\",\"waiting\":%llu,\"waiting_max\":%llu,\"time_ms\":%lld",
                   status.settings.is_enabled ? "true" : "false", ledger_when_full_names[status.settings.when_full],
                   (unsigned long long)status.waiting, (unsigned long long)status.waiting_max, (long long)status.now_ms);
+    if (status.settings.since_ms > 0) buffer_printf(body, ",\"since_ms\":%lld", (long long)status.settings.since_ms);
     if (status.oldest_ms > 0) buffer_printf(body, ",\"oldest_ms\":%lld", (long long)status.oldest_ms);
     if (status.consumer.len > 0) {
         buffer_u8(body, ',');
@@ -69,6 +71,10 @@ static void add_due_budget(void *context, const struct due_budget *budget)
     buffer_text(body, body->failed || body->ptr[body->len - 1] == '[' ? "{" : ",{");
     json_write_member(body, "budget", budget->name);
     if (budget->latest.chain != CHAIN_NONE) ledger_json_write_position(body, "", budget->latest);
+    if (budget->latest.chain != CHAIN_NONE && budget->rows.len == 0) {
+        buffer_printf(body, ",\"at_ms\":%lld,\"balance\":\"%s\",\"purchased\":\"%s\"", (long long)budget->latest_ms,
+                      word_of_amount(budget->balance).text, word_of_amount(budget->purchased).text);
+    }
     if (budget->is_reset) buffer_text(body, ",\"reset\":true");
     if (budget->error) buffer_text(body, ",\"error\":");
     if (budget->error) json_write_text(body, bytes_of_text(budget->error));
