@@ -9,7 +9,8 @@ QUEUE = "src/command/ledger/queue.c"
 SPENDING = "src/command/budget/spending.c"
 
 # scenario, name, rule, file, old text, new text
-LEDGER_MUTANTS = tuple(Mutant(*fields, scenario=scenario) for scenario, *fields in (
+LEDGER_MUTANTS = tuple(Mutant(name, rule, file, old, new, scenario=scenario)
+                       for scenario, name, rule, file, old, new in (
     ("SIM-92", "ledger_lists_first_budget", "a step has a row in each of its budgets", SPENDING,
      "s->affected |= 1U << (b - s->balances);", "s->affected |= b == s->balances;"),
     ("SIM-92", "ledger_lists_resent_cost", "a resent cost has no row", SPENDING,

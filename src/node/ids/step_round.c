@@ -99,11 +99,12 @@ static void advance_rounds(struct node *n)
         make_candidates_obsolete(n->receipts);
 }
 
-/* Rule (2), and the limit on memory, which steps do not check themselves. Returns whether there is more to do. */
+/* Rule (2), and the limit on memory, which steps do not check themselves. Returns whether there is more to do.
+ * By an unchecked clock that is behind, all steps would seem late. */
 static bool abandon_receipts(struct node *n)
 {
     struct receipts *r = n->receipts;
-    bool has_more = true;
+    bool has_more = !keyspace_ttls_refused(n->keyspace);
     FOR_EACH_MEMBER (n, m) has_more &= !member_is_active(m) || !m->coordination.is_foreign;
     spinlock_take(&r->lock);
     for (uint32_t i = 0; i < CHUNKS_PER_STEP && has_more; i++) has_more = receipts_abandon_late_steps(r, n->clock_ms);
