@@ -3,13 +3,14 @@
 """A model of a budget's ledger rows and statement (src/cli/ledger/lineage.h): ledger.py [histories] [mutation].
 
 Two regions replicate with any lag, and a budget's keys can arrive after its latest row. The application fails over,
-resends steps and reuses old ids. The operator restores the cluster or the budget, deletes the budget, and discards the
-ledger. A script changes the balance without a row. Every row reaches the database at once, and a history ends with
-connected regions and a survey.
+resends steps and reuses old ids. The operator restores the cluster or the budget, deletes the budget, imports it again,
+and discards the ledger. A script changes the balance without a row. Every row reaches the database at once, and a
+history ends with connected regions and a survey.
 
 It leaves out what the rows cannot show: a second copy of a step more than a day after the first, an import that leaves
-the balance unchanged, a backup that is older than a deleted budget's head can be, a restore while the clock is behind,
-and a restore to before the budget's creation that no step follows."""
+the balance unchanged, a script that runs between a deletion and the reuse of an id, a backup that is older than a
+deleted budget's head can be, a restore while the clock is behind, and a restore to before the budget's creation that
+no step follows."""
 import copy
 import random
 import sys
@@ -23,10 +24,10 @@ RENEWAL_EVERY, ALLOWANCE = 30 * DAY, 50
 DELETED_HEAD_LIFE = 90 * DAY
 PROVISIONAL = "provisional"
 # Each with a seed that it fails. The first two are rules of the server.
-MUTATIONS = {"backdated_chain": 2136, "no_chain_after_restore": 126, "provisional_by_time": 1,
-             "tip_without_children": 27, "any_delete_ends_a_life": 8, "no_life_before_since": 5,
-             "no_life_before_delete": 1, "ignores_merged": 5, "counts_merged_copies": 0, "counts_restored_copies": 2,
-             "copies_at_any_distance": 13, "copies_across_delete": 3}
+MUTATIONS = {"backdated_chain": 2106, "no_chain_after_restore": 4, "provisional_by_time": 934,
+             "tip_without_children": 32, "any_delete_ends_a_life": 8, "no_life_before_since": 2,
+             "no_life_before_delete": 0, "ignores_merged": 1, "counts_merged_copies": 0, "counts_restored_copies": 2,
+             "copies_at_any_distance": 20, "copies_across_delete": 3, "no_import_after_delete": 5}
 
 Place = tuple[str, int]  # chain and seq
 
@@ -304,15 +305,38 @@ class World:
     def delete(self) -> None:
         self.settle()
         last = self.sent[-1]
+        if self.random.random() < 0.5:
+            self.script()
         self.run_step(Step("delete", None, 0, self.now))
         self.connect()
         self.sent, self.export = [], None
         self.now += self.random.choice((0, 0, DAY, 100 * DAY))
         if self.random.random() < 0.5:
-            self.regions[self.home].effects[self.number()] = Step("script", None, self.random.randint(0, 3), self.now)
-            self.regions[self.home].renewed_at = self.now - (self.now - START) % RENEWAL_EVERY
             self.run_step(Step(last.type, last.id, last.change, self.now))
             self.connect()
+
+    def delete_and_import(self) -> None:
+        """The application may use the name again before the import, which replaces the whole budget."""
+        self.settle()
+        backup, kept = self.regions[0].snapshot(), len(self.sent)
+        for _ in range(self.random.randint(1, 3)):
+            self.send()
+        self.run_step(Step("delete", None, 0, self.now))
+        if self.random.random() < 0.3:
+            self.send()
+        self.connect()
+        lost, self.sent, self.export = self.sent[kept:], [], None
+        if backup.balance() == self.regions[0].balance():
+            return
+        imported = {self.number(): step for step in backup.live()}
+        for region in self.regions:
+            region.removed |= region.effects.keys()
+            region.effects |= imported
+            region.renewed_at = backup.renewed_at
+        for step in lost:
+            if self.random.random() < 0.8:
+                self.run_step(step)
+        self.settle()
 
     def discard_ledger(self) -> None:
         self.settle()
@@ -326,7 +350,8 @@ class World:
     def run(self, events: int = 40) -> "World":
         rare = (self.send_elsewhere, self.reserve, self.resend, self.reuse_id, self.script, self.fail_over,
                 self.replicate, self.settle, self.survey, self.step_clock_back, self.replace_node, self.back_up,
-                self.restore, self.export_budget, self.import_budget, self.delete, self.discard_ledger)
+                self.restore, self.export_budget, self.import_budget, self.delete, self.delete_and_import,
+                self.discard_ledger)
         weights = [self.random.choice((0, 0.3, 1, 2)) for _ in rare]
         self.send()
         for action in self.random.choices((self.send, self.wait, *rare), (5, 3, *weights), k=events):
@@ -446,10 +471,12 @@ class Statement:
                     self.entries[row] = Entry(row, 0, mark)
             elif earlier and self.mutation != "counts_restored_copies":
                 between = [other for other in effective[effective.index(earlier[-1]):index] if other in self.line]
-                unlisted = [other for other in between if other.type == "unlisted" and other.change]
-                if unlisted and (self.mutation == "copies_across_delete"
-                                 or all(other.type != "delete" for other in between)):
-                    self.entries[unlisted[-1]].change += row.change
+                events = [other for other in between if (other.type == "unlisted" and other.change)
+                          or (other.type == "delete" and self.mutation != "copies_across_delete")]
+                if self.mutation == "no_import_after_delete" and any(other.type == "delete" for other in events):
+                    continue
+                if events and events[-1].type == "unlisted":
+                    self.entries[events[-1]].change += row.change
                     self.entries[row] = Entry(row, 0, mark)
 
     def find_resent(self) -> None:
@@ -458,6 +485,13 @@ class Statement:
             if row.id and row not in effective:
                 times = (other.at for other in effective if self.identity(other) == self.identity(row))
                 self.entries[row].resent_at = min((at for at in times if at > row.at - DAY), default=0)
+
+    def uncertainty(self, at: int) -> tuple[int, int, int] | None:
+        """The change that the balance at that time may lack, and the times between which it has happened."""
+        before, row = next((pair for pair in zip([None, *self.line], self.line) if pair[1].at >= at), (None, None))
+        if before and row and row.type == "unlisted" and row.seq > 1 and row.change and self.entries[row].change:
+            return self.entries[row].change, before.at, row.at
+        return None
 
     def all_entries(self) -> list[Entry]:
         entries = (entry for row in self.rows for entry in (self.added.get(row), self.entries[row]))

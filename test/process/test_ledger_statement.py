@@ -7,6 +7,7 @@ import json
 import os
 import pty
 import random
+import re
 import runpy
 import shutil
 import subprocess
@@ -29,6 +30,7 @@ MODEL = runpy.run_path(str(ROOT / "test" / "model" / "ledger.py"))
 JANUARY, FEBRUARY = MODEL["START"], MODEL["START"] + 31 * DAY
 BREAK, NOT_FINAL = 3, 4
 SEEDS = int(os.environ.get("QUIPU_LEDGER_SEEDS", 40))
+DUPLICATE_SEED = 88  # few histories have a renewal in both regions
 
 
 def time_text(ms):
@@ -76,6 +78,11 @@ class Ledger:
     def balances(self, *words):
         found = json.loads(self.run("balances", "--json", *words).stdout)
         return {row["budget"]: row["balance"] for row in found["budgets"]}
+
+    def count_uncertain(self, *words):
+        counts = re.findall(r"warning: the balance of (\d+) budget", self.run("balances", *words).stderr)
+        assert len(counts) <= 1
+        return int(counts[0]) if counts else 0
 
 
 def exact(amount):
@@ -128,10 +135,17 @@ def balance_at(entries, ms):
     return sum(entry.change for entry in entries if entry.row.at < ms)
 
 
+def uncertainty(statement, balance):
+    found = statement[f"{balance}_uncertainty"]
+    return found and (int(found["change"]), *(round(datetime.fromisoformat(found[name]).timestamp() * 1000)
+                                              for name in ("from", "to")))
+
+
 def test_statements_and_balances_agree_with_the_model(ledger):
-    worlds = {f"seed {seed}": MODEL["World"](seed).run() for seed in range(SEEDS)}
+    worlds = {f"seed {seed}": MODEL["World"](seed).run() for seed in (*range(SEEDS), DUPLICATE_SEED)}
     ledger.insert(stored_form(budget, row) for budget, world in worlds.items() for row in world.rows)
-    entries = {budget: MODEL["Statement"](world.rows).all_entries() for budget, world in worlds.items()}
+    models = {budget: MODEL["Statement"](world.rows) for budget, world in worlds.items()}
+    entries = {budget: model.all_entries() for budget, model in models.items()}
     marks, dice, times = set(), random.Random(1), []
     for budget, world in worlds.items():
         assert MODEL["check"](world, entries[budget]) is None
@@ -145,6 +159,8 @@ def test_statements_and_balances_agree_with_the_model(ledger):
             shown = [(row["chain"], row["seq"], int(row["change"]),
                       "".join(set((row["mark"] or "").split()) - {"provisional", "adjusted"})) for row in found["rows"]]
             assert (int(found["opening"]), shown) == (balance_at(entries[budget], first), expected), budget
+            assert (uncertainty(found, "opening"), uncertainty(found, "closing")) == \
+                   (models[budget].uncertainty(first), models[budget].uncertainty(end)), budget
             marks.update(mark for row in found["rows"] for mark in (row["mark"] or "").split())
         assert int(found["closing"]) == world.true_balance()
     assert marks == {"provisional", "rolled_back", "resent", "duplicate", "merged", "adjusted"}
@@ -152,6 +168,7 @@ def test_statements_and_balances_agree_with_the_model(ledger):
         listed = ledger.balances("--at", ms)
         assert {budget: int(listed.get(budget, 0)) for budget in worlds} == \
                {budget: balance_at(entries[budget], ms) for budget in worlds}, ms
+        assert ledger.count_uncertain("--at", ms) >= sum(bool(model.uncertainty(ms)) for model in models.values()), ms
 
 
 # Rows that the model lacks
@@ -182,6 +199,7 @@ def test_formats(ledger):
         "budget": "acme", "db": 0, "from": "2027-02-01T00:00:00+01:00", "to": "2027-03-01T00:00:00+01:00",
         "opening": "100", "closing": "97.75", "totals": {"charge": {"rows": 2, "change": "-2.25"}},
         "breaks": [], "breaks_count": 0, "final": False, "not_final_reason": "",
+        "opening_uncertainty": None, "closing_uncertainty": None,
         "rows": [{"at": "2027-02-01T00:00:00+01:00", "type": "charge", "id": "r1", "amount": "0.25", "change": "-0.25",
                   "balance": "99.75", "mark": None, "user_name": "api", "meters": [meter("tokens", "120")],
                   "detail": None, "chain": "a", "seq": 2},
@@ -254,6 +272,52 @@ def test_finality(ledger):
     ledger.run("balances", "--at", past + 1, "--check", status=NOT_FINAL)
 
 
+def test_a_later_unlisted_row_makes_a_balance_uncertain(ledger):
+    end = JANUARY - 3650 * DAY
+    ledger.insert(chain("a", ("topup", "pay", 100), ("unlisted", None, -40, {"at": end + DAY}),
+                        ("unlisted", None, -1, {"at": end + 2 * DAY}), at=end - HOUR))
+    ledger.complete_until(east=end + 3 * DAY)
+    before, after = ledger.statement("acme", "--to", end, "--check"), ledger.statement("acme", "--from", end)
+    assert (before["closing"], before["final"]) == ("100", True)
+    assert uncertainty(before, "closing") == uncertainty(after, "opening") == (-40, end - HOUR, end + DAY)
+    assert uncertainty(before, "opening") is uncertainty(after, "closing") is None
+    for form in "table", "csv", "json":
+        run = ledger.run("statement", "acme", "--from", end, "--to", end + DAY + 1, "--check", "--format", form)
+        assert [line.partition("warning: ")[2] for line in run.stderr.splitlines()] == [
+            f"the {balance} balance may lack some or all of an unlisted change of {change}, which happened between "
+            f"{time_text(first)[:19]}Z and {time_text(last)[:19]}Z" for balance, change, first, last in (
+                ("opening", -40, end - HOUR, end + DAY), ("closing", -1, end + DAY, end + 2 * DAY))]
+    assert ledger.count_uncertain("--at", end, "--check") == 1
+    assert ledger.count_uncertain("--at", end, "--db", 1) == ledger.count_uncertain() == 0
+
+
+def test_which_unlisted_rows_make_a_balance_uncertain(ledger):
+    def after_topup(budget, *steps, at=FEBRUARY + 2 * HOUR, **first):
+        topup, = chain("a", ("topup", "pay", 100), budget=budget)
+        return [topup, *chain("b", *steps, parent=topup, at=at, budget=budget, **first)]
+
+    def merging(budget, change):
+        rows = after_topup(budget, ("unlisted", None, change), detail={"merged": "c:2"})
+        return rows + chain("c", ("charge", "r", -5), parent=rows[0], at=JANUARY + HOUR, budget=budget)
+    difference = ("unlisted", None, -7)
+    restored = after_topup("rolled back", ("charge", "r", -1), at=FEBRUARY + DAY)
+    ledger.insert([
+        *after_topup("difference", difference), *after_topup("zero", ("unlisted", None, 0)),
+        *after_topup("second", ("charge", "r", -1), difference), *merging("explained", -5), *merging("partly", -8),
+        *after_topup("costs", difference, detail={"costs": "12"}),
+        *after_topup("one cost", difference, detail={"costs": "1"}),
+        *after_topup("next day", difference, at=FEBRUARY + DAY, detail={"costs": "2"}),
+        *restored, *chain("c", difference, parent=restored[0], at=FEBRUARY + 2 * HOUR, budget="rolled back"),
+        *chain("a", difference, at=FEBRUARY + 2 * HOUR, budget="root"), *chain("a", *charges(1), budget="discarded"),
+        *chain("b", difference, at=FEBRUARY + 2 * HOUR, budget="discarded", detail={"since": str(FEBRUARY + HOUR)})])
+    budgets, noticed = ledger.balances(), FEBRUARY + 2 * HOUR
+    always = {"difference": (-7, JANUARY, noticed), "partly": (-3, JANUARY, noticed)}
+    for end, expected in (FEBRUARY, always), (FEBRUARY + HOUR, always | {"costs": (-7, FEBRUARY, noticed)}):
+        found = {budget: uncertainty(ledger.statement(budget, "--to", end), "closing") for budget in budgets}
+        assert found == dict.fromkeys(budgets) | expected
+        assert ledger.count_uncertain("--at", end) == len(expected)
+
+
 def test_breaks_are_named_and_the_sums_still_hold(ledger):
     gap, wrong, repeated, pruned, orphan, merging = (
         chain("a", ("topup", "pay", 100), *charges(4), budget=budget)
@@ -302,6 +366,12 @@ def test_a_merge_counts_summarized_costs_and_scopes_ids_by_the_first_budget(ledg
     assert brief(ledger.statement()) == ["topup pay 100", "charge r -5 merged", "unlisted -20 merged", "charge r -5",
                                          "unlisted -1", "unlisted 0 adjusted"]
     assert ledger.balances("--at", "2027-02-01") == {"acme": "70"}
+
+
+def test_a_deletion_separates_copies_even_if_it_sorts_after_the_second(ledger):
+    first = chain("b", ("topup", "pay", 100), ("unlisted", None, -1), ("delete", None, -99))
+    ledger.insert(first + chain("a", ("topup", "pay", 100), parent=first[-1], at=first[-1]["at"]))
+    assert brief(ledger.statement()) == ["topup pay 100", "unlisted -1", "topup pay 100", "delete -99"]
 
 
 def test_many_steps_are_resent_up_to_a_week_after_the_period(ledger):
@@ -413,6 +483,72 @@ def test_an_imported_budget_with_resends(cluster, ledger):
     assert brief(ledger.statement()) == ["topup pay 100", "charge kept -1", "charge again -2", "charge lost -4",
                                          "unlisted 4 adjusted", "charge again 0 resent"]
     assert ledger.balances() == {"acme": api.info("acme")["available"]}
+
+
+def test_a_removed_budget_that_is_imported_from_a_backup(cluster, ledger):
+    node, = start(cluster, 1)
+    enable(node)
+    api, client, file = HttpBudgets(node), node.redis(), cluster.folder / "lost.jsonl"
+    removals = {"delete": api.delete, "flushdb": lambda _: client.flushdb(),
+                "del": lambda budget: client.delete(*client.keys(f"{budget}:*"))}
+    for way, remove in removals.items():
+        for meanwhile in "nothing", "export", "topup":
+            budget = f"{way}-{meanwhile}"
+            backup = cluster.folder / f"{budget}.tar"
+            api.topup(budget, "pay", 100)
+            api.charge(budget, "c1", 1)
+            output_at(node, "backup", backup)
+            api.charge(budget, "c2", 2)
+            api.charge(budget, "c3", 4)
+            remove(budget)
+            if meanwhile == "export":
+                export(node, ledger)
+            if meanwhile == "topup":
+                api.topup(budget, "new", 8)
+            lost = run_quipu("export", "--from", backup, "--types", "all", "--match", f"{budget}:*")
+            lost.check_returncode()
+            file.write_text(lost.stdout)
+            output_at(node, "import", file, "--types", "all")
+            api.charge(budget, "c2", 2)
+            export(node, ledger)
+            found = ledger.statement(budget)
+            assert [entry for entry in brief(found) if entry.startswith("charge")] == [
+                "charge c1 -1", "charge c2 -2", "charge c3 -4", "charge c2 0 resent"], budget
+            assert found["closing"] == ledger.balances()[budget] == api.info(budget)["available"] == "97"
+
+
+def test_a_budget_that_is_created_again_counts_the_same_ids_again(cluster, ledger):
+    node, = start(cluster, 1)
+    enable(node)
+    api = HttpBudgets(node)
+    for remove in api.delete, lambda _: node.redis().flushdb(), None:
+        api.topup("acme", "pay", 100)
+        api.call("import", "planned", allowance=100, period="year", period_spent=30, balance=5)
+        for budget in "acme", "planned":
+            api.charge(budget, "c1", 1)
+        for budget in ("acme", "planned") if remove else ():
+            remove(budget)
+    export(node, ledger)
+    for budget, life in (("acme", ["topup pay 100", "charge c1 -1"]),
+                         ("planned", ["plan 100", "unlisted -30", "topup import 5", "charge c1 -1"])):
+        assert [entry for entry in brief(ledger.statement(budget)) if not entry.startswith("delete")] == life * 3
+
+
+def test_a_cost_while_the_ledger_is_disabled_makes_a_final_balance_uncertain(cluster, clock, ledger):  # noqa: F811
+    clock.move_to("2031-01-31T23:00")
+    node, = start(cluster, 1, environment=clock.environment)
+    enable(node)
+    api = HttpBudgets(node)
+    api.topup("acme", "pay", 100)
+    output_at(node, "ledger", "disable")
+    api.charge("acme", "unseen", 40)
+    clock.move_to("2031-02-01T01:00")
+    enable(node)
+    api.charge("acme", "seen", 1)
+    export(node, ledger)
+    january = ledger.statement("acme", "--month", "2031-01", "--check")
+    assert (january["closing"], january["closing_uncertainty"]["change"]) == ("100", "-40")
+    assert ledger.count_uncertain("--at", "2031-02-01", "--check") == 1
 
 
 def test_a_failover_and_the_return_of_the_region(cluster, clock, ledger):  # noqa: F811

@@ -5,9 +5,11 @@
  * path as a statement. */
 #include "cli/ledger/actions.h"
 
-#include "cli/ledger/lineage_period.h"
+#include "cli/ledger/lineage_uncertainty.h"
 #include "cli/ledger/statement_report.h"
 #include "cli/ledger/statement_rows.h"
+
+#include <inttypes.h>
 
 #define PAGE_BUDGETS "1000"
 
@@ -32,6 +34,12 @@
     " AND NOT " HAS_IRREGULAR_CHAIN(FIRSTS)                                                                            \
     " AND (" LAST("at", EVENTS, UNLISTED_ROWS " AND at >= $3 AND at < $2") " IS NULL"                                  \
     " OR " LAST("at", "", "at >= $2") " IS NULL)"
+/* Rules (1) and (2) of lineage_uncertainty.h. Summarized costs from $4 on are of a day that begins at or after $2. */
+#define DETAIL_TEXT "replace(coalesce(CAST(detail AS text), ''), ' ', '')"
+#define IS_UNCERTAIN                                                                                                   \
+    "(SELECT " UNLISTED_ROWS " AND (" DETAIL_TEXT " NOT LIKE '%\"costs\":%'"                                           \
+    " OR (at < $4 AND " DETAIL_TEXT " NOT LIKE '%\"costs\":\"1\"%'))"                                                  \
+    OF_BUDGET("") " AND at >= $2" OLDEST_FIRST " LIMIT 1)"
 /* The recursions skip from one name to the next in the index. */
 #define PAGE_QUERY(FIRSTS, EVENTS)                                                                                     \
     "WITH RECURSIVE names (name, number) AS (SELECT (SELECT min(budget) FROM quipu_ledger WHERE budget > $1), 1"       \
@@ -41,21 +49,24 @@
     " UNION ALL SELECT budget, (SELECT min(db) FROM quipu_ledger WHERE budget = k.budget AND db > k.db)"               \
     " FROM budgets AS k WHERE db IS NOT NULL)"                                                                         \
     " SELECT budget, db, " LAST("type || ' ' || balance || ' ' || purchased", "", "at < $2") ", "                      \
-    IS_PLAIN(FIRSTS, EVENTS) " FROM budgets AS k WHERE db IS NOT NULL ORDER BY budget, db"
+    "CASE WHEN " IS_PLAIN(FIRSTS, EVENTS) " THEN coalesce(" IS_UNCERTAIN ", false) END"                                \
+    " FROM budgets AS k WHERE db IS NOT NULL ORDER BY budget, db"
 /* clang-format on */
 
-enum { BUDGET, DB, LAST_ROW, PLAIN, COLUMNS };
+/* UNCERTAIN is NULL unless the history is plain. */
+enum { BUDGET, DB, LAST_ROW, UNCERTAIN, COLUMNS };
 
 struct balances {
     struct ledger_report report;
     int64_t at_ms;
     struct buffer page;  /* the columns of its budgets, each with a NUL */
     struct buffer after; /* the last budget of the previous page */
+    uint64_t uncertain_count;
 };
 
 struct budget_balance {
     decimal balance, purchased;
-    bool exists;
+    bool exists, is_uncertain;
 };
 
 static bool keep_budget(void *context, const char *const *columns)
@@ -73,10 +84,13 @@ static bool read_page(struct balances *b)
 {
     struct database *d = b->report.database;
     const struct database_time at = database_time(b->at_ms), recent = database_time(b->at_ms - COPIES_WINDOW_MS);
-    const char *const parameters[] = { b->after.len > 0 ? (const char *)b->after.ptr : "", at.text, recent.text };
+    const int64_t until_midnight_ms = (UNCERTAINTY_DAY_MS - b->at_ms % UNCERTAINTY_DAY_MS) % UNCERTAINTY_DAY_MS;
+    const struct database_time midnight = b->at_ms == LINEAGE_END_MS ? at : database_time(b->at_ms + until_midnight_ms);
+    const char *const parameters[] = { b->after.len > 0 ? (const char *)b->after.ptr : "", at.text, recent.text,
+                                       midnight.text };
     const char *sql =
         database_kind(d) == DATABASE_SQLITE ? PAGE_QUERY(SQLITE_FIRST_ROWS, SQLITE_EVENT_ROWS) : PAGE_QUERY("", "");
-    const struct query query = { sql, parameters, 3, keep_budget, .context = &b->page };
+    const struct query query = { sql, parameters, 4, keep_budget, .context = &b->page };
     buffer_clear(&b->page);
     if (!b->after.failed && !database_query(d, &query)) return output_error(b->report.out, "%s", database_error(d));
     return (!b->after.failed && !b->page.failed) || output_error(b->report.out, "%s", err_text(ERR_NOMEM));
@@ -90,9 +104,12 @@ static bool trace_balance(const struct balances *b, const char *const *columns, 
     statement_rows_init(&rows, b->report.database, columns[BUDGET], columns[DB]);
     enum err err = lineage_init(&lineage, &rows.source);
     if (err == ERR_OK) err = period_init(&period, &lineage, b->at_ms, b->at_ms);
-    if (err == ERR_OK)
+    if (err == ERR_OK) {
         *ret_balance = (struct budget_balance){ period.balance, period.last.purchased,
-                                                period.last.name.seq > 0 && period.last.type != ENTRY_DELETE };
+                                                period.last.name.seq > 0 && period.last.type != ENTRY_DELETE,
+                                                uncertainty_estimate(&period, b->at_ms).change != 0 };
+        err = lineage.err;
+    }
     period_release(&period);
     lineage_release(&lineage);
     return err == ERR_OK || statement_rows_report(&rows, b->report.out, err);
@@ -106,11 +123,13 @@ static bool print_budget(struct balances *b, const char *const *columns)
     if (bytes_to_int64(bytes_of_text(columns[DB]), &db) != ERR_OK)
         return output_error(r->out, "%s: a row has an invalid db", database_name(r->database));
     if (last.len == 0 || (r->o->has_db && db != r->o->db)) return true;
-    struct budget_balance found = { .exists = !bytes_equal(bytes_take_until(&last, ' '), bytes_of_text("delete")) };
-    const bool is_known = strcmp(columns[PLAIN], "1") == 0 &&
+    struct budget_balance found = { .exists = !bytes_equal(bytes_take_until(&last, ' '), bytes_of_text("delete")),
+                                    .is_uncertain = strcmp(columns[UNCERTAIN], "1") == 0 };
+    const bool is_known = columns[UNCERTAIN][0] != '\0' &&
                           ledger_amount_parse(bytes_take_until(&last, ' '), &found.balance) &&
                           ledger_amount_parse(last, &found.purchased);
     if (!is_known && !trace_balance(b, columns, &found)) return false;
+    b->uncertain_count += found.is_uncertain;
     if (!found.exists && found.balance == 0) return true;
     ledger_report_stored_text(r, columns[BUDGET]);
     ledger_report_integer(r, columns[DB]);
@@ -149,7 +168,13 @@ static int print_balances(struct balances *b)
         return EXIT_FAILED;
     } while (b->page.len > 0);
     ledger_report_end_rows(r);
-    return ledger_report_end(r);
+    const int status = ledger_report_end(r);
+    if (status != EXIT_FAILED && b->uncertain_count > 0)
+        (void)output_error(r->out,
+                           "warning: the balance of %" PRIu64 " budget%s may lack an unlisted change that is dated "
+                           "later; quipu ledger statement shows the amount",
+                           b->uncertain_count, output_plural(b->uncertain_count));
+    return status;
 }
 
 int ledger_balances(const struct options *o, struct output *out, const struct ledger_operands *operands)

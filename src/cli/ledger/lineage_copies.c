@@ -24,8 +24,9 @@ struct search {
     struct copies *copies;
     struct recent line, merged;
     int64_t generation_ms;
-    uint64_t number, difference_number, delete_number;
+    uint64_t number, difference_number;
     struct row_summary difference;
+    uint32_t difference_span, life_span; /* the second is the latest that follows a `delete` */
 };
 
 static struct row_digest add_number(struct row_digest digest, int128 number)
@@ -141,13 +142,20 @@ static void visit_line_step(struct search *s, const struct lineage_row *row)
     }
     const struct line_copy *earlier = recent_find(&s->line, key);
     if (earlier && summary->at_ms - earlier->at_ms < COPIES_WINDOW_MS && earlier->number < s->difference_number &&
-        earlier->number > s->delete_number) {
+        s->difference_span >= s->life_span) {
         mark_copy(c, summary);
         correct(c, &s->difference, false, summary->change);
         if (summary->at_ms < c->from_ms) lineage_add(c->lineage, &c->opening, -summary->change);
     }
     struct line_copy *stored = lineage_remember(c->lineage, &s->line.current, key);
     if (stored) *stored = (struct line_copy){ summary->at_ms, s->number };
+}
+
+/* Whether the row was written together with the plan that has created a deleted budget again. */
+static bool continues_first_plan(const struct span *span, const struct row_summary *row)
+{
+    return span->before.type == ENTRY_DELETE && span->first.type == ENTRY_PLAN &&
+           row->name.seq == span->first.name.seq + 1 && row->at_ms == span->first.at_ms;
 }
 
 static void search_row(void *context, const struct lineage_row *row)
@@ -168,11 +176,13 @@ static void search_row(void *context, const struct lineage_row *row)
         return;
     }
     s->number++;
+    /* The `delete` itself may be visited later, if it has the same time as the next chain's first rows. */
+    if (span->before.type == ENTRY_DELETE && span->owner > s->life_span) s->life_span = span->owner;
     if (has_identity) visit_line_step(s, row);
-    if (row->summary.type == ENTRY_DELETE) s->delete_number = s->number;
-    if (lineage_row_is_difference(row) && row->summary.change != 0) {
+    if (lineage_row_is_difference(row) && row->summary.change != 0 && !continues_first_plan(span, &row->summary)) {
         s->difference = row->summary;
         s->difference_number = s->number;
+        s->difference_span = span->owner;
     }
 }
 

@@ -5,8 +5,9 @@
  *      the server would by default take the id for a new one. Renewals and expiries are copies if their times match.
  *  (2) A merged row counts unless it has a copy on the line, or an earlier merged one. A merged difference never
  *      counts: it repeats other rows, or else remains in the carrier. The carrier leaves out the rows that count.
- *  (3) A row on the line does not count if it has an earlier copy there, with a difference but no `delete` between
- *      them: an import has reversed the first copy. The last such difference counts the change instead.
+ *  (3) A row on the line does not count if it has an earlier copy there, and a difference is between them, after any
+ *      `delete`: an import has brought back a state without the first copy. The last such difference counts the change
+ *      instead. The spending with which `budget import` creates a deleted budget again is no such difference.
  *  (4) A rolled-back step was resent if a row of it is in effect, from a day before it until a week after the period.
  *      No index has the ids, so without that end an old period would take longer with every new row. */
 #ifndef QUIPU_CLI_LEDGER_LINEAGE_COPIES_H

@@ -14,6 +14,7 @@ cli_sources += files(
   'lineage_period.c',
   'lineage_row.c',
   'lineage_table.c',
+  'lineage_uncertainty.c',
   'postgresql.c',
   'provisional.c',
   'retry.c',

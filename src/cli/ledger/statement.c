@@ -2,7 +2,7 @@
 /* statement: prints one budget's entries in a period, as they are read. lineage_period.h decides what they count. */
 #include "cli/ledger/actions.h"
 
-#include "cli/ledger/lineage_period.h"
+#include "cli/ledger/lineage_uncertainty.h"
 #include "cli/ledger/statement_report.h"
 #include "cli/ledger/statement_rows.h"
 #include "cli/ledger/stored_text.h"
@@ -29,6 +29,7 @@ struct statement {
     struct total totals[ENTRY_TYPES];
     struct chain_break breaks[LISTED_BREAKS_MAX];
     uint64_t breaks_count;
+    struct uncertainty opening_uncertainty, closing_uncertainty;
 };
 
 /* False after a message. */
@@ -150,6 +151,29 @@ static void report_breaks(const struct statement *s)
     if (others > 0) (void)output_error(s->report.out, "and %" PRIu64 " more break%s", others, output_plural(others));
 }
 
+/* Uncertain balances */
+
+static void print_json_uncertainty(const struct ledger_report *r, const char *balance, const struct uncertainty *u)
+{
+    buffer_printf(&r->out->text, ",\"%s_uncertainty\":", balance);
+    if (u->change == 0)
+        buffer_text(&r->out->text, "null");
+    else
+        buffer_printf(&r->out->text, "{\"change\":\"%s\",\"from\":\"%s\",\"to\":\"%s\"}",
+                      ledger_amount_text(u->change).text, ledger_report_time(r, u->from_ms).text,
+                      ledger_report_time(r, u->row.at_ms).text);
+}
+
+static void warn_of_uncertainty(const struct ledger_report *r, const char *balance, const struct uncertainty *u)
+{
+    if (u->change == 0) return;
+    (void)output_error(r->out,
+                       "warning: the %s balance may lack some or all of an unlisted change of %s, which happened "
+                       "between %s and %s",
+                       balance, ledger_amount_text(u->change).text, ledger_report_time(r, u->from_ms).text,
+                       ledger_report_time(r, u->row.at_ms).text);
+}
+
 /* The parts around the entries */
 
 static void print_start(struct statement *s, decimal opening)
@@ -199,6 +223,8 @@ static void print_json_summary(const struct statement *s, decimal closing)
                       b > s->breaks ? "," : "", ledger_report_time(&s->report, b->row.at_ms).text, b->row.name.chain,
                       b->row.name.seq, describe_break(b).text);
     buffer_printf(text, "],\"breaks_count\":%" PRIu64, s->breaks_count);
+    print_json_uncertainty(&s->report, "opening", &s->opening_uncertainty);
+    print_json_uncertainty(&s->report, "closing", &s->closing_uncertainty);
 }
 
 static int print_end(struct statement *s, decimal closing)
@@ -211,6 +237,8 @@ static int print_end(struct statement *s, decimal closing)
     if (s->is_for_terminal) print_totals(s);
     const int status = ledger_report_end(r);
     if (status == EXIT_FAILED) return status;
+    warn_of_uncertainty(r, "opening", &s->opening_uncertainty);
+    warn_of_uncertainty(r, "closing", &s->closing_uncertainty);
     report_breaks(s);
     return s->breaks_count > 0 ? EXIT_BREAK : status;
 }
@@ -223,8 +251,16 @@ static int print_statement(struct statement *s, const char *stored_budget)
     enum err err = lineage_init(&s->lineage, &s->rows.source);
     if (err == ERR_OK) err = period_init(&period, &s->lineage, s->from_ms, s->to_ms);
     if (err == ERR_OK) {
+        s->opening_uncertainty = uncertainty_find(&period, s->from_ms);
+        err = s->lineage.err;
+    }
+    if (err == ERR_OK) {
         print_start(s, period.balance);
         err = period_walk(&period, &(struct period_visitor){ print_entry, note_break, s });
+    }
+    if (err == ERR_OK) {
+        s->closing_uncertainty = uncertainty_find(&period, s->to_ms);
+        err = s->lineage.err;
     }
     if (err != ERR_OK) {
         buffer_clear(&s->report.out->text);
