@@ -175,7 +175,7 @@ static void test_there_is_no_allowance_before_the_start(void **state)
 
 /* --- Which credit pays --- */
 
-enum credit_change { READ, COST, REFUND, PURCHASE, GRANT, PLAN };
+enum change_cause { READ, COST, REFUND, PURCHASE, GRANT, PLAN };
 
 /* A budget as its keys hold it. A cost and a read leave the credits as they were stored. */
 struct budget {
@@ -186,7 +186,7 @@ struct budget {
 };
 
 struct credit_change {
-    enum credit_change kind;
+    enum change_cause kind;
     int64_t now_ms;
     decimal amount;
     int64_t time_ms; /* the end of a grant, or the start of an hourly allowance */
@@ -220,7 +220,7 @@ static struct credits apply(struct budget *b, struct credit_change c)
 /* Times are in minutes. */
 struct story_row {
     int minute;
-    enum credit_change kind;
+    enum change_cause kind;
     int amount, balance, allowance_left;
     int time; /* as time_ms */
 };
