@@ -41,6 +41,10 @@ def test_an_erased_customer_stays_erased_and_others_keep_their_rows(cluster, dat
     database.execute(ERASE_BOB)
     run_steps(node, database)
     assert sorted(row["budget"] for row in database.rows()) == ["BOB:ann", "bobby"]
+    run_steps(node, database, "topup bob 2 --id returned")
+    statement = run_quipu("ledger", "statement", database.location, "bob", "--json")
+    assert (statement.returncode, json.loads(statement.stdout)["closing"]) == (0, "2")
+    assert "enabled only at" in run_quipu("ledger", "balances", database.location, "--at", "2020-01-01").stderr
 
 
 def test_the_reference_describes_every_column():

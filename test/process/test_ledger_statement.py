@@ -270,6 +270,10 @@ def test_finality(ledger):
     assert ledger.run("balances", "--at", past, "--check").stderr == ""
     assert "not final: the rows are" in ledger.run("balances", "--at", past + 1).stderr
     ledger.run("balances", "--at", past + 1, "--check", status=NOT_FINAL)
+    assert ledger.run("balances").stderr == ""
+    assert "from 1971 on" in ledger.run("statement", "acme", "--to", 2027, status=2).stderr
+    ledger.database.execute(f"INSERT INTO quipu_ledger_state VALUES ('start', '', '', '{time_text(past - HOUR)}')")
+    assert "enabled only at" in reason("--to", past - HOUR) and reason("--to", past) is None
 
 
 def test_a_later_unlisted_row_makes_a_balance_uncertain(ledger):

@@ -63,12 +63,21 @@ static bool take_earliest(void *context, const char *const *columns)
     return true;
 }
 
-bool database_complete_until(struct database *d, int64_t *ret_ms)
+static bool read_earliest(struct database *d, const char *name, int64_t *ret_ms)
 {
     struct earliest earliest = { 0 };
-    if (!database_query(d, &(struct query){ "SELECT value FROM quipu_ledger_state WHERE name = 'complete_until'",
-                                            .row = take_earliest, .context = &earliest }))
-        return false;
+    const bool is_read = database_query(d, &(struct query){ "SELECT value FROM quipu_ledger_state WHERE name = $1",
+                                                            &name, 1, .row = take_earliest, .context = &earliest });
     *ret_ms = earliest.ms;
-    return true;
+    return is_read;
+}
+
+bool database_complete_until(struct database *d, int64_t *ret_ms)
+{
+    return read_earliest(d, "complete_until", ret_ms);
+}
+
+bool database_ledger_start(struct database *d, int64_t *ret_ms)
+{
+    return read_earliest(d, "start", ret_ms);
 }

@@ -64,6 +64,8 @@ MUST_USE bool database_commit(struct database *d);
 /* The time before which no row is missing, in any shard or region; 0 if there is none yet. A period is final if it
  * ends at or before this time. */
 MUST_USE bool database_complete_until(struct database *d, int64_t *ret_ms);
+/* When the first ledger that has fed the database was enabled; 0 if there is none yet. */
+MUST_USE bool database_ledger_start(struct database *d, int64_t *ret_ms);
 
 /* 2027-01-04T15:00:00.000Z, which sorts as text. Times outside the years 1970 to 9999 are clamped. */
 struct database_time {

@@ -56,6 +56,7 @@ static struct chain_break check_row(const struct entry_walk *w, const struct spa
     if (is_first && span_is_root(span)) before = (struct row_summary){ 0 };
     struct chain_break found = { BREAK_NONE, *row, before.name, before.balance + row->change };
     if (is_first && !lineage_is_on_line(w->lineage, span)) return found;
+    if (is_first && span->parent.seq > 0 && before.name.seq == 0 && row->balance == row->change) return found; /* (4) */
     if (is_first && span->parent.seq > 0 && !is_same_name(&span->parent, &before.name)) {
         found.kind = BREAK_MISSING_PARENT;
         found.other = span->parent;

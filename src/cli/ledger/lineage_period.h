@@ -5,7 +5,8 @@
  *      add up to its closing balance, which is the next period's opening balance.
  *  (2) If a row on the line does not follow from the one before it, an entry of type `break` counts the difference.
  *      That keeps rule (1) in a damaged ledger, and lets the stored balances stand in for the sum.
- *  (3) Missing rows are a break in every period that they could belong to. */
+ *  (3) Missing rows are a break in every period that they could belong to.
+ *  (4) The earliest row is no break if it begins a chain with a balance of 0 before it. The budget was erased. */
 #ifndef QUIPU_CLI_LEDGER_LINEAGE_PERIOD_H
 #define QUIPU_CLI_LEDGER_LINEAGE_PERIOD_H
 

@@ -36,7 +36,7 @@ static bool query_integer(struct database *d, const char *sql, int64_t *value)
     return database_query(d, &(struct query){ sql, .row = read_integer, .context = value });
 }
 
-/* The state has the rows `version` and `id`, a row `since` for each shard, and a row `complete_until` for each
+/* The state has the rows `version`, `id` and `start`, a row `since` for each shard, and a row `complete_until` for each
  * shard and region. If only one table was dropped, the database has lost its rows or its state, so it gets a new id. */
 static bool create_tables(struct database *d)
 {

@@ -97,7 +97,10 @@ bool state_adopt_ledger(struct database *d, const struct sources *sources, const
     if (*ret_is_occupied) return true;
     const char *const parameters[] = { source->shard, since.text };
     if (other.has_other_shards && !database_run(d, "DELETE FROM quipu_ledger_state WHERE name = 'since'")) return false;
-    return database_query(d, &(struct query){ "INSERT INTO quipu_ledger_state VALUES ('since', $1, '', $2) ON CONFLICT "
+    const struct query start = { "INSERT INTO quipu_ledger_state VALUES ('start', '', '', $1) ON CONFLICT DO NOTHING",
+                                 parameters + 1, .parameters_count = 1 };
+    return database_query(d, &start) &&
+           database_query(d, &(struct query){ "INSERT INTO quipu_ledger_state VALUES ('since', $1, '', $2) ON CONFLICT "
                                               "(name, shard, region) DO UPDATE SET value = excluded.value",
                                               parameters, .parameters_count = 2 });
 }

@@ -15,6 +15,8 @@
 
 #define FLUSH_ROWS 2000u
 
+#define TIME_MS_MIN INT64_C(31536000000) /* 1971; a smaller number was meant as a year, or as seconds */
+
 /* Options */
 
 bool ledger_report_init(struct ledger_report *r, const struct options *o, struct output *out)
@@ -32,6 +34,8 @@ bool ledger_report_read_time(const struct ledger_report *r, const char *option, 
     struct parsed_time time;
     if (!text) return true;
     if (!calendar_parse(bytes_of_text(text), &time)) return output_refuse(r->out, option, text, TIME_ALLOWED);
+    if (time.ms > 0 && time.ms < TIME_MS_MIN)
+        return output_refuse(r->out, option, text, "a time from 1971 on, such as 2027-01-01");
     *ret_ms = time.is_local ? time_zone_to_utc_ms(&r->zone, time.ms) : time.ms;
     return true;
 }
@@ -43,10 +47,14 @@ struct time_text ledger_report_time(const struct ledger_report *r, int64_t ms)
 
 /* The database */
 
-static void decide_finality(struct ledger_report *r, int64_t to_ms, int64_t complete_ms)
+static void decide_finality(struct ledger_report *r, int64_t to_ms, int64_t start_ms, int64_t complete_ms)
 {
-    if (to_ms == LINEAGE_END_MS)
+    r->has_end = to_ms != LINEAGE_END_MS;
+    if (!r->has_end)
         snprintf(r->not_final, sizeof r->not_final, "the period has no end");
+    else if (to_ms <= start_ms)
+        snprintf(r->not_final, sizeof r->not_final, "the ledger was enabled only at %s",
+                 ledger_report_time(r, start_ms).text);
     else if (complete_ms > 0 && to_ms <= complete_ms)
         r->not_final[0] = '\0';
     else if (to_ms > (int64_t)(clock_wall_us() / 1000))
@@ -71,17 +79,17 @@ static bool prefer_indexes(struct database *d)
 int ledger_report_open(struct ledger_report *r, const char *location, int64_t to_ms)
 {
     char error[DATABASE_ERROR_BYTES];
-    int64_t complete_ms;
+    int64_t start_ms, complete_ms;
     if (database_open(location, DATABASE_READ, &r->database, error) != ERR_OK) {
         (void)output_error(r->out, "%s", error);
         return EXIT_FAILED;
     }
     if (!database_begin(r->database) || !prefer_indexes(r->database) ||
-        !database_complete_until(r->database, &complete_ms)) {
+        !database_ledger_start(r->database, &start_ms) || !database_complete_until(r->database, &complete_ms)) {
         (void)output_error(r->out, "%s", database_error(r->database));
         return EXIT_FAILED;
     }
-    decide_finality(r, to_ms, complete_ms);
+    decide_finality(r, to_ms, start_ms, complete_ms);
     return EXIT_OK;
 }
 
@@ -265,7 +273,7 @@ int ledger_report_end(struct ledger_report *r)
         buffer_printf(&r->out->text, ",\"final\":false,\"not_final_reason\":\"%s\"}\n", r->not_final);
     if (r->has_write_failed) buffer_clear(&r->out->text);
     if (r->has_write_failed || !output_flush(r->out)) return EXIT_FAILED;
-    if (!is_final && (r->format != REPORT_JSON || r->o->check))
+    if (!is_final && ((r->has_end && r->format != REPORT_JSON) || r->o->check))
         (void)output_error(r->out, "not final: %s", r->not_final);
     return !is_final && r->o->check ? EXIT_NOT_FINAL : EXIT_OK;
 }

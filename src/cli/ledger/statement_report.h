@@ -17,6 +17,7 @@ struct ledger_report {
     enum report_format format;
     struct time_zone zone;
     struct database *database;
+    bool has_end;
     char not_final[256]; /* the reason; empty if the period is final */
 
     /* Set the titles of the sheet before the first cell. They name the columns in every format. */
