@@ -150,7 +150,7 @@ def test_statements_and_balances_agree_with_the_model(ledger):
     for budget, world in worlds.items():
         assert MODEL["check"](world, entries[budget]) is None
         unusual = [entry.row.at for entry in entries[budget] if entry.mark] or [row.at for row in world.rows]
-        cuts = sorted({1, dice.choice(unusual) + 1, dice.choice(world.rows).at, world.now + DAY})
+        cuts = sorted({JANUARY - 365 * DAY, dice.choice(unusual) + 1, dice.choice(world.rows).at, world.now + DAY})
         times.append(cuts[1])
         for first, end in zip(cuts, cuts[1:]):
             found = ledger.statement(budget, "--from", first, "--to", end)
