@@ -207,12 +207,6 @@ struct access server_access(const struct users *users)
     return (struct access){ .users = users, .log_in = access_log_in, .log_in_cancel = logins_cancel };
 }
 
-uint64_t server_machine_bytes(void)
-{
-    const uint64_t machine = uv_get_total_memory(), container = uv_get_constrained_memory();
-    return container > 0 && container < machine ? container : machine;
-}
-
 static bool run_step(void *service, struct bytes step, uint64_t until_ms, struct buffer *result)
 {
     return clock_ms() <= until_ms && budget_transfer_run(service, step, result);

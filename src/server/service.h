@@ -58,7 +58,13 @@ struct server {
 extern const struct service_ops server_service_ops;
 void server_usage(const struct server *s, struct member_usage *ret_usage);
 query_responder server_answer_query;
-uint64_t server_machine_bytes(void);
+
+static inline uint64_t server_machine_bytes(void)
+{
+    const uint64_t machine = uv_get_total_memory(), container = uv_get_constrained_memory();
+    return container > 0 && container < machine ? container : machine;
+}
+
 /* The fields that are the same for all threads. */
 static inline struct service server_service(struct server *s)
 {
