@@ -81,7 +81,7 @@ class Watch:
 def test_every_subcommand_is_accounted_for():
     """A new subcommand needs a decision about shards, and a test here."""
     by_key = "get incr set del del-hash explain record budget"
-    all_shards = "list hashes usage watch top import export status verify backup forget accept-usage"
+    all_shards = "list hashes usage watch top import export status verify backup forget accept-usage ledger"
     one_node = "drain bench peers join leave"
     offline = "serve restore check hash-password create-token help"
     listed = re.findall(r'^    \{ "([a-z-]+)", ', (ROOT / "src/cli/dispatch.c").read_text(), re.M)
