@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The ledger's chains through restarts, restores, failovers and upgrades, and the protection of its keys."""
+import itertools
 import shutil
 
 import pytest
@@ -7,7 +8,7 @@ import redis
 
 from cluster import QUIPU, wait_digests, wait_mesh
 from support.budget_stories import crash
-from support.budgets import FLAGS, HttpBudgets, Resending, RespBudgets, fails, start
+from support.budgets import FLAGS, HttpBudgets, Resending, RespBudgets, fails, run_many, start
 from support.cli import output_at, run_quipu
 from support.forwarding import by_name, forwarding, needs_route, start_three, start_voters, wait_forwarding
 from support.ledger_consumer import Consumer, acknowledge, brief, due, enable, read
@@ -30,6 +31,18 @@ def test_a_chain_continues_on_every_node_and_after_crashes(cluster):
         crash(node)
     rows = consumer.drain(wait_strict(nodes)[0])
     assert [row["seq"] for row in rows] == [1, 2, 3, 4, 5, 6] and len({row["chain"] for row in rows}) == 1
+
+
+def test_the_cursor_of_due_rows_works_on_every_node(cluster):
+    nodes, names, found, cursor = start_three(cluster), [f"a{number}" for number in range(1000)], [], ""
+    run_many(nodes[0], [("TOPUP", name, "pay", 1) for name in names])
+    enable(nodes[0])
+    for node in itertools.cycle(nodes):
+        page = node.http.get(f"/v1/ledger/due?consistency=strict&cursor={cursor}").json
+        found += [(budget["budget"], *brief(budget["rows"])) for budget in page["budgets"]]
+        if (cursor := page.get("cursor")) is None:
+            break
+    assert sorted(found) == [(name, "unlisted 1 = 1") for name in sorted(names)]
 
 
 @pytest.mark.parametrize("count", [1, 3])

@@ -24,6 +24,8 @@ PARTS = {
     "/v1/keys/{name}": ("members", lambda item: ("PUT", f"/v1/keys/k/members/{item}", {"type": "zset", "value": 1})),
     "/v1/budgets/{name}/history": ("history", lambda item: ("POST", "/v1/budgets/k/topup", {"id": item, "amount": 1})),
 }
+# A consumer reads all of these, so the server chooses the size of a page. test_ledger_cluster.py follows the cursor.
+FEEDS = {"/v1/ledger/due"}
 
 
 @pytest.fixture
@@ -55,7 +57,8 @@ def test_the_tables_have_every_paged_route():
     document = json.loads(DOCUMENT.read_text(encoding="utf-8"))
     parameters = {path: {parameter["name"] for parameter in resolve(document, route["get"].get("parameters", []))}
                   for path, route in document["paths"].items() if "get" in route}
-    assert {path for path in parameters if "cursor" in parameters[path]} == {f"/v1/{kind}" for kind in LISTS} | {*PARTS}
+    paged = {path for path in parameters if "cursor" in parameters[path]}
+    assert paged == {f"/v1/{kind}" for kind in LISTS} | {*PARTS} | FEEDS
     assert all({"prefix", "limit"} <= parameters[f"/v1/{kind}"] for kind in LISTS)
 
 
