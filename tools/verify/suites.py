@@ -130,5 +130,6 @@ class Suites:
         jobs += self.process_tests("release", sorted(path.name for path in FOLDER.glob("test_*.py")))
         sim = self.simulator("sim")
         runs = sim.scenarios(sim.scenario_names()) + [sim.job("--seed", str(seed)) for seed in RANDOM_SEEDS]
-        return [*jobs, *runs, sim.job(*SMALL_SEEDS), *sim.regressions(slow=True), *sim.regressions(slow=False),
-                sim.coverage(runs), *self.mutants(mutants)]
+        runs += sim.regressions(slow=False)
+        return [*jobs, *runs, sim.job(*SMALL_SEEDS), *sim.regressions(slow=True), sim.coverage(runs),
+                *self.mutants(mutants)]
