@@ -33,6 +33,8 @@ LEDGER_MUTANTS = tuple(Mutant(name, rule, file, old, new, scenario=scenario)
      "if (!bsearch(&key, keys, count, sizeof *keys, compare_keys) && count == 0) continue;"),
     ("SIM-92i", "ledger_skips_idle_months", "an idle month has an expiry and a renewal", CREDITS,
      "t->allowance.period < PERIOD_MONTH) return;", "t->allowance.period <= PERIOD_MONTH) return;"),
+    ("SIM-92m", "ledger_outage_keeps_rows", "acknowledged rows are freed while a member is down", "src/crdt/gc/rules.c",
+     "time > 0 && time / 1000 < marks->contact_ms + marks->grace_ms;", "time > 0;"),
     ("SIM-92r", "ledger_merges_no_region", "a new chain names the other regions' rows that it includes", HEADS,
      "if (has_foreign_news) list_merged(", "if (!has_foreign_news) list_merged("),
 ))

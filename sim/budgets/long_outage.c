@@ -198,8 +198,6 @@ static void check_ledger(struct outage_run *r, struct consumer *consumer)
     REQUIRE(consumer_conclude(consumer, UINT32_MAX));
     if (r->absent < HOME_NODES || sim_is_up(r->sim, r->absent))
         step_counts_check(r->traffic.counts, &consumer->store, 0, PAID_CUSTOMERS_MAX);
-    consumer_expect_freed(consumer);
-    consumer_resume(consumer);
 }
 
 void scenario_ledger_in_long_outage(uint64_t seed, struct tally *tally)
@@ -215,11 +213,17 @@ void scenario_ledger_in_long_outage(uint64_t seed, struct tally *tally)
     begin_outage(&r);
     (void)run_period(&r, 0);
     check_ledger(&r, consumer);
+    /* The rows from the start of an outage stay until it ends, and so do a few from a later restart. */
+    const uint32_t kept = consumer_count_kept(consumer), rows = consumer_count_rows(consumer);
+    consumer_resume(consumer);
     restart_sweeper(&r);
     (void)run_period(&r, DAY_MS);
     check_ledger(&r, consumer);
+    consumer_expect_freed(consumer, kept + (consumer_count_rows(consumer) - rows) / 2);
+    consumer_resume(consumer);
     end_outage(&r);
     check_ledger(&r, consumer);
+    consumer_expect_freed(consumer, 0);
     sim_free(r.sim);
     consumer_free(consumer);
     step_counts_release(&counts);

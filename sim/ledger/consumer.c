@@ -334,12 +334,28 @@ static uint32_t count_rows_in_memory(struct sim *s, uint32_t node)
     return count;
 }
 
-void consumer_expect_freed(const struct consumer *c)
+uint32_t consumer_count_rows(const struct consumer *c)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < STORED_BUDGETS_MAX; i++) count += c->store.budgets[i].count;
+    return count;
+}
+
+uint32_t consumer_count_kept(const struct consumer *c)
+{
+    uint32_t most = 0;
+    sim_run_ms(c->sim, COLLECTION_MS_MAX);
+    for (uint32_t node = 0; node < c->sim->options.nodes; node++)
+        most = (uint32_t)greater(most, count_rows_in_memory(c->sim, node));
+    return most;
+}
+
+void consumer_expect_freed(const struct consumer *c, uint32_t kept_max)
 {
     struct sim *s = c->sim;
     const uint64_t deadline_ms = s->now_ms + COLLECTION_MS_MAX;
     for (uint32_t node = 0; node < s->options.nodes; node++) {
-        for (uint32_t count; (count = count_rows_in_memory(s, node)) > 0; sim_run_ms(s, 1000)) {
+        for (uint32_t count; (count = count_rows_in_memory(s, node)) > kept_max; sim_run_ms(s, 1000)) {
             if (s->now_ms > deadline_ms)
                 oracle_fail(s, node, "LEDGER_FREED", "%u acknowledged rows still take memory", count);
         }

@@ -65,8 +65,11 @@ bool consumer_lists_all(const struct consumer *c);
 bool consumer_conclude(struct consumer *c, uint32_t nodes);
 /* After that, ends the run unless the budget's last row has this balance. */
 void consumer_expect_balance(const struct consumer *c, uint32_t budget, decimal balance);
-/* After that, requires that the running nodes soon keep nothing of the rows in memory. */
-void consumer_expect_freed(const struct consumer *c);
+/* After that, requires that the running nodes soon keep at most this many of the rows in memory. */
+void consumer_expect_freed(const struct consumer *c, uint32_t kept_max);
+/* Waits for garbage collection, and returns the most rows that a running node still has in memory. */
+uint32_t consumer_count_kept(const struct consumer *c);
+uint32_t consumer_count_rows(const struct consumer *c); /* that it has stored */
 void consumer_resume(struct consumer *c);
 /* Disables the ledger and discards its state, on any of `nodes`. They must have a majority. */
 void consumer_discard(struct consumer *c, uint32_t nodes);

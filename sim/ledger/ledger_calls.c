@@ -184,5 +184,6 @@ uint64_t ledger_waiting_rows(struct sim *s, uint32_t node)
 bool ledger_name_is_of_row(struct bytes name)
 {
     const struct name_parts parts = name_decode(name);
-    return parts.kind == NAME_FIELD && key_is_reserved(parts.key) && bytes_find(parts.key, "rows") < parts.key.len;
+    return name_kind_is_member(parts.kind) && key_is_reserved(parts.key) &&
+           bytes_find(parts.key, "rows") < parts.key.len;
 }
