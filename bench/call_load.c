@@ -24,23 +24,28 @@
 #define EVENTS_MAX 256
 
 struct request {
-    struct request *next_waiting;
+    struct request *next; /* in its queue */
     uint64_t key, id;
     uint32_t calls_done;
     uint64_t times_ns[CALLS_MAX + 1]; /* the scheduled arrival, and then each reply */
 };
 
+struct queue {
+    struct request *first, *last;
+};
+
 struct pool {
     struct pooled_socket *idle;
-    struct request *first_waiting, *last_waiting;
+    struct queue waiting;
 };
 
 struct pooled_socket {
     int fd;
     struct pool *pool;
     struct pooled_socket *next_idle;
-    struct request *request; /* NULL while idle */
-    size_t matched, marks;   /* of the reply so far */
+    bool is_shared; /* it never leaves the pool's idle list */
+    struct queue unanswered;
+    size_t matched, marks; /* of the reply so far */
 };
 
 struct call {
@@ -57,6 +62,20 @@ struct call_load {
     struct call calls[CALLS_MAX];
     struct pooled_socket sockets[SOCKETS_MAX];
 };
+
+static void queue_push(struct queue *queue, struct request *r)
+{
+    r->next = NULL;
+    *(queue->first ? &queue->last->next : &queue->first) = r;
+    queue->last = r;
+}
+
+static struct request *queue_pop(struct queue *queue)
+{
+    struct request *r = queue->first;
+    queue->first = r->next;
+    return r;
+}
 
 static size_t decode_hex(const char *text, char *ret_bytes)
 {
@@ -76,6 +95,8 @@ static void add_call(struct call_load *l, char **arguments)
         struct pool *pool = &call->pools[call->servers];
         struct pooled_socket *s = &l->sockets[l->socket_count++];
         *s = (struct pooled_socket){ .fd = (int)strtol(next, &next, 10), .pool = pool, .next_idle = pool->idle };
+        s->is_shared = *next == '+';
+        if (s->is_shared) next++;
         pool->idle = s;
         struct epoll_event event = { EPOLLIN, { .ptr = s } };
         if (epoll_ctl(l->poll, EPOLL_CTL_ADD, s->fd, &event) != 0) err(1, "socket %d", s->fd);
@@ -99,11 +120,10 @@ static void fill_in(char *message, size_t len, const char *placeholder, uint64_t
 static void send_waiting(const struct call *call, struct pool *pool)
 {
     struct pooled_socket *s = pool->idle;
-    struct request *r = pool->first_waiting;
-    if (!s || !r) return;
-    pool->idle = s->next_idle;
-    pool->first_waiting = r->next_waiting;
-    s->request = r;
+    if (!s || !pool->waiting.first) return;
+    if (!s->is_shared) pool->idle = s->next_idle;
+    struct request *r = queue_pop(&pool->waiting);
+    queue_push(&s->unanswered, r);
     char message[MESSAGE_BYTES_MAX];
     memcpy(message, call->message, call->message_len);
     fill_in(message, call->message_len, KEY_PLACEHOLDER, r->key, 10);
@@ -115,9 +135,7 @@ static void start_call(struct call_load *l, struct request *r)
 {
     struct call *call = &l->calls[r->calls_done];
     struct pool *pool = &call->pools[random_below(&l->random, call->servers)];
-    r->next_waiting = NULL;
-    *(pool->first_waiting ? &pool->last_waiting->next_waiting : &pool->first_waiting) = r;
-    pool->last_waiting = r;
+    queue_push(&pool->waiting, r);
     send_waiting(call, pool);
 }
 
@@ -134,30 +152,39 @@ static bool has_whole_reply(const struct pooled_socket *s, const struct call *ca
     return s->matched == call->prefix_len && s->marks == call->marks;
 }
 
-static void read_reply(struct call_load *l, struct pooled_socket *s)
+static void finish_call(struct call_load *l, struct pooled_socket *s)
 {
-    char bytes[MESSAGE_BYTES_MAX];
-    const ssize_t len = read(s->fd, bytes, sizeof bytes);
-    if (len <= 0) errx(1, "the server closed a connection");
-    struct request *r = s->request;
-    if (!r) reject_reply(bytes, len);
+    struct request *r = queue_pop(&s->unanswered);
     const struct call *call = &l->calls[r->calls_done];
-    for (ssize_t i = 0; i < len; i++) {
-        if (has_whole_reply(s, call)) reject_reply(bytes, len);
-        if (s->matched == call->prefix_len)
-            s->marks += bytes[i] == call->mark;
-        else if (bytes[i] != call->prefix[s->matched++])
-            reject_reply(bytes, len);
-    }
-    if (!has_whole_reply(s, call)) return;
     r->times_ns[++r->calls_done] = clock_ns(CLOCK_MONOTONIC);
-    *s = (struct pooled_socket){ .fd = s->fd, .pool = s->pool, .next_idle = s->pool->idle };
-    s->pool->idle = s;
-    send_waiting(call, s->pool);
+    s->matched = s->marks = 0;
+    if (!s->is_shared) {
+        s->next_idle = s->pool->idle;
+        s->pool->idle = s;
+        send_waiting(call, s->pool);
+    }
     if (r->calls_done < l->call_count)
         start_call(l, r);
     else
         l->answered++;
+}
+
+static void read_replies(struct call_load *l, struct pooled_socket *s)
+{
+    char bytes[MESSAGE_BYTES_MAX];
+    const ssize_t len = read(s->fd, bytes, sizeof bytes);
+    if (len <= 0) errx(1, "the server closed a connection");
+    for (ssize_t i = 0; i < len; i++) {
+        if (!s->unanswered.first) reject_reply(bytes, len);
+        const struct call *call = &l->calls[s->unanswered.first->calls_done];
+        if (s->matched == call->prefix_len)
+            s->marks += bytes[i] == call->mark;
+        else if (bytes[i] != call->prefix[s->matched++])
+            reject_reply(bytes, len);
+        if (!has_whole_reply(s, call)) continue;
+        if (!s->is_shared && i + 1 < len) reject_reply(bytes, len);
+        finish_call(l, s);
+    }
 }
 
 /* Returns the number of connections that had replies. */
@@ -167,7 +194,7 @@ static int receive(struct call_load *l, uint64_t wait_ns)
     const struct timespec wait = { (time_t)(wait_ns / NS_PER_S), (long)(wait_ns % NS_PER_S) };
     const int count = epoll_pwait2(l->poll, events, EVENTS_MAX, &wait, NULL);
     if (count < 0) err(1, "epoll_pwait2");
-    for (int i = 0; i < count; i++) read_reply(l, events[i].data.ptr);
+    for (int i = 0; i < count; i++) read_replies(l, events[i].data.ptr);
     return count;
 }
 

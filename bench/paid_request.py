@@ -26,6 +26,8 @@ P99_MS_MAX, FIRST_RATE, TRIALS, TRIAL_SHARE, HTTP_CONNECTIONS = 50, 1000, 7, 2.5
 LIMIT, DAY_MS, COST, TOKENS = 10_000, 86_400_000, "2.75", 1200  # no request is rejected, and none leaves the window
 CUSTOMER, ID = "#" * 12, "?" * 36  # the generator fills them in
 LIMIT_KEY, BUDGET, METER = (f"{kind}:{CUSTOMER}" for kind in ("limit", "budget", "tokens"))
+CHARGE, LIMIT_ARGUMENTS = f"QUIPU.BUDGET CHARGE {BUDGET} {ID} {COST}", f"{LIMIT_KEY} {LIMIT} 1d"
+ONE_CALL = f"{CHARGE} LIMIT {LIMIT_ARGUMENTS} METER {METER} {TOKENS}"
 
 # One row is both the usage record and the memory of the id. Unlike a meter, PostgreSQL keeps no sums by period.
 TABLES = """
@@ -53,9 +55,11 @@ class Call:
     prefix: bytes
     mark: str = "\n"
     marks: int = 0
+    is_shared: bool = False  # each pool is one connection, on which calls are pipelined
 
     def arguments(self) -> list[str]:
-        pools = "/".join(",".join(str(connection.fileno()) for connection in pool) for pool in self.pools)
+        suffix = "+" if self.is_shared else ""
+        pools = "/".join(",".join(f"{connection.fileno()}{suffix}" for connection in pool) for pool in self.pools)
         return [pools, self.message.hex(), self.prefix.hex(), self.mark, str(self.marks)]
 
 
@@ -75,6 +79,10 @@ def percentile(timings: Timings, percent: int) -> float:
 
 def command(text: str) -> bytes:
     return resp(*text.encode().split())
+
+
+def one_call(pools: Pools) -> Call:
+    return Call(pools, command(ONE_CALL), resp(b"charged"))
 
 
 def connect(servers: list[Server], stack: contextlib.ExitStack, count: int = CONNECTIONS) -> Pools:
@@ -123,10 +131,9 @@ class QuipuSide:
         """The request as one call, and as three."""
         targets = self.primaries() if self.on_primary else self.servers
         pools = [connect(targets, stack) for _ in range(3)]
-        charge, limit = f"QUIPU.BUDGET CHARGE {BUDGET} {ID} {COST}", f"{LIMIT_KEY} {LIMIT} 1d"
-        return [[Call(pools[1], command(f"{charge} LIMIT {limit} METER {METER} {TOKENS}"), resp(b"charged"))],
-                [Call(pools[0], command(f"QUIPU.LIMIT {limit} NOSYNC"), b"*3\r\n:1\r\n", marks=2),
-                 Call(pools[1], command(charge), resp(b"charged")),
+        return [[one_call(pools[1])],
+                [Call(pools[0], command(f"QUIPU.LIMIT {LIMIT_ARGUMENTS} NOSYNC"), b"*3\r\n:1\r\n", marks=2),
+                 Call(pools[1], command(CHARGE), resp(b"charged")),
                  Call(pools[2], command(f"QUIPU.RECORD {METER} {TOKENS} ID {ID}"), b":1\r\n")]]
 
     def http_call(self, stack: contextlib.ExitStack) -> Call:

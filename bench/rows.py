@@ -10,6 +10,7 @@ from bulk_events import EVENT_ROWS
 from cloud import CLOUD_ROWS
 from ledger_export import LEDGER_ROWS
 from meters import METER_ROWS
+from mixed_traffic import TRAFFIC_ROWS
 from paid_request import REQUEST_ROWS
 from rate_limits import LIMIT_ROWS
 from request_log import RequestLog
@@ -38,6 +39,7 @@ HIT_SCRIPT = "EVALSHA {sha} 1 {key} 3600000"
 ROWS: list[Workload] = [
     *CLOUD_ROWS,
     *REQUEST_ROWS,
+    *TRAFFIC_ROWS,
     *LEDGER_ROWS,
     *EVENT_ROWS,
     Steady("steady-5k", "5,000 a second, sync", SYNC, rate=5000),

@@ -15,6 +15,7 @@ import pytest
 import redis
 
 from cluster import QUIPU, ROOT
+from npm_clients import node_js
 from programs import needs
 from test_partition import network  # noqa: F401 (fixture)
 from waiting import pass_time
@@ -213,6 +214,81 @@ def test_request_latency_includes_the_wait_for_a_connection(paid):
             pass_time(0.02)
             server.sendall(b"\r\n")
         assert [ms >= 20 * position for position, (ms,) in enumerate(timings.result(), 1)] == [True] * 10
+
+
+def test_a_shared_connection_sends_without_waiting_and_matches_replies_in_order(paid):
+    """Ten requests arrive at once. One write has nine and a half replies, and the rest follows 20 ms later."""
+    client, server = socket.socketpair()
+    call = paid.Call([[client]], b"x", b":", marks=1, is_shared=True)
+    with ThreadPoolExecutor() as threads, client, server:
+        server.settimeout(60)
+        timings = threads.submit(paid.generate, [call], 10 * 2 ** 30, 2 ** -30, 1)
+        assert [server.recv(1) for _ in range(10)] == [b"x"] * 10
+        server.sendall(b":1\r\n" * 9 + b":1")
+        pass_time(0.02)
+        server.sendall(b"\r\n")
+        assert len(timings.result()) == 10 and timings.result()[-1][0] >= 20
+
+
+@pytest.mark.parametrize("is_shared, replies", [
+    (True, b":1\r\n-ERR\r\n"), (True, b":1\r\n" * 3), (False, b":1\r\n" * 2)])
+def test_the_generator_rejects_a_wrong_or_surplus_reply_after_a_good_one(paid, is_shared, replies):
+    client, server = socket.socketpair()
+    call = paid.Call([[client]], b"x", b":", marks=1, is_shared=is_shared)
+    with ThreadPoolExecutor() as threads, client, server:
+        server.settimeout(60)
+        timings = threads.submit(paid.generate, [call], 2 * 2 ** 30, 2 ** -30, 1)
+        for _ in range(2 if is_shared else 1):
+            assert server.recv(1) == b"x"
+        server.sendall(replies)
+        with pytest.raises(paid.BenchError, match="unexpected reply"):
+            timings.result()
+
+
+@pytest.mark.parametrize("row, ratios", [
+    ("cloud-shared", ["shared / pooled"]), ("cloud-ioredis", ["shared / pooled"]),
+    ("cloud-reads", ["beside reads / alone"]), ("cloud-local-read", ["all nodes / alone", "one node / alone"])])
+def test_traffic_rows_have_their_ratios_for_both_builds(row, ratios):
+    if row == "cloud-ioredis":
+        node_js()
+    result = bench(row, "--baseline", QUIPU, "--redis", "not-installed")
+    assert result.returncode == 0, result.stderr
+    for percentile in "p50", "p99":
+        assert re.findall(rf"\| ([^|]+), {percentile} (?:\| \d\S* \S+ ){{2}}\| \d", result.stdout) == ratios
+
+
+@pytest.fixture
+def traffic(paid):
+    return importlib.import_module("mixed_traffic")
+
+
+def test_traffic_rows_alternate_their_parts_and_check_the_totals(paid, traffic):
+    order, applications = [], []
+
+    class Row(traffic.Comparison):
+        def parts(self, clients, stack):
+            def part(name, ms):
+                order.append(name)
+                return {name: [[ms]]}
+
+            applications.append(clients.application)
+            return [lambda: part("first", 2), lambda: part("second", 3)]
+
+    with contextlib.ExitStack() as stack:
+        runs = Row("row", "", paid.cloud("local")).start(paid.Product("Quipu", [str(QUIPU)], True),
+                                                         paid.Size(1, 3, 0.01), stack)
+        assert [next(runs)["second / first, p50"] for _ in range(2)] == [1.5, 1.5]
+        assert order == ["first", "second", "second", "first"]
+        applications[0].requests += 1
+        with pytest.raises(paid.BenchError, match="after 1 requests"):
+            next(runs)
+
+
+@pytest.mark.parametrize("is_shared", [False, True])
+def test_ioredis_fails_on_a_refused_charge(paid, traffic, cluster, is_shared):
+    node_js()
+    with pytest.raises(paid.BenchError, match="unexpected reply: .*refused"):
+        traffic.run_ioredis([cluster.new().start().port], is_shared, requests=3, customers=1)
 
 
 @pytest.mark.parametrize("capacity", [0, 300, 1000, 2900, 7000])
