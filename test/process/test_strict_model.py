@@ -9,6 +9,7 @@ from cluster import ROOT
 sys.path.append(str(ROOT / "test" / "model"))
 
 import forwarding  # noqa: E402
+import pipelines  # noqa: E402
 import strict  # noqa: E402
 
 SEEDS = (304, 548, 2096, 3166, *range(300))  # the first have rare cases
@@ -34,3 +35,12 @@ def test_histories_with_forwarded_steps_satisfy_the_oracle():
 @pytest.mark.parametrize(("mutation", "seed"), forwarding.MUTATIONS.items())
 def test_oracle_notices_a_weaker_rule_of_forwarding(mutation, seed):
     assert forwarding.failure(seed, mutation)
+
+
+def test_histories_with_forwarded_pipelines_satisfy_the_oracle():
+    assert [seed for seed in range(1000) if pipelines.failure(seed)] == []
+
+
+@pytest.mark.parametrize(("mutation", "seed"), pipelines.MUTATIONS.items())
+def test_oracle_notices_a_weaker_rule_of_pipelines(mutation, seed):
+    assert pipelines.failure(seed, mutation) and not pipelines.failure(seed)
