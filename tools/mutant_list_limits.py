@@ -3,6 +3,7 @@
 from mutant_list import Mutant
 
 LIMIT = "src/command/limit.c"
+SKIPPED_SYNCS = "src/command/skipped_syncs.c"
 
 
 def mutants_of(file: str, *rows: tuple[str, str, str, str], includer: str = "") -> tuple[Mutant, ...]:
@@ -105,7 +106,7 @@ SYNCS = mutants_of(
     ("limit_never_skips_sync", "with NOSYNC, a reply does not wait for the disk",
      "else if (batch->skips_sync)", "else if (false)"),
 ) + mutants_of(
-    "src/command/admission.c",
+    SKIPPED_SYNCS,
     ("limit_strict_skips_sync", "NOSYNC has no effect under strict",
      "if (!c->service->waits || command_holds_strict_turn(c)) return;", "if (!c->service->waits) return;"),
     ("limit_skips_stuck_disk", "replies wait for a disk that is a second behind",
@@ -113,7 +114,7 @@ SYNCS = mutants_of(
     ("limit_skips_without_peer", "replies wait for the disk while the node goes on without a peer",
      "c->waits.fell_back ? c->wait_commit : before", "before"),
 ) + (
-    Mutant("limit_skips_after_pause", "a pause between requests does not extend that second", "src/command/admission.c",
+    Mutant("limit_skips_after_pause", "a pause between requests does not extend that second", SKIPPED_SYNCS,
            "period == s->period + 1 ? s->previous : s->latest;", "s->previous;", scenario="SIM-91b"),
 )
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/world/session.h"
 
+#include "command/connection.h"
 #include "sim/world/world.h"
 
 /* --- The service. Its server and its worker are the session. --- */

@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/admission.h"
 
-#include "command/cursor.h"
 #include "command/key_locks.h"
 #include "command/memory.h"
+#include "command/meter/leases.h"
 #include "command/shard_table.h"
-#include "node/meters.h"
 
-#define SKIP_PERIOD_MS 500u
 #define LOADING_TEXT "this node is still receiving the cluster's data; retry, or use another node"
 #define SHARD_DOWN_TEXT "this node lacks its shard's data and reaches no ready member; GET /readyz gives the cause"
 
@@ -165,18 +163,33 @@ static enum request_verdict await_keys(struct command_context *c, const struct r
     return err == ERR_OK ? ADMIT_RUN : err == ERR_PARTIAL ? ADMIT_WAIT : ADMIT_NO_MEMORY;
 }
 
+/* The part of `decide` that needs no client, so that health checks can ask it: the refusal for a request whose data the
+ * node lacks, or ADMIT_RUN. *ret_is_missing is the flag that the request may wait for. */
+static enum request_verdict decide_data(const struct service *service, const struct request_profile *r,
+                                        const atomic_bool **ret_is_missing)
+{
+    const bool may_be_replay = r->may_be_replay || (r->may_forward && r->writes && r->level != CONSISTENCY_STRICT);
+    if (service->own_slots == OWN_SLOTS_DOWN) {
+        *ret_is_missing = &service->shard_table->is_down;
+        return ADMIT_SHARD_DOWN;
+    }
+    if (r->use == USES_ALL_VALUES && status_is_loading(service))
+        *ret_is_missing = service->is_loading;
+    else if (may_be_replay && status_lacks_cluster(service))
+        *ret_is_missing = service->waits->options.admission.lacks_cluster;
+    else
+        return ADMIT_RUN;
+    return ADMIT_LOADING;
+}
+
 static enum request_verdict decide(struct command_context *c, const struct request_profile *r)
 {
     if (r->use == USES_NO_DATA || c->forward.state == FORWARD_ANSWERED) return ADMIT_RUN;
     /* The client closed its connection during a stall, and may have retried elsewhere (node/stall.h). */
     if (r->writes && c->service->input == INPUT_ABANDONED) return ADMIT_ABANDONED;
-    if (c->service->own_slots == OWN_SLOTS_DOWN)
-        return await_data(c, &c->service->shard_table->is_down, ADMIT_SHARD_DOWN);
-    if (r->use == USES_ALL_VALUES && status_is_loading(c->service))
-        return await_data(c, c->service->is_loading, ADMIT_LOADING);
-    const bool may_be_replay = r->may_be_replay || (r->may_forward && r->level != CONSISTENCY_STRICT);
-    if (may_be_replay && status_lacks_cluster(c->service))
-        return await_data(c, c->service->waits->options.admission.lacks_cluster, ADMIT_LOADING);
+    const atomic_bool *is_missing = NULL;
+    const enum request_verdict refusal = decide_data(c->service, r, &is_missing);
+    if (refusal != ADMIT_RUN) return await_data(c, is_missing, refusal);
     if (r->is_queued) return ADMIT_RUN;
     if (needs_catch_up(c, r)) return await_catch_up(c);
     const size_t bytes = greater(c->waits.input_bytes, r->body_bytes);
@@ -251,11 +264,13 @@ const char *command_refusal_text(const struct command_context *c, enum request_v
     return no_replicas[c->waits.refusal];
 }
 
-/* The checks of `decide`, and then those of command_atomic_begin_writes. */
+/* A step would then meet the turn's refusal, and last the check in command_atomic_begin_writes. */
 const char *command_strict_obstacle(const struct service *service, const struct view *view)
 {
-    if (shard_table_own_state(service->shard_table) == OWN_SLOTS_DOWN) return SHARD_DOWN_TEXT;
-    if (status_is_loading(service)) return LOADING_TEXT;
+    const struct request_profile step = { .level = CONSISTENCY_STRICT, .use = USES_ALL_VALUES, .writes = true };
+    const atomic_bool *is_missing = NULL;
+    const enum request_verdict verdict = decide_data(service, &step, &is_missing);
+    if (verdict != ADMIT_RUN) return verdict == ADMIT_SHARD_DOWN ? SHARD_DOWN_TEXT : LOADING_TEXT;
     if (view->strict.refusal != STRICT_ADMITTED) return strict_refusal_text(view->strict.refusal);
     const enum err refused = keyspace_writes_refused(service->keyspace);
     return refused != ERR_OK ? err_text(refused) : NULL;
@@ -263,29 +278,13 @@ const char *command_strict_obstacle(const struct service *service, const struct 
 
 /* --- Replies --- */
 
-/* A member that has just lost its link may still answer replays without a witness (node/ids/id_lease.h). */
-static bool may_hold_lease(const struct view_member *m)
-{
-    return !m->is_self && ((m->heard && !m->is_stopped) || m->last_heard_ms < METER_LEASE_MS);
-}
-
-/* A peer that lacks the deletion or replacement of a meter would check the client's next events against the old ids.
- * The wait is limited, and is skipped without memory, since the write has been applied. */
-static bool await_connected_peers(struct command_context *c, uint64_t commit)
-{
-    c->has_replaced_meter = false;
-    if (!c->service->waits) return false;
-    struct ack_wanted wanted = { .commit = commit, .timeout_ms = METER_LEASE_MS };
-    const struct view *view = c->service->ops->view(c->service->server);
-    for (uint32_t i = 0; i < view->ring_count; i++) wanted.peers += may_hold_lease(view->ring[i]);
-    view_drop(view);
-    return wanted.peers > 0 && command_await_replicas(c, wanted) == ERR_OK;
-}
-
 enum reply_verdict command_release_replies(struct command_context *c, uint64_t commit, bool may_block)
 {
     struct client_waits *w = &c->waits;
-    if (c->has_replaced_meter && may_block) w->awaits_peers = await_connected_peers(c, commit);
+    if (c->has_replaced_meter && may_block) {
+        c->has_replaced_meter = false;
+        w->awaits_peers = command_await_lease_holders(c, commit);
+    }
     if (w->awaits_peers && !c->blocked.is_ready) return REPLIES_WAIT;
     w->awaits_peers = false;
     if (w->first_turn == 0) return REPLIES_LEAVE;
@@ -294,50 +293,4 @@ enum reply_verdict command_release_replies(struct command_context *c, uint64_t c
         !w->was_stopped && strict_gate_is_confirmed(c->service->waits->options.strict, w->first_turn);
     waits_drop_outcome(c);
     return is_confirmed ? REPLIES_LEAVE : REPLIES_UNCONFIRMED;
-}
-
-static struct skipped_syncs *skipped_syncs_now(const struct command_context *c)
-{
-    struct skipped_syncs *s = &c->service->waits->skipped;
-    const uint64_t period = waits_now_ms(c) / SKIP_PERIOD_MS;
-    if (period != s->period) {
-        s->overdue = period == s->period + 1 ? s->previous : s->latest;
-        s->previous = s->latest;
-        s->period = period;
-    }
-    return s;
-}
-
-void command_skip_sync(struct command_context *c, uint64_t before)
-{
-    if (!c->service->waits || command_holds_strict_turn(c)) return;
-    struct skipped_syncs *s = skipped_syncs_now(c);
-    s->latest = greater(s->latest, c->wait_commit);
-    c->skipped_commit = greater(c->skipped_commit, c->wait_commit);
-    c->wait_commit = greater(c->waits.fell_back ? c->wait_commit : before, s->overdue);
-}
-
-bool command_await_skipped(struct command_context *c)
-{
-    const struct service *service = c->service;
-    if (!service->waits || !service->ops->is_durable || keyspace_writes_refused(service->keyspace) != ERR_OK)
-        return false;
-    const struct ack_wanted wanted = { .commit = skipped_syncs_now(c)->overdue, .local = true };
-    return !service->ops->is_durable(service->server, wanted.commit) && command_await_replicas(c, wanted) == ERR_OK;
-}
-
-/* --- Connections --- */
-
-void command_end_client(struct command_context *c)
-{
-    command_release_keys(c);
-    command_end_feed(c, false);
-    waits_drop_outcome(c);
-    command_drop_pages(c);
-    command_end_forward(c);
-}
-
-bool command_client_has_closed(const struct command_context *c)
-{
-    return c->service->waits && c->service->waits->options.is_closed(c->blocked.wake_context);
 }

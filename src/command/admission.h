@@ -103,13 +103,6 @@ static inline bool command_holds_replies(const struct command_context *c)
 /* `commit` covers the writes of the held replies. may_block: no command of the client is blocked. */
 MUST_USE enum reply_verdict command_release_replies(struct command_context *c, uint64_t commit, bool may_block);
 
-/* Lets the reply of a command below `strict` leave before its commit is durable. `before` is the wait_commit from
- * before the command. The reply still waits for what this worker skipped over a second ago, which bounds the loss in a
- * crash. It waits as usual if the command ran without a peer, since a node whose disk is stuck does that. */
-void command_skip_sync(struct command_context *c, uint64_t before);
-/* Takes the first of those waits before the request is admitted. True: the client is blocked. */
-bool command_await_skipped(struct command_context *c);
-
 static inline bool command_holds_strict_turn(const struct command_context *c)
 {
     return c->waits.hold != HOLD_NONE && c->waits.held == WAIT_STRICT;
@@ -139,8 +132,6 @@ static inline void command_end_feed(struct command_context *c, bool has_slices_l
     else if (c->waits.hold != HOLD_NONE)
         waits_leave_turn(c);
 }
-/* For a client that has gone: ends its waits, and gives up its keys and its turn. */
-void command_end_client(struct command_context *c);
 
 /* Whether the context waits for nothing, and holds no lock or unfinished work. */
 static inline bool command_context_is_idle(const struct command_context *c)
@@ -167,8 +158,5 @@ bool command_needs_barrier(const struct command_context *c);
 bool command_await_barrier(struct command_context *c);
 /* After ERR_FENCED. False: report the error. */
 bool command_await_unfenced(struct command_context *c);
-
-/* Whether the client has closed its end of the connection. It costs a system call. */
-bool command_client_has_closed(const struct command_context *c);
 
 #endif

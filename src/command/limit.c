@@ -4,6 +4,7 @@
 #include "command/admission.h"
 #include "command/atomic.h"
 #include "command/members.h"
+#include "command/skipped_syncs.h"
 
 #define BUCKETS_PER_LIMIT 10
 #define FEW_BUCKETS 16u     /* below this, a changed limit opens a bucket, so that the key records it */

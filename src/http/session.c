@@ -8,6 +8,7 @@
 
 #include "base/alloc.h"
 #include "command/audit.h"
+#include "command/connection.h"
 #include "command/jobs.h"
 #include "http/client_key.h"
 #include "http/credentials.h"

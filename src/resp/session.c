@@ -6,6 +6,7 @@
 #include "resp/session.h"
 
 #include "base/alloc.h"
+#include "command/connection.h"
 #include "command/members.h"
 #include "resp/admission.h"
 #include "resp/call.h"

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 command_sources += files(
   'calendar.c',
+  'leases.c',
   'meters.c',
   'time_zone.c',
   'usage_range.c',

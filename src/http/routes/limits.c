@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Rate limits. /v1/limits takes a list in the body. /v1/limits/{name} takes all arguments in the query, because a proxy
  * may have copied a visitor's body and headers; only the header of client_key.h counts. */
+#include "command/connection.h"
+#include "command/skipped_syncs.h"
 #include "http/exchange.h"
 #include "http/limit_json.h"
 #include "http/query.h"

@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "command/activity.h"
 #include "command/budget/call.h"
+#include "command/connection.h"
 #include "command/key_ranking.h"
 #include "http/key_json.h"
 #include "http/query.h"
