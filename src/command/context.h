@@ -106,6 +106,14 @@ static inline void command_depend_on(struct command_context *c, uint64_t commit)
     if (commit > c->wait_commit) c->wait_commit = commit;
 }
 
+/* The same after a read of only the key with this hash. It does not wait for the unsynced entries of other keys. */
+static inline void command_depend_on_key(struct command_context *c, uint64_t hash, uint64_t commit)
+{
+    const uint64_t unsynced = keyspace_unsynced_commit_of(c->service->keyspace, hash);
+    if (unsynced > commit) commit = unsynced;
+    if (commit > c->wait_commit) c->wait_commit = commit;
+}
+
 /* Blocks until wanted.commit and wait_commit are on the disks asked for, or until the timeout, and sets
  * blocked.result.acked. Inside an atomic section it reports the current state, as Redis does. ERR_NOMEM. */
 MUST_USE enum err command_await_replicas(struct command_context *c, struct ack_wanted wanted);

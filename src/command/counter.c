@@ -24,7 +24,7 @@ enum err command_read_text(struct command_context *c, struct key key, struct rea
 {
     const struct key_ref ref = command_key_ref(c, key);
     const enum err err = keyspace_read(c->service->keyspace, &ref, ret_reading, text);
-    command_depend_on(c, ret_reading->commit);
+    command_depend_on_key(c, key.hash, ret_reading->commit);
     return err;
 }
 

@@ -77,9 +77,10 @@ static inline void command_record_read(struct command_context *c, const struct r
 }
 
 /* The same for a key that the client has named, which also counts as a hit or miss. */
-static inline void command_record_key_read(struct command_context *c, const struct read_result *reading)
+static inline void command_record_key_read(struct command_context *c, struct key key, const struct read_result *reading)
 {
-    command_record_read(c, reading);
+    command_depend_on_key(c, key.hash, reading->commit);
+    stats_add(c->service->stats, STAT_reads, 1);
     command_record_lookup(c, reading->exists);
 }
 
@@ -92,7 +93,7 @@ MUST_USE static inline enum err command_stat(struct command_context *c, struct k
         keyspace_get(c->service->keyspace, key.hash, key.name, ret_reading);
     else
         command_get_encoded(c, key.name, key.hash, ret_reading);
-    command_record_key_read(c, ret_reading);
+    command_record_key_read(c, key, ret_reading);
     return ERR_OK;
 }
 

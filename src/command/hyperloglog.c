@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/hyperloglog.h"
 
-static enum err record_read(struct command_context *c, enum err err, const struct read_result *key)
+static enum err record_read(struct command_context *c, struct key key, enum err err, const struct read_result *reading)
 {
-    command_record_key_read(c, key);
+    command_record_key_read(c, key, reading);
     return err;
 }
 
@@ -11,14 +11,15 @@ enum err command_hll_count(struct command_context *c, struct key key, struct rea
 {
     const struct key_ref ref = command_key_ref(c, key);
     const enum err err = command_check_key(c, RIGHT_READ, key.name);
-    return err == ERR_OK ? record_read(c, keyspace_hll_count(c->service->keyspace, &ref, ret_key), ret_key) : err;
+    return err == ERR_OK ? record_read(c, key, keyspace_hll_count(c->service->keyspace, &ref, ret_key), ret_key) : err;
 }
 
 enum err command_hll_read(struct command_context *c, struct key key, struct hll *h, struct read_result *ret_key)
 {
     const struct key_ref ref = command_key_ref(c, key);
     const enum err err = command_check_key(c, RIGHT_READ, key.name);
-    return err == ERR_OK ? record_read(c, keyspace_hll_read(c->service->keyspace, &ref, h, ret_key), ret_key) : err;
+    return err == ERR_OK ? record_read(c, key, keyspace_hll_read(c->service->keyspace, &ref, h, ret_key), ret_key)
+                         : err;
 }
 
 enum err command_hll_write(struct command_context *c, struct key key, const struct hll_write *write, bool *ret_changed,

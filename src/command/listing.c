@@ -26,8 +26,8 @@ enum err command_scan_members(struct command_context *c, struct key key, enum ke
     if (err != ERR_OK) return err;
     const bool is_first_page = page->cursor == 0;
     err = keyspace_scan_members(c->service->keyspace, &ref, type, count_max, page, ret_key);
-    command_depend_on(c, ret_key->commit);
-    if (is_first_page) command_record_key_read(c, ret_key);
+    command_depend_on_key(c, key.hash, ret_key->commit);
+    if (is_first_page) command_record_key_read(c, key, ret_key);
     return err;
 }
 
@@ -40,8 +40,8 @@ enum err command_sample_members(struct command_context *c, struct key key, struc
     if (err != ERR_OK) return err;
     const bool is_first_slice = sample->stage == SAMPLE_NOT_BEGUN;
     err = keyspace_sample_members(c->service->keyspace, &ref, sample, page, &reading);
-    command_depend_on(c, reading.commit);
-    if (is_first_slice) command_record_key_read(c, &reading);
+    command_depend_on_key(c, key.hash, reading.commit);
+    if (is_first_slice) command_record_key_read(c, key, &reading);
     return err;
 }
 

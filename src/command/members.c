@@ -22,7 +22,7 @@ enum err command_members_read(struct command_context *c, struct key key, enum ke
     enum err err = check(c, RIGHT_READ, key, members, type == KEY_HASH ? count : 0);
     if (err != ERR_OK) return err;
     err = keyspace_members_read(c->service->keyspace, &ref, type, members, count, text, ret_key);
-    command_record_key_read(c, ret_key);
+    command_record_key_read(c, key, ret_key);
     return err;
 }
 

@@ -3,9 +3,9 @@
 
 #include "command/jobs.h"
 
-static enum err record_read(struct command_context *c, enum err err, const struct read_result *set)
+static enum err record_read(struct command_context *c, struct key key, enum err err, const struct read_result *set)
 {
-    if (err != ERR_PARTIAL) command_record_key_read(c, set);
+    if (err != ERR_PARTIAL) command_record_key_read(c, key, set);
     return err;
 }
 
@@ -15,7 +15,7 @@ enum err command_range_locate(struct command_context *c, struct key key, const s
     const struct key_ref ref = command_key_ref(c, key);
     const enum err err = command_check_key(c, RIGHT_READ, key.name);
     if (err != ERR_OK) return err;
-    return record_read(c, keyspace_range_locate(c->service->keyspace, &ref, range, ret_span, ret_set), ret_set);
+    return record_read(c, key, keyspace_range_locate(c->service->keyspace, &ref, range, ret_span, ret_set), ret_set);
 }
 
 enum err command_range_read(struct command_context *c, struct key key, const struct sorted_range *range,
@@ -24,7 +24,7 @@ enum err command_range_read(struct command_context *c, struct key key, const str
     const struct key_ref ref = command_key_ref(c, key);
     const enum err err = command_check_key(c, RIGHT_READ, key.name);
     if (err != ERR_OK) return err;
-    return record_read(c, keyspace_range_read(c->service->keyspace, &ref, range, page, ret_set), ret_set);
+    return record_read(c, key, keyspace_range_read(c->service->keyspace, &ref, range, page, ret_set), ret_set);
 }
 
 bool command_sort_step(const struct command_context *c, struct key key)

@@ -93,6 +93,8 @@ bool keyspace_is_dirty(const struct keyspace *k);
 /* The latest commit whose entries are visible as published or merged, but may be on no node's disk; 0: none. A reply
  * has to wait for it as well as for the `commit` in its results. Call it after reading them. */
 uint64_t keyspace_unsynced_commit(const struct keyspace *k);
+/* The same for a reply that shows only the key with this hash (struct key_ref). The commit may be synced already. */
+uint64_t keyspace_unsynced_commit_of(const struct keyspace *k, uint64_t hash);
 
 /* The location of a counter: its stripe and cell. */
 typedef uint64_t cell_ref;

@@ -48,8 +48,11 @@ MUST_USE enum err keyspace_take(struct keyspace *k, uint64_t commit, uint64_t se
 /* The batch's entries become the versions that peers get. Call it in commit order, except as proposal.h allows. At
  * most 255 commits may be unpublished. */
 void keyspace_publish(struct keyspace *k, struct batch *batch);
-/* See keyspace_unsynced_commit. Raise it before the entries are published or merged. */
-void keyspace_set_unsynced_commit(struct keyspace *k, uint64_t commit);
+/* See keyspace_unsynced_commit. Call it before entries are published or merged, with the commit that their readers have
+ * to wait for, or 0 if they are on some disk. It applies until the next call. */
+void keyspace_expect_unsynced(struct keyspace *k, uint64_t commit);
+/* The commits up to this one are synced. */
+void keyspace_note_synced(struct keyspace *k, uint64_t commit);
 
 /* From now on a merge may also write own entries (key_type_row.complete_deletion). */
 void keyspace_end_recovery(struct keyspace *k);

@@ -212,7 +212,7 @@ static bool load_ended(struct record *q, struct key key, struct buffer *room, st
     const struct key_ref ref = command_key_ref(r->context, key);
     struct ended_lookup lookup = { q->id, take_packed, q, .void_until_ms = (uint64_t)(r->now_ms + margin_ms(q)) };
     const enum err err = keyspace_ended_find(r->context->service->keyspace, &ref, &lookup);
-    command_depend_on(r->context, lookup.hash.commit);
+    command_depend_on_key(r->context, ref.hash, lookup.hash.commit);
     *ret_hash = lookup.hash;
     return err != ERR_CORRUPT && run_note(r, err) && (!lookup.has_other_fields || load_fields(q, key, room));
 }

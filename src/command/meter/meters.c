@@ -278,6 +278,12 @@ static void describe_refusal(const struct usage *usage, char ret_detail[METER_DE
              shown(available[RESOLUTION_DAY]).text, remedy);
 }
 
+static void record_read(struct command_context *c, struct key key, uint64_t commit)
+{
+    command_depend_on_key(c, key.hash, commit);
+    stats_add(c->service->stats, STAT_reads, 1);
+}
+
 enum err command_usage(struct command_context *c, struct key key, struct meter_query *q)
 {
     enum err err = command_check_key(c, RIGHT_READ, key.name);
@@ -287,7 +293,7 @@ enum err command_usage(struct command_context *c, struct key key, struct meter_q
     const struct usage_query query = { q->range.bounds_ms, q->range.sums, q->range.count, q->completeness == COMPLETE };
     err = keyspace_meter_usage_step(c->service->keyspace, &ref, &retention, &query, &q->usage);
     if (err == ERR_PARTIAL) return err;
-    command_record_read(c, &(struct read_result){ .commit = q->usage.scan.commit });
+    record_read(c, key, q->usage.scan.commit);
     command_record_lookup(c, q->usage.scan.exists);
     if (err == ERR_STALE) describe_refusal(&q->usage, q->detail);
     if (q->completeness == COMPLETE && q->usage.has_duplicates) q->completeness = INCOMPLETE_DUPLICATES_WAITING;
@@ -324,6 +330,6 @@ enum err command_list_buckets(struct command_context *c, struct key key, struct 
     struct keyspace *k = c->service->keyspace;
     err = ids && ids->cursor > 0 ? keyspace_meter_ids(k, &ref, ids, &scan->commit)
                                  : keyspace_meter_leaves_step(k, &ref, &retention, scan, leaves, ids);
-    if (err != ERR_PARTIAL) command_record_read(c, &(struct read_result){ .commit = scan->commit });
+    if (err != ERR_PARTIAL) record_read(c, key, scan->commit);
     return err;
 }

@@ -14,6 +14,7 @@
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/cell_prefetch.h"
 #include "keyspace/store/memory_usage.h"
+#include "keyspace/store/table.h"
 
 #define BATCH_ITEMS_MIN 16u
 /* caps the advance reservation: the bound for an assignment is about 20 times its usual size */
@@ -309,8 +310,7 @@ static inline void item_publish(const struct keyspace *k, struct stripe *s, stru
 }
 
 /* Publishes a slice of the leading items that are in one stripe. Returns how many. */
-static uint32_t stripe_publish_slice(const struct keyspace *k, uint64_t commit, struct batch_item *items,
-                                     uint32_t count_max)
+static uint32_t stripe_publish_slice(struct keyspace *k, uint64_t commit, struct batch_item *items, uint32_t count_max)
 {
     struct stripe *s = cell_ref_stripe(k, items[0].cell);
     struct cell *cells[SLICE_ITEMS];
@@ -329,6 +329,8 @@ static uint32_t stripe_publish_slice(const struct keyspace *k, uint64_t commit, 
     if (stripe_uses_much_heap(s)) {
         for (uint32_t i = 0; i < count; i++) cell_prefetch_published(cells[i], records[i]);
     }
+    for (uint32_t i = 0; i < count && k->unsynced.expected > 0; i++)
+        unsynced_keys_add(&k->unsynced, stripe_cell_hash(s, cells[i]));
     for (uint32_t i = 0; i < count; i++) item_publish(k, s, cells[i], records[i], commit, &items[i]);
     stripe_compact_arena(k, s);
     spinlock_give(&s->lock);

@@ -185,6 +185,7 @@ enum err keyspace_merge_with_images(struct keyspace *k, uint32_t replica, uint64
         err = stripe_merge_versions(k, s, &(struct arrival){ replica, hash, name, entry, images, image_count }, &number,
                                     &retired);
     OBSERVE(s, number, true);
+    unsynced_keys_add(&k->unsynced, hash);
     spinlock_give(&s->lock);
     if (retired) mem_free(retired);
     if (err == ERR_OK) *cell = cell_ref_of(k, s, number);

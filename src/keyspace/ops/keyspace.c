@@ -110,16 +110,6 @@ struct feed *keyspace_feed(const struct keyspace *k)
     return k->feed;
 }
 
-uint64_t keyspace_unsynced_commit(const struct keyspace *k)
-{
-    return atomic_load(&k->unsynced_commit);
-}
-
-void keyspace_set_unsynced_commit(struct keyspace *k, uint64_t commit)
-{
-    atomic_store(&k->unsynced_commit, commit);
-}
-
 bool keyspace_is_dirty(const struct keyspace *k)
 {
     return atomic_load_explicit(&k->dirty, memory_order_relaxed);

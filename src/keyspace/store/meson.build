@@ -28,6 +28,7 @@ keyspace_sources += files(
   'stripe.c',
   'slab.c',
   'table.c',
+  'unsynced_keys.c',
   'versions.c',
   'write.c',
 )

@@ -20,6 +20,7 @@
 #include "keyspace/store/pending_pool.h"
 #include "keyspace/store/proposal_state.h"
 #include "keyspace/store/slab.h"
+#include "keyspace/store/unsynced_keys.h"
 
 #include <stdatomic.h>
 
@@ -99,7 +100,7 @@ struct keyspace {
     _Atomic(int64_t) clock_lead_us, wall_ahead_s;
     atomic_bool ignores_wall, ttls_refused;
     atomic_bool has_collections, is_catching_up;
-    _Atomic(uint64_t) unsynced_commit; /* changes only while the region lock moves */
+    struct unsynced_keys unsynced; /* changes only under `exact` and `strict` */
     uint8_t padding[LINE_BYTES];
     /* These change with every commit, unlike the members above. */
     atomic_bool dirty;               /* some dirty list may not be empty */

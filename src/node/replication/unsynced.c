@@ -25,19 +25,17 @@ bool unsynced_includes(const struct node *n, uint32_t replica)
 
 void unsynced_delay_replies(struct node *n, uint64_t append)
 {
-    if (append > n->commits.synced && append > keyspace_unsynced_commit(n->keyspace))
-        keyspace_set_unsynced_commit(n->keyspace, append);
+    keyspace_expect_unsynced(n->keyspace, append > n->commits.synced ? append : 0);
 }
 
 void unsynced_note_merge(struct node *n, const struct incoming *item, uint64_t append)
 {
-    if (item->header.from < n->syncs[item->replica].unsynced_to) unsynced_delay_replies(n, append);
+    unsynced_delay_replies(n, item->header.from < n->syncs[item->replica].unsynced_to ? append : 0);
 }
 
 void unsynced_note_sync(struct node *n)
 {
-    const uint64_t append = keyspace_unsynced_commit(n->keyspace);
-    if (append > 0 && append <= n->commits.synced) keyspace_set_unsynced_commit(n->keyspace, 0);
+    keyspace_note_synced(n->keyspace, n->commits.synced);
 }
 
 /* --- Sending --- */

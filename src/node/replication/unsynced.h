@@ -3,7 +3,8 @@
  * treats them as such until it has synced them itself. Private to src/node.
  *
  *  (1) A node announces a block of such entries with FRAME_UNSYNCED, also if it only forwards it.
- *  (2) While such entries are visible, replies wait for the append that holds them (keyspace_unsynced_commit).
+ *  (2) While such entries are visible, replies that may show them wait for the append that holds them
+ *      (keyspace_unsynced_commit).
  *  (3) The announcement lists the sender's unsynced entries of other replicas, which the block's writes may have read.
  *      The receiver holds back the link's frames until it has accepted those, or the sender has synced them. So no
  *      journal can keep a write through a power loss and lose one that it depends on.
