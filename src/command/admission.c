@@ -145,6 +145,14 @@ static enum request_verdict await_gate(struct command_context *c)
     return c->service->waits && !command_holds_strict_turn(c) && waits_await_gate(c) ? ADMIT_WAIT : ADMIT_RUN;
 }
 
+/* Rule (5). A client that holds the region lock takes the strict gate, which keeps that lock for it while it waits. */
+static enum request_verdict await_gate_or_pass(struct command_context *c, const struct request_profile *r)
+{
+    if (!r->avoids_proposal || c->waits.hold != HOLD_NONE || command_try_gate(c)) return await_gate(c);
+    if (waits_await_readers_gate(c)) return ADMIT_WAIT;
+    return r->avoids_proposal(c, r->request) ? ADMIT_RUN : await_gate(c);
+}
+
 /* The reply to a strict command waits for the outcome of the turn in which it runs. */
 static void note_turn(struct command_context *c, enum consistency level)
 {
@@ -197,7 +205,7 @@ static enum request_verdict decide(struct command_context *c, const struct reque
     if (r->may_forward && r->level == CONSISTENCY_STRICT && !r->is_followed && forward_try(c)) return ADMIT_RUN;
     enum request_verdict verdict = await_level(c, r->level); /* a read barrier, the region lock or a strict turn */
     if (verdict == ADMIT_RUN && r->reads_undecided && command_has_undecided_keys(c)) return ADMIT_UNDECIDED;
-    if (verdict == ADMIT_RUN) verdict = await_gate(c);
+    if (verdict == ADMIT_RUN) verdict = await_gate_or_pass(c, r);
     if (verdict == ADMIT_RUN) verdict = await_keys(c, r);
     if (verdict != ADMIT_RUN) return verdict;
     if ((r->cost.stored > 0 || r->cost.working > 0) && command_reserve(c, r->cost) != ERR_OK) return ADMIT_NO_MEMORY;

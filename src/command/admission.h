@@ -9,8 +9,8 @@
  *  (2) A read barrier covers all input that had arrived when it was requested, so a pipeline waits once.
  *  (3) An atomic section never waits; its request is admitted before it begins.
  *  (4) A request waits for its keys last, so that it holds no key lock while it waits for the node.
- *  (5) Only the clients of a strict turn use the keyspace while that turn's writes are undecided. Others pass the
- *      strict gate (node/strict_gate.h) in each feed.
+ *  (5) While a strict turn's writes are undecided, other clients only read keys that it has not written. They pass the
+ *      strict gate, or the readers' gate, in each feed (node/strict_gate.h).
  *  (6) A client writes in bulk if its command takes several slices, or it has sent BULK_INPUT_BYTES at once. It passes
  *      the bulk gate (node/bulk_gate.h) before each slice or feed. */
 #ifndef QUIPU_COMMAND_ADMISSION_H
@@ -36,20 +36,24 @@ enum data_use {
     USES_ALL_VALUES,
 };
 
+/* Whether the request would read none of the keys for which command_key_is_proposed (undecided.h). */
+typedef bool proposal_test(struct command_context *c, const void *request);
+
 struct request_profile {
     enum consistency level;
     enum data_use use;
     bool writes;
-    bool is_queued;          /* it runs later, in a transaction that is admitted as a whole */
-    bool is_followed;        /* by more of the client's input */
-    bool may_forward;        /* it has an id, and its handler follows forward.h */
-    bool may_be_replay;      /* it has an event whose id the meter keeps (event_is_remembered) */
-    bool reads_undecided;    /* undecided.h; never for a plain increment */
-    size_t body_bytes;       /* of its input, if the session has consumed that already */
-    lock_set locks;          /* of its keys; needed only while key_locks_are_on */
-    claim_lister *list_keys; /* lists its keys and their modes; NULL: it has none, or claims them itself */
-    const void *request;     /* for list_keys */
-    struct write_cost cost;  /* to reserve, for writes that the keyspace does not see as one */
+    bool is_queued;                 /* it runs later, in a transaction that is admitted as a whole */
+    bool is_followed;               /* by more of the client's input */
+    bool may_forward;               /* it has an id, and its handler follows forward.h */
+    bool may_be_replay;             /* it has an event whose id the meter keeps (event_is_remembered) */
+    bool reads_undecided;           /* undecided.h; never for a plain increment */
+    size_t body_bytes;              /* of its input, if the session has consumed that already */
+    lock_set locks;                 /* of its keys; needed only while key_locks_are_on */
+    claim_lister *list_keys;        /* lists its keys and their modes; NULL: it has none, or claims them itself */
+    proposal_test *avoids_proposal; /* NULL: it writes, or may read any key */
+    const void *request;            /* for those two */
+    struct write_cost cost;         /* to reserve, for writes that the keyspace does not see as one */
 };
 
 enum request_verdict {
@@ -127,6 +131,7 @@ static inline void command_end_feed(struct command_context *c, bool has_slices_l
 {
     c->waits.has_paid &= c->waits.request.number > 0;
     if (c->waits.is_in_gate) waits_leave_gate(c);
+    if (c->waits.is_in_readers_gate) waits_leave_readers_gate(c);
     if (c->waits.hold != HOLD_NONE && has_slices_left)
         c->waits.hold = HOLD_SLICES;
     else if (c->waits.hold != HOLD_NONE)

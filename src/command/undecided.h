@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* undecided: finds the requests that would read a key whose latest strict write a power loss may have taken
- * (node/undecided_keys.h). A protocol puts the answer into its request_profile, and command_admit refuses them. */
+ * (node/undecided_keys.h). A protocol puts the answer into its request_profile, and command_admit refuses them.
+ * It also finds those that would read a key of the node's current proposal, which command_admit delays. */
 #ifndef QUIPU_COMMAND_UNDECIDED_H
 #define QUIPU_COMMAND_UNDECIDED_H
 
@@ -25,5 +26,9 @@ static inline bool command_has_undecided_keys(const struct command_context *c)
 bool command_key_is_undecided(const struct command_context *c, struct bytes name);
 /* For a step's budgets, limits and meters. */
 bool command_budget_is_undecided(const struct command_context *c, const struct budget_call *call);
+
+/* The same two for the current proposal. The client is in the readers' gate (node/strict_gate.h). */
+bool command_key_is_proposed(const struct command_context *c, struct bytes name);
+bool command_budget_is_proposed(const struct command_context *c, const struct budget_call *call);
 
 #endif

@@ -9,18 +9,19 @@
 static const enum wait_target targets[WAIT_KINDS] = {
     [WAIT_LOCK] = TARGET_LOCK,      [WAIT_GATE] = TARGET_STRICT,     [WAIT_OUTCOME] = TARGET_STRICT,
     [WAIT_STRICT] = TARGET_STRICT,  [WAIT_BARRIER] = TARGET_BARRIER, [WAIT_CATCH_UP] = TARGET_CATCH_UP,
-    [WAIT_FORWARD] = TARGET_STRICT,
+    [WAIT_FORWARD] = TARGET_STRICT, [WAIT_READERS] = TARGET_STRICT,
 };
 
 static bool is_turn(enum wait_kind kind)
 {
-    return kind == WAIT_LOCK || kind == WAIT_GATE || kind == WAIT_STRICT;
+    return kind == WAIT_LOCK || kind == WAIT_GATE || kind == WAIT_READERS || kind == WAIT_STRICT;
 }
 
 static struct turn_queue *turns_of(const struct wait_queue *q, enum wait_kind kind)
 {
     REQUIRE(is_turn(kind));
     if (kind == WAIT_LOCK) return &q->options.admission.lock->turns;
+    if (kind == WAIT_READERS) return &q->options.strict->readers;
     return kind == WAIT_GATE ? &q->options.strict->others : &q->options.strict->turns;
 }
 
@@ -141,9 +142,10 @@ static void note_round(struct wait_queue *q, const struct client_wait *w)
 
 static void leave(struct wait_queue *q, enum wait_kind kind)
 {
-    q->needs_step |= kind == WAIT_LOCK   ? region_lock_leave(q->options.admission.lock)
-                     : kind == WAIT_GATE ? strict_gate_leave(q->options.strict)
-                                         : turn_leave(turns_of(q, kind));
+    q->needs_step |= kind == WAIT_LOCK      ? region_lock_leave(q->options.admission.lock)
+                     : kind == WAIT_GATE    ? strict_gate_leave(q->options.strict)
+                     : kind == WAIT_READERS ? strict_gate_leave_as_reader(q->options.strict)
+                                            : turn_leave(turns_of(q, kind));
 }
 
 static void request_turn(struct wait_queue *q, enum wait_kind kind)
@@ -237,6 +239,25 @@ void waits_leave_gate(struct command_context *c)
     REQUIRE(c->waits.is_in_gate);
     c->waits.is_in_gate = false;
     leave(c->service->waits, WAIT_GATE);
+}
+
+bool waits_await_readers_gate(struct command_context *c)
+{
+    struct wait_queue *q = c->service->waits;
+    if (c->waits.is_in_readers_gate) return false;
+    c->waits.is_in_readers_gate = strict_gate_enter_as_reader(q->options.strict, q->lists[WAIT_READERS].has_turn);
+    if (c->waits.is_in_readers_gate) return false;
+    leave(q, WAIT_READERS);
+    request_turn(q, WAIT_READERS);
+    block(c, WAIT_READERS);
+    return true;
+}
+
+void waits_leave_readers_gate(struct command_context *c)
+{
+    REQUIRE(c->waits.is_in_readers_gate);
+    c->waits.is_in_readers_gate = false;
+    leave(c->service->waits, WAIT_READERS);
 }
 
 /* Turns do not overlap, so any earlier one that a client waits for has ended, and has woken the worker. */

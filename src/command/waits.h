@@ -23,6 +23,7 @@ struct command_context;
 enum wait_kind {
     WAIT_LOCK,    /* for a turn at the region lock */
     WAIT_GATE,    /* for the other levels' turn, while a strict turn's writes are undecided */
+    WAIT_READERS, /* for the readers' turn, while a strict turn's commands run */
     WAIT_OUTCOME, /* for the end of a strict turn, while the session holds the replies */
     WAIT_FORWARD, /* for the end of a forwarded step */
     WAIT_STRICT,  /* for a strict turn to begin */
@@ -61,6 +62,7 @@ struct client_waits {
     bool confirms_input;            /* likewise for the latest ADMIN_CONFIRM (meters.h) */
     bool fell_back;                 /* the latest barrier or lock was incomplete */
     bool is_in_gate;                /* no strict turn begins before the end of this feed */
+    bool is_in_readers_gate;        /* likewise, but the keys of the current turn are not to be read */
     bool has_paid;                  /* at the bulk gate, for this feed or the one that it waits for */
     bool was_stopped;               /* a strict command has ended early, because one of its turns has failed */
     bool awaits_peers;              /* the replies wait until the peers have a replaced meter */
@@ -124,6 +126,9 @@ void waits_leave_turn(struct command_context *c);
 bool waits_try_gate(struct command_context *c);
 bool waits_await_gate(struct command_context *c);
 void waits_leave_gate(struct command_context *c);
+/* The same two for the readers' gate. */
+bool waits_await_readers_gate(struct command_context *c);
+void waits_leave_readers_gate(struct command_context *c);
 /* True: the client's last strict turn has not ended, and its session is woken when it has. */
 bool waits_await_outcome(struct command_context *c);
 /* Forgets the strict turns of the held replies. */

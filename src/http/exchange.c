@@ -40,6 +40,16 @@ static bool reads_undecided(const struct exchange *x)
     return is_undecided;
 }
 
+static bool avoids_proposal(struct command_context *context, const void *exchange)
+{
+    const struct exchange *x = exchange;
+    if (x->budget_read) return !command_budget_is_proposed(context, x->budget_read);
+    for (struct reader r = reader_of(buffer_view(x->names)); reader_left(&r) > 0;) {
+        if (command_key_is_proposed(context, reader_string(&r, SIZE_MAX))) return false;
+    }
+    return true;
+}
+
 static struct request_profile describe(const struct exchange *x, bool uses_values)
 {
     struct request_profile profile = {
@@ -55,6 +65,8 @@ static struct request_profile describe(const struct exchange *x, bool uses_value
     for (struct reader r = reader_of(buffer_view(x->names)); key_locks_are_on(x->service) && reader_left(&r) > 0;)
         profile.locks |= command_lock_of(x->context, command_hash(x->context, reader_string(&r, SIZE_MAX)));
     profile.reads_undecided = profile.use == USES_ALL_VALUES && reads_undecided(x);
+    if (!x->writes && (x->derives_keys ? x->budget_read != NULL : x->names->len > 0))
+        profile.avoids_proposal = avoids_proposal;
     /* A batch is applied item by item, so the keyspace cannot admit it as a whole. */
     const size_t len = x->names_key ? 0 : x->request->body.len;
     profile.body_bytes = len;

@@ -72,10 +72,11 @@ struct exchange {
     bool may_be_replay;      /* likewise */
     bool reads_undecided;    /* likewise, for keys that are not in `names` */
     bool is_admitted;
-    enum consistency level; /* set by the router */
-    bool is_deferred;       /* the client is blocked, and the handler runs again later */
-    bool streams;           /* set by a finish handler whose body is streamed by backup_take */
-    struct watch *watch;    /* set by the handler of an event stream */
+    const struct budget_call *budget_read; /* during admission, if the request reads one budget's balance */
+    enum consistency level;                /* set by the router */
+    bool is_deferred;                      /* the client is blocked, and the handler runs again later */
+    bool streams;                          /* set by a finish handler whose body is streamed by backup_take */
+    struct watch *watch;                   /* set by the handler of an event stream */
 };
 
 handler basic_ping, basic_peers, basic_join, basic_increment, basic_count;

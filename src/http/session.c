@@ -321,7 +321,9 @@ static bool read_key_early(struct exchange *x)
 {
     const struct service *service = x->service;
     const bool has_locks = key_locks_are_on(service) || key_claims_exist(service);
-    if (!x->names_key || !(service->shard_table || has_locks || command_has_undecided_keys(x->context))) return true;
+    if (!x->names_key) return true;
+    const bool meets_proposal = !x->writes && !command_try_gate(x->context);
+    if (!(service->shard_table || has_locks || meets_proposal || command_has_undecided_keys(x->context))) return true;
     struct name name;
     const bool is_observer = x->is_observer;
     x->is_observer = true; /* read_path counts the request */

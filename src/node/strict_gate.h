@@ -6,7 +6,11 @@
  *
  * The keyspace shows a turn's writes before they are decided, so the gate is closed to all others who use it. A thread
  * counts itself first and then reads is_closed; the node sets that first and then counts the holders. One of the two
- * sees the other. Waiting clients get a turn of their own when the gate opens, so that they cannot starve. */
+ * sees the other. Waiting clients get a turn of their own when the gate opens, so that they cannot starve.
+ *
+ * A read of named keys that finds the gate closed may use the readers' gate instead, which works the same way. That one
+ * is closed only while the turn's commands run. When it opens, `proposed` has the keys that they have written, and the
+ * reader may use all others. */
 #ifndef QUIPU_NODE_STRICT_GATE_H
 #define QUIPU_NODE_STRICT_GATE_H
 
@@ -50,7 +54,10 @@ struct strict_gate {
     atomic_uint_fast64_t ended, failed; /* the latest turn that has ended, and the latest that ended unconfirmed */
     struct turn_queue others;
     atomic_bool is_closed;
-    struct undecided_keys undecided;
+    struct turn_queue readers;
+    atomic_bool is_closed_to_readers;
+    struct undecided_keys proposed;  /* empty while the gate is open */
+    struct undecided_keys undecided; /* after a power loss */
     struct forward_gate forwarding;
 };
 
@@ -70,6 +77,18 @@ static inline bool strict_gate_enter(struct strict_gate *g, bool has_turn)
 static inline bool strict_gate_leave(struct strict_gate *g)
 {
     return turn_leave(&g->others) && atomic_load(&g->is_closed);
+}
+
+/* The same two for the readers' gate. */
+static inline bool strict_gate_enter_as_reader(struct strict_gate *g, bool has_turn)
+{
+    atomic_fetch_add(&g->readers.holders, 1);
+    return has_turn || !atomic_load(&g->is_closed_to_readers);
+}
+
+static inline bool strict_gate_leave_as_reader(struct strict_gate *g)
+{
+    return turn_leave(&g->readers) && atomic_load(&g->is_closed_to_readers);
 }
 
 /* Whether all turns from `first` to the latest that has ended were confirmed. */

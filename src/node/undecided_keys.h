@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* undecided_keys: the keys whose latest strict write a power loss may have taken from this node, as workers see them.
- * Any thread may use it. The node writes it in strict/recovered_vote.h.
+/* undecided_keys: the keys of a strict turn whose outcome this node does not know, as workers see them. Any thread may
+ * use it. The node keeps one set for its current proposal (strict_gate.h), and one for a vote that it has recovered
+ * after a power loss (strict/recovered_vote.h).
  *
- * The set is filled before the first request, and emptied once. So a key that is absent stays absent. */
+ * A set is filled only while no worker can ask it. So a key that is absent stays absent for the worker that asks. */
 #ifndef QUIPU_NODE_UNDECIDED_KEYS_H
 #define QUIPU_NODE_UNDECIDED_KEYS_H
 
@@ -30,6 +31,14 @@ static inline bool undecided_keys_include(struct undecided_keys *keys, uint64_t 
     const bool is_found = count > 0 && bsearch(&hash, keys->hashes.ptr, count, sizeof hash, undecided_keys_compare);
     spinlock_give(&keys->lock);
     return is_found;
+}
+
+static inline void undecided_keys_clear(struct undecided_keys *keys)
+{
+    atomic_store(&keys->exist, false);
+    spinlock_take(&keys->lock);
+    buffer_release(&keys->hashes);
+    spinlock_give(&keys->lock);
 }
 
 #endif

@@ -64,6 +64,27 @@ static bool reads_undecided(struct resp_session *s, const struct request *q, con
     return reads_undecided_key(s, q, c) && !sets_ttl_of_known_key(s, q, c);
 }
 
+/* A script can read keys that it has not declared. */
+static bool may_read_proposal(struct resp_session *s, const struct request *q, const struct command *c)
+{
+    if (command_scope(c) != SCOPE_KEYS || c->traits & TRAIT_RUNS_SCRIPT || !(c->flags & COMMAND_READONLY))
+        return command_needs_admission(c);
+    if (c->handler == quipu_budget) return budget_may_read_proposal(s, q, c);
+    const struct key_range keys = request_keys(q, c);
+    for (uint32_t i = keys.first; i < keys.end; i = key_range_next(q, keys, i)) {
+        if (command_key_is_proposed(&s->context, request_arg(q, i))) return true;
+    }
+    return false;
+}
+
+static bool avoids_proposal(struct command_context *context, const void *request)
+{
+    struct resp_session *s = session_of(context);
+    const struct claimant *r = request;
+    if (!(r->command->traits & TRAIT_RUNS_QUEUE)) return !may_read_proposal(s, r->request, r->command);
+    return !transaction_is_watching(s) && !transaction_has_command(s, may_read_proposal);
+}
+
 static enum consistency level_of(const struct resp_session *s, const struct request *q, const struct command *c)
 {
     if (c->handler == quipu_budget) return budget_level(q, c);
@@ -87,6 +108,7 @@ enum request_verdict request_admit(struct resp_session *s, const struct request 
         .list_keys = is_exec || is_budget ? NULL : claimant_list_keys,
         .request = &claimant,
     };
+    if (!profile.writes) profile.avoids_proposal = avoids_proposal;
     /* Scripts, budgets and EXEC take their locks in their atomic section, and check the claims under them. */
     if (key_locks_are_on(s->service) && !(c->traits & TRAIT_RUNS_SCRIPT) && !is_budget)
         profile.locks = request_locks(s, q, c);

@@ -69,6 +69,12 @@ struct resp_session {
     struct transaction *transaction;     /* NULL: there is neither a MULTI nor a WATCH */
 };
 
+static inline struct resp_session *session_of(struct command_context *context)
+{
+    _Static_assert(offsetof(struct resp_session, context) == 0, "a session starts with its context");
+    return (struct resp_session *)context;
+}
+
 /* One command of a batch. Its arguments are valid until the batch ends. */
 struct request {
     const uint8_t *base;

@@ -85,6 +85,11 @@ bool transaction_writes(const struct resp_session *s)
     return s->transaction && s->transaction->writes;
 }
 
+bool transaction_is_watching(const struct resp_session *s)
+{
+    return s->transaction && s->transaction->watched_count > 0;
+}
+
 enum consistency transaction_level(const struct resp_session *s)
 {
     return s->transaction && s->transaction->level > s->consistency ? s->transaction->level : s->consistency;

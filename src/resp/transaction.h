@@ -42,6 +42,7 @@ void transaction_discard(struct resp_session *s);          /* also unwatches all
 bool transaction_is_running(const struct resp_session *s); /* an EXEC is in progress */
 int64_t transaction_length(const struct resp_session *s);  /* queued commands; -1 outside MULTI */
 bool transaction_writes(const struct resp_session *s);     /* a queued command may write */
+bool transaction_is_watching(const struct resp_session *s);
 typedef bool request_test(struct resp_session *s, const struct request *q, const struct command *c);
 bool transaction_has_command(struct resp_session *s, request_test *test); /* a queued one that passes the test */
 /* The level at which EXEC runs. Without a transaction, that of the connection. */

@@ -136,6 +136,8 @@ static enum err run_here(struct command_context *c, struct budget_call *call)
 {
     struct budget_run r = { .context = c, .call = call };
     enum err err = run_action(&r);
+    /* It reads the records of other budgets, which the readers' gate has not checked. */
+    if (r.needs_all_locks && c->waits.is_in_readers_gate && !command_may_resume(c)) return ERR_LOCKED;
     if (r.needs_all_locks && !r.has_all_locks) {
         buffer_clear(&call->rows);
         buffer_clear(&call->cursor);

@@ -166,7 +166,10 @@ static bool admit_call(struct exchange *x, struct budget_call *call)
     call->level = x->level;
     x->may_forward = budget_step_has_id(call->step);
     x->reads_undecided = command_budget_is_undecided(x->context, call);
-    if (!exchange_admit(x, true)) return false;
+    x->budget_read = budget_action_of(call->step) == BUDGET_GET ? call : NULL;
+    const bool is_admitted = exchange_admit(x, true);
+    x->budget_read = NULL;
+    if (!is_admitted) return false;
     if (call->count > 0 && !command_has_forwarded(x->context))
         command_record_request(x->context, call->budgets[0].name);
     return true;

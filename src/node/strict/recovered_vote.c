@@ -63,24 +63,6 @@ static bool may_have_lost_commit(const struct node *n, bool is_backup)
 
 /* --- The keys --- */
 
-/* The members of a collection mostly follow each other, and then need one hash. */
-static enum err add_keys(struct node *n, struct bytes block, struct buffer *hashes)
-{
-    struct block_reader reader;
-    struct bytes name;
-    struct entry entry;
-    uint64_t previous = 0;
-    enum err err = block_open(&reader, block);
-    while (err == ERR_OK && (err = block_next(&reader, n->replicas, &name, &entry)) == ERR_OK) {
-        const uint64_t hash = keyspace_hash_key(n->keyspace, name_decode(name).key);
-        extras_free(entry.extras);
-        if (hashes->len == 0 || hash != previous) buffer_bytes(hashes, bytes_of(&hash, sizeof hash));
-        previous = hash;
-    }
-    if (err == ERR_STALE) return buffer_end(hashes);
-    return err == ERR_NOMEM ? err : ERR_CORRUPT;
-}
-
 enum err recovered_vote_start(struct node *n, struct undecided_keys *keys, bool is_backup)
 {
     struct recovered_vote *v = n->recovered_vote;
@@ -88,15 +70,9 @@ enum err recovered_vote_start(struct node *n, struct undecided_keys *keys, bool 
     v->keys = keys;
     if (!accepted->bytes || !may_have_lost_commit(n, is_backup)) return ERR_OK;
     if (writes_are_held(n, accepted) || writes_are_obsolete(n, accepted)) return ERR_OK;
-    struct buffer *hashes = &v->keys->hashes;
-    for (struct reader r = reader_of(writes_view(accepted)); reader_left(&r) > 0;) {
-        const enum err err = add_keys(n, writes_next_block(&r), hashes);
-        if (err != ERR_OK) return err;
-    }
-    qsort(hashes->ptr, hashes->len / sizeof(uint64_t), sizeof(uint64_t), undecided_keys_compare);
-    writes_set(&v->writes, accepted);
-    atomic_store(&v->keys->exist, true);
-    return ERR_OK;
+    const enum err err = writes_list_keys(n, accepted, v->keys);
+    if (err == ERR_OK) writes_set(&v->writes, accepted);
+    return err;
 }
 
 /* --- The decision --- */
@@ -115,10 +91,7 @@ static void release(struct node *n)
 {
     struct recovered_vote *v = n->recovered_vote;
     if (!v->keys) return;
-    atomic_store(&v->keys->exist, false);
-    spinlock_take(&v->keys->lock);
-    buffer_release(&v->keys->hashes);
-    spinlock_give(&v->keys->lock);
+    undecided_keys_clear(v->keys);
     writes_set(&v->writes, NULL);
 }
 

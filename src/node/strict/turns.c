@@ -79,12 +79,28 @@ static void admit_others(struct node *n)
     if (atomic_load(&n->turns->gate.others.waiters) > 0) (void)turn_begin(&n->turns->gate.others);
 }
 
+static void admit_readers(struct node *n)
+{
+    struct strict_gate *g = &n->turns->gate;
+    atomic_store(&g->is_closed_to_readers, false);
+    if (atomic_load(&g->readers.waiters) > 0) (void)turn_begin(&g->readers);
+}
+
+/* True once the last of them has left. */
+static bool exclude_readers(struct node *n)
+{
+    atomic_store(&n->turns->gate.is_closed_to_readers, true);
+    return atomic_load(&n->turns->gate.readers.holders) == 0;
+}
+
 static void open_gate(struct node *n)
 {
     if (keyspace_is_proposing(n->keyspace)) node_fail(n, commit_end_proposal(n));
     barrier_proposal_ended(n);
+    undecided_keys_clear(&n->turns->gate.proposed);
     atomic_store(&n->turns->gate.is_closed, false);
     admit_others(n);
+    admit_readers(n);
 }
 
 /* --- Admission --- */
@@ -279,8 +295,10 @@ static bool drain(struct node *n)
     if (replicas_version(n->replicas, n->own)->known < n->own_seq) publish_soon(n);
     const bool is_published = replicas_version(n->replicas, n->own)->known == n->own_seq;
     const bool may_run = !t->is_reassigning && has_waiters(n) && proposer_is_current(n);
-    if (may_run && is_quiet(n) && is_published && c->merged == c->appended) {
-        run_commands(n, true);
+    const bool is_drained = may_run && is_quiet(n) && is_published && c->merged == c->appended;
+    if (!is_drained) admit_readers(n);
+    if (is_drained) {
+        if (exclude_readers(n)) run_commands(n, true);
     } else if (!may_run || is_stuck) {
         open_gate(n);
         return may_run ? give_up(n, STRICT_BEHIND) : leave_lock(n);
@@ -400,6 +418,8 @@ static void propose_commit(struct node *n)
     const bool fits = !n->failed && writes_read(n, buffer_view(&encoded), &writes);
     buffer_release(&encoded);
     if (fits) proposer_propose(n, &writes);
+    if (fits && writes.bytes) node_fail(n, writes_list_keys(n, &writes, &n->turns->gate.proposed));
+    if (fits && !n->failed) admit_readers(n);
     writes_set(&writes, NULL);
     if (!n->failed) commit_emit(n, c);
     n->turns->stage = TURN_VOTING;
@@ -495,6 +515,7 @@ static bool step_stage(struct node *n)
 {
     struct turns *t = n->turns;
     if (!atomic_load(&t->gate.is_closed)) admit_others(n); /* they may have found it closed just before it opened */
+    if (!atomic_load(&t->gate.is_closed_to_readers)) admit_readers(n);
     if (t->stage == TURN_PROBING_UNLOCKED) return end_unlocked_probe(n);
     if (t->stage <= TURN_LOCKING) proposer_hand_over(n);
     if (t->stage == TURN_IDLE) return request_lock(n);
@@ -530,7 +551,9 @@ enum wait_cause turns_wait_cause(const struct node *n)
     if (stage < TURN_LOCKING) return find_obstacle(n) == STRICT_ADMITTED ? CAUSE_LOCK : CAUSE_CATCH_UP;
     if (stage == TURN_LOCKING || stage == TURN_RUNNING) return CAUSE_LOCK;
     if (stage == TURN_PROBING || stage == TURN_VOTING) return CAUSE_VOTES;
-    return stage == TURN_DRAINING && atomic_load(&n->turns->gate.others.holders) > 0 ? CAUSE_SCRIPT : CAUSE_DISK;
+    const struct strict_gate *g = &n->turns->gate;
+    const bool awaits_clients = atomic_load(&g->others.holders) > 0 || atomic_load(&g->is_closed_to_readers);
+    return stage == TURN_DRAINING && awaits_clients ? CAUSE_SCRIPT : CAUSE_DISK;
 }
 
 static const char *check(const struct node *n)
@@ -541,6 +564,8 @@ static const char *check(const struct node *n)
     if (n->commits.proposed > 0 && t->stage != TURN_VOTING && t->stage != TURN_PUBLISHING)
         return "turns.h (1): writes are proposed only during a vote";
     if (is_proposing && !atomic_load(&t->gate.is_closed)) return "turns.h (2): the gate is closed during a proposal";
+    if (is_proposing && !atomic_load(&t->gate.is_closed_to_readers) && !atomic_load(&t->gate.proposed.exist))
+        return "turns.h (2): readers enter a proposal only once they can tell its keys";
     if (is_proposing && t->stage != TURN_RUNNING && keyspace_is_dirty(n->keyspace))
         return "turns.h (2): nothing is written while a proposal is open";
     if (t->stage == TURN_ABANDONING && !is_proposing) return "turns.h (3): nothing is written under an abandoned ID";
@@ -553,6 +578,7 @@ static void release(struct node *n)
 {
     struct forward_gate *gate = &n->turns->gate.forwarding;
     while (gate->first) forwarded_step_drop(forward_gate_take(gate));
+    undecided_keys_clear(&n->turns->gate.proposed);
 }
 
 const struct node_part turns_part = { .size = sizeof(struct turns), .release = release, .check = check };

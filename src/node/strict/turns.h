@@ -6,7 +6,8 @@
  *                                                                                +-> abandoning -> idle
  *
  *  (1) A turn's writes are one commit, which is published, and its replies sent, only once it is chosen (proposer.h).
- *  (2) From its first command until then, nothing else reads or writes the node's own entries.
+ *  (2) From its first command until then, nothing else writes the node's own entries, or reads a key that it has
+ *      written. Other keys may be read once its commands have ended.
  *  (3) If it is not chosen in time, the node undoes the commit, and continues under a new replica ID. It does so only
  *      a few times in a row, and refuses its clients otherwise.
  *  (4) The node holds the region lock from the start of a turn to its end, so that turns rarely compete.

@@ -42,6 +42,37 @@ bool writes_read(struct node *n, struct bytes encoded, struct writes *w)
     return w->bytes != NULL;
 }
 
+/* The members of a collection mostly follow each other, and then need one hash. */
+static enum err add_keys(struct node *n, struct bytes block, struct buffer *hashes)
+{
+    struct block_reader reader;
+    struct bytes name;
+    struct entry entry;
+    uint64_t previous = 0;
+    enum err err = block_open(&reader, block);
+    while (err == ERR_OK && (err = block_next(&reader, n->replicas, &name, &entry)) == ERR_OK) {
+        const uint64_t hash = keyspace_hash_key(n->keyspace, name_decode(name).key);
+        extras_free(entry.extras);
+        if (hashes->len == 0 || hash != previous) buffer_bytes(hashes, bytes_of(&hash, sizeof hash));
+        previous = hash;
+    }
+    if (err == ERR_STALE) return buffer_end(hashes);
+    return err == ERR_NOMEM ? err : ERR_CORRUPT;
+}
+
+enum err writes_list_keys(struct node *n, const struct writes *w, struct undecided_keys *keys)
+{
+    struct buffer *hashes = &keys->hashes;
+    REQUIRE(w->bytes && hashes->len == 0);
+    for (struct reader r = reader_of(writes_view(w)); reader_left(&r) > 0;) {
+        const enum err err = add_keys(n, writes_next_block(&r), hashes);
+        if (err != ERR_OK) return err;
+    }
+    qsort(hashes->ptr, hashes->len / sizeof(uint64_t), sizeof(uint64_t), undecided_keys_compare);
+    atomic_store(&keys->exist, true);
+    return ERR_OK;
+}
+
 bool writes_are_held(const struct node *n, const struct writes *w)
 {
     return replicas_version(n->replicas, w->replica)->complete >= w->header.to;

@@ -7,6 +7,7 @@
 
 #include "crdt/block.h"
 #include "node/part.h"
+#include "node/undecided_keys.h"
 
 #define WRITES_BYTES_MAX (255u << 20) /* they have to fit one journal record */
 
@@ -35,6 +36,8 @@ static inline void writes_set(struct writes *w, const struct writes *from)
 bool writes_read(struct node *n, struct bytes encoded, struct writes *w);
 /* Takes the next block from a reader over valid writes. */
 struct bytes writes_next_block(struct reader *r);
+/* Fills an empty set with the keys that they change. There must be writes. ERR_NOMEM, ERR_CORRUPT. */
+MUST_USE enum err writes_list_keys(struct node *n, const struct writes *w, struct undecided_keys *keys);
 
 /* Whether this node has merged or published all of them. */
 bool writes_are_held(const struct node *n, const struct writes *w);

@@ -114,6 +114,13 @@ bool budget_is_undecided(const struct resp_session *s, const struct request *q, 
     return !read_call(q, c, &call) && command_budget_is_undecided(&s->context, &call);
 }
 
+bool budget_may_read_proposal(const struct resp_session *s, const struct request *q, const struct command *c)
+{
+    struct budget_call call = { .step = step_of(q) };
+    if (budget_action_of(call.step) != BUDGET_GET) return true;
+    return !read_call(q, c, &call) && command_budget_is_proposed(&s->context, &call);
+}
+
 /* --- Replies --- */
 
 static void reply_rows(struct reply *reply, const struct budget_call *call, bool is_balance)

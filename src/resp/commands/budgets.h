@@ -12,5 +12,7 @@ enum consistency budget_level(const struct request *q, const struct command *c);
 bool budget_has_id(const struct request *q);
 /* As command_budget_is_undecided. False for a call with a syntax error. */
 bool budget_is_undecided(const struct resp_session *s, const struct request *q, const struct command *c);
+/* In the readers' gate. False only for GET or INFO of a budget that the current proposal has not written. */
+bool budget_may_read_proposal(const struct resp_session *s, const struct request *q, const struct command *c);
 
 #endif
