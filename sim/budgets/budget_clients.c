@@ -540,7 +540,8 @@ static void forward(struct budget_clients *c, struct budget_client *client)
 }
 
 /* A step_runner. It returns the steps for which `execute` would wait or give up. */
-static bool run_copy(void *context, struct bytes copy, uint64_t until_ms, struct buffer *result)
+static bool run_copy(void *context, struct bytes copy, uint64_t until_ms, struct step_marks *marks,
+                     struct buffer *result)
 {
     struct budget_clients *c = ((struct budget_runner *)context)->clients;
     const uint32_t node = ((struct budget_runner *)context)->node;
@@ -558,7 +559,7 @@ static bool run_copy(void *context, struct bytes copy, uint64_t until_ms, struct
     session.service.waits = NULL;
     session.service.budget_id_retention_ms = c->retention_ms;
     if (has_time) c->latest_ms = now_ms;
-    char *reply = budget_step_run_copy(&session.context, &attempt->sent, encoded, result);
+    char *reply = budget_step_run_copy(&session.context, &attempt->sent, encoded, marks, result);
     if (!reply) return false;
     wrong_clocks_check(c->clocks, node);
     attempt->copy = log_step(c, &session, number, reply, now_ms);

@@ -314,9 +314,9 @@ char *budget_step_run(struct command_context *c, const struct budget_step_sent *
 }
 
 char *budget_step_run_copy(struct command_context *c, const struct budget_step_sent *step, struct bytes copy,
-                           struct buffer *result)
+                           struct step_marks *marks, struct buffer *result)
 {
-    if (!prepare_flaw(c, step) || !budget_transfer_run(c->service, copy, result)) return NULL;
+    if (!prepare_flaw(c, step) || !budget_transfer_run(c->service, copy, marks, result)) return NULL;
     struct words w = { 0 };
     struct buffer reply = { 0 };
     write_words(step, &w);

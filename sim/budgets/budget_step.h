@@ -82,7 +82,7 @@ enum step_outcome budget_step_dispatch(struct command_context *c, const struct b
 char *budget_step_run(struct command_context *c, const struct budget_step_sent *step);
 /* Runs the step's forwarded copy, as a step_runner does. Returns the reply, or NULL if it has had no effect. */
 char *budget_step_run_copy(struct command_context *c, const struct budget_step_sent *step, struct bytes copy,
-                           struct buffer *result);
+                           struct step_marks *marks, struct buffer *result);
 
 /* All that the budget's meter has recorded on this node. */
 decimal budget_meter_total(struct sim *s, uint32_t node, uint32_t budget);

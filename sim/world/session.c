@@ -124,7 +124,7 @@ bool sim_session_is_open(const struct sim_session *x)
 void sim_session_close(struct sim_session *x)
 {
     if (!sim_session_is_open(x)) {
-        command_end_forward(&x->context);
+        command_drop_forwarded(&x->context);
         return;
     }
     blocked_cancel(&x->context.blocked);

@@ -90,6 +90,7 @@ bool range_request_next(struct reader *items, struct range_request *ret_request)
 #define OPTION_CLOCK 65536u                 /* it takes and sends clock reports */
 #define OPTION_FORWARD 131072u              /* it takes FRAME_FORWARD */
 #define OPTION_STEP_LOGS 262144u            /* it reads format version 7 */
+#define OPTION_PIPELINES 524288u            /* it runs forwarded reads and followers (node/forward_gate.h) */
 #define OPTION_ALIAS_PROBE (1u << 24)       /* it understands a HELLO with is_probe */
 #define OPTION_BOOTSTRAPPING (1u << 25)     /* it does not know its cluster (node/peers/bootstrap.h) */
 #define OPTION_UNANSWERED (1u << 26)        /* ... and one of its configured peers has not answered */

@@ -171,6 +171,13 @@ static enum request_verdict await_keys(struct command_context *c, const struct r
     return err == ERR_OK ? ADMIT_RUN : err == ERR_PARTIAL ? ADMIT_WAIT : ADMIT_NO_MEMORY;
 }
 
+/* A pipeline with other commands shares one turn on its own node. */
+static bool is_forwarded(struct command_context *c, const struct request_profile *r)
+{
+    if (!r->may_forward || r->level != CONSISTENCY_STRICT || (r->is_followed && !r->precedes_only_steps)) return false;
+    return forward_try(c, r->writes && !r->is_followed);
+}
+
 /* The part of `decide` that needs no client, so that health checks can ask it: the refusal for a request whose data the
  * node lacks, or ADMIT_RUN. *ret_is_missing is the flag that the request may wait for. */
 static enum request_verdict decide_data(const struct service *service, const struct request_profile *r,
@@ -202,7 +209,7 @@ static enum request_verdict decide(struct command_context *c, const struct reque
     if (needs_catch_up(c, r)) return await_catch_up(c);
     const size_t bytes = greater(c->waits.input_bytes, r->body_bytes);
     if (r->writes && bytes >= BULK_INPUT_BYTES && await_allowance(c, bytes)) return ADMIT_WAIT;
-    if (r->may_forward && r->level == CONSISTENCY_STRICT && !r->is_followed && forward_try(c)) return ADMIT_RUN;
+    if (is_forwarded(c, r)) return ADMIT_RUN;
     enum request_verdict verdict = await_level(c, r->level); /* a read barrier, the region lock or a strict turn */
     if (verdict == ADMIT_RUN && r->reads_undecided && command_has_undecided_keys(c)) return ADMIT_UNDECIDED;
     if (verdict == ADMIT_RUN) verdict = await_gate_or_pass(c, r);
@@ -210,7 +217,7 @@ static enum request_verdict decide(struct command_context *c, const struct reque
     if (verdict != ADMIT_RUN) return verdict;
     if ((r->cost.stored > 0 || r->cost.working > 0) && command_reserve(c, r->cost) != ERR_OK) return ADMIT_NO_MEMORY;
     note_turn(c, r->level);
-    if (r->may_forward && command_holds_strict_turn(c))
+    if (r->may_forward && r->writes && command_holds_strict_turn(c))
         atomic_store(&c->service->waits->options.strict->forwarding.has_run_step, true);
     return ADMIT_RUN;
 }
@@ -218,7 +225,7 @@ static enum request_verdict decide(struct command_context *c, const struct reque
 enum request_verdict command_admit(struct command_context *c, const struct request_profile *r)
 {
     REQUIRE(!c->is_atomic);
-    if (c->forward.state == FORWARD_OPEN) forward_take_outcome(c);
+    if (c->forward.state == FORWARD_OPEN && !forward_take_outcome(c)) return ADMIT_WAIT;
     enum request_verdict verdict = decide(c, r);
     if (verdict == ADMIT_RUN || verdict == ADMIT_WAIT) return verdict;
     if (c->forward.state == FORWARD_UNKNOWN) verdict = ADMIT_UNCONFIRMED;

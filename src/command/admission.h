@@ -45,7 +45,8 @@ struct request_profile {
     bool writes;
     bool is_queued;                 /* it runs later, in a transaction that is admitted as a whole */
     bool is_followed;               /* by more of the client's input */
-    bool may_forward;               /* it has an id, and its handler follows forward.h */
+    bool precedes_only_steps;       /* all of that input could be forwarded as its followers */
+    bool may_forward;               /* it is safe to run again, and its handler follows forward.h */
     bool may_be_replay;             /* it has an event whose id the meter keeps (event_is_remembered) */
     bool reads_undecided;           /* undecided.h; never for a plain increment */
     size_t body_bytes;              /* of its input, if the session has consumed that already */
@@ -142,7 +143,7 @@ static inline void command_end_feed(struct command_context *c, bool has_slices_l
 static inline bool command_context_is_idle(const struct command_context *c)
 {
     return !c->blocked.handle && c->waits.hold == HOLD_NONE && !c->jobs && !c->has_atomic_writes &&
-           c->claim.state == CLAIM_NONE && !command_holds_replies(c);
+           c->claim.state == CLAIM_NONE && !command_holds_replies(c) && !command_has_forwarded(c);
 }
 
 static inline bool status_lacks_cluster(const struct service *service)

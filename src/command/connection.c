@@ -10,7 +10,7 @@ void command_end_client(struct command_context *c)
     command_end_feed(c, false);
     waits_drop_outcome(c);
     command_drop_pages(c);
-    command_end_forward(c);
+    command_drop_forwarded(c);
 }
 
 bool command_client_has_closed(const struct command_context *c)

@@ -26,7 +26,9 @@ struct write_group {
 
 struct client_forward {
     enum forward_state state;
-    struct forwarded_step *step; /* NULL until it is submitted */
+    struct forwarded_step *step; /* NULL until it is submitted. Its followers are those of the next requests */
+    struct forwarded_step *last; /* of those, or `step` */
+    uint32_t count;              /* from `step` to `last` */
     bool was_known;              /* this node had the step's record before it forwarded the step */
 };
 

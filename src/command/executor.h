@@ -18,6 +18,8 @@ struct executor {
     void (*begin)(struct resp_session *s, const struct command_context *owner, enum consistency level);
     /* Whether the latest read barrier or region lock was incomplete. */
     bool (*fell_back)(const struct resp_session *s);
+    /* Whether it has sent commands of the unconsumed input to a peer. They may have run. */
+    bool (*has_forwarded)(const struct resp_session *s);
 
     /* The rest is as in resp/session.h. */
     void (*feed)(struct resp_session *s, struct bytes input, struct buffer *out, struct session_result *ret_result);

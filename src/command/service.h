@@ -190,6 +190,7 @@ struct session_result {
     uint64_t wait_commit; /* the replies appended in this call must wait for this commit; 0: none */
     bool close;           /* send `out`, then close; further input is ignored */
     bool wait;            /* a reply is pending: pass no more input until the session calls its wake function */
+    bool reads_ahead;     /* despite `wait`, it may be passed more input */
     bool is_subscribed;   /* the session may call its wake function at any time, to push notifications */
     bool is_working;      /* the wait is for the session's own work in slices, which is finite */
     /* The reply comes in parts: pass no more input, and call again when `out` has been sent. It is truncated when the

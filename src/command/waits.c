@@ -78,7 +78,13 @@ static void enqueue(struct command_context *c, struct client_wait *w, enum wait_
 {
     REQUIRE(w->number == 0);
     *w = (struct client_wait){ .context = c, .kind = kind, .number = number };
-    TAILQ_INSERT_TAIL(&c->service->waits->lists[kind].waits, w, entry);
+    struct client_wait_list *waits = &c->service->waits->lists[kind].waits;
+    struct client_wait *before = TAILQ_LAST(waits, client_wait_list);
+    while (before && before->number > number) before = TAILQ_PREV(before, client_wait_list, entry);
+    if (before)
+        TAILQ_INSERT_AFTER(waits, before, w, entry);
+    else
+        TAILQ_INSERT_HEAD(waits, w, entry);
     if (kind != WAIT_BULK) wait_changes_add(&c->service->waits->times.begun, targets[kind]);
 }
 
@@ -92,11 +98,16 @@ static void dequeue(void *wait)
     w->number = 0;
 }
 
-static void block(struct command_context *c, enum wait_kind kind)
+static void block_until(struct command_context *c, enum wait_kind kind, uint64_t number)
 {
-    enqueue(c, &c->waits.request, kind, c->service->waits->lists[kind].requested);
+    enqueue(c, &c->waits.request, kind, number);
     blocked_prepare(&c->blocked);
     REQUIRE(blocked_on(&c->blocked, &c->waits.request, dequeue) == ERR_OK);
+}
+
+static void block(struct command_context *c, enum wait_kind kind)
+{
+    block_until(c, kind, c->service->waits->lists[kind].requested);
 }
 
 uint64_t waits_now_ms(const struct command_context *c)
@@ -106,9 +117,10 @@ uint64_t waits_now_ms(const struct command_context *c)
 
 /* --- Rounds --- */
 
-static void await_number(struct command_context *c, enum wait_kind kind, uint64_t round)
+void waits_await_round(struct command_context *c, enum wait_kind kind)
 {
     struct wait_queue *q = c->service->waits;
+    const uint64_t round = barrier_request(rounds_of(q, kind));
     struct wait_list *list = &q->lists[kind];
     if (TAILQ_EMPTY(&list->waits)) atomic_store(&list->awaited, round);
     q->needs_step |= TAILQ_EMPTY(&list->waits) || round > list->requested;
@@ -116,14 +128,15 @@ static void await_number(struct command_context *c, enum wait_kind kind, uint64_
     block(c, kind);
 }
 
-void waits_await_round(struct command_context *c, enum wait_kind kind)
+/* The step may be older than those for which other clients wait. */
+void waits_await_forwarded(struct command_context *c, uint64_t number)
 {
-    await_number(c, kind, barrier_request(rounds_of(c->service->waits, kind)));
-}
-
-void waits_await_forwarded(struct command_context *c, struct forwarded_step *step)
-{
-    await_number(c, WAIT_FORWARD, forward_gate_submit(&c->service->waits->options.strict->forwarding, step));
+    struct wait_queue *q = c->service->waits;
+    struct wait_list *list = &q->lists[WAIT_FORWARD];
+    block_until(c, WAIT_FORWARD, number);
+    if (TAILQ_FIRST(&list->waits) != &c->waits.request) return;
+    atomic_store(&list->awaited, number);
+    q->needs_step |= atomic_load(list->reached) >= number;
 }
 
 static void note_round(struct wait_queue *q, const struct client_wait *w)
@@ -155,6 +168,11 @@ static void request_turn(struct wait_queue *q, enum wait_kind kind)
     list->requested = turn_request(turns_of(q, kind));
     atomic_store(&list->awaited, list->requested);
     q->needs_step = true;
+}
+
+void waits_request_strict_turn(struct command_context *c)
+{
+    request_turn(c->service->waits, WAIT_STRICT);
 }
 
 static bool enter_lock(struct command_context *c)
@@ -197,7 +215,9 @@ void waits_leave_turn(struct command_context *c)
 
 static bool enter_gate(struct wait_queue *q)
 {
-    const bool has_entered = strict_gate_enter(q->options.strict, q->lists[WAIT_GATE].has_turn);
+    const bool has_turn = q->lists[WAIT_GATE].has_turn;
+    if (!has_turn && atomic_load(&q->options.strict->is_closed)) return false; /* leaving would step the node */
+    const bool has_entered = strict_gate_enter(q->options.strict, has_turn);
     if (!has_entered) leave(q, WAIT_GATE);
     return has_entered;
 }

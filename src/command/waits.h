@@ -70,7 +70,7 @@ struct client_waits {
 
 /* A worker's clients with one kind of wait, in order of their numbers. */
 struct wait_list {
-    TAILQ_HEAD(, client_wait) waits;
+    TAILQ_HEAD(client_wait_list, client_wait) waits;
     const atomic_uint_fast64_t *reached; /* the node's counter */
     atomic_uint_fast64_t awaited;        /* the number that wakes the worker; 0: none */
     uint64_t requested;                  /* the latest round, or the turn that is still unused; 0: none */
@@ -117,8 +117,10 @@ void wait_queue_run_in_gate(struct wait_queue *q, void (*work)(void *context), v
 uint64_t waits_now_ms(const struct command_context *c);
 /* Blocks the client until the next round of this kind has ended. */
 void waits_await_round(struct command_context *c, enum wait_kind kind);
-/* Submits the step, and blocks the client until it has ended. */
-void waits_await_forwarded(struct command_context *c, struct forwarded_step *step);
+/* Blocks the client until the forwarded step with this number has ended. */
+void waits_await_forwarded(struct command_context *c, uint64_t number);
+/* Requests a strict turn for the worker, without blocking the client. */
+void waits_request_strict_turn(struct command_context *c);
 /* For a client that holds no turn. True: it is blocked. Otherwise it holds the turn, or `refusal` says why not. */
 bool waits_await_turn(struct command_context *c, enum wait_kind kind);
 void waits_leave_turn(struct command_context *c);

@@ -128,7 +128,8 @@ static void refuse_commands_left(struct redis_call *c)
 enum call_progress redis_call_step(struct redis_call *c, struct command_context *owner)
 {
     if (owner->blocked.handle) return CALL_WORKS;
-    const bool may_start = !c->is_abandoned && c->replies.len <= CALL_REPLY_BYTES_MAX;
+    const bool has_room = c->replies.len <= CALL_REPLY_BYTES_MAX || c->executor->has_forwarded(c->session);
+    const bool may_start = !c->is_abandoned && has_room;
     struct session_result result;
     c->executor->feed(c->session, may_start ? commands_left(c) : bytes_of(NULL, 0), &c->replies, &result);
     c->consumed += result.consumed;

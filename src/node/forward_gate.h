@@ -2,13 +2,17 @@
 /* forward_gate: the budget steps that workers hand to the node, so that a peer runs them (strict/origin.h). Any thread
  * may use it. The core treats a step and its result as opaque bytes.
  *
- * Steps are numbered from 1, and end in that order. A worker may read a step again once `ended` has reached it. */
+ * Steps are numbered from 1, and end in that order. A worker may read a step again once `ended` has reached it.
+ *
+ * A client may submit further steps before it has used the result of its first. Those are its followers, and together
+ * with the first they form a pipeline. The steps of a pipeline that run on a peer are always a prefix of it. */
 #ifndef QUIPU_NODE_FORWARD_GATE_H
 #define QUIPU_NODE_FORWARD_GATE_H
 
 #include "base/alloc.h"
 #include "base/bytes.h"
 #include "base/lock.h"
+#include "node/step_marks.h"
 
 enum forward_state {
     FORWARD_NONE,
@@ -21,6 +25,10 @@ enum forward_state {
 
 struct forwarded_step {
     struct forwarded_step *next;
+    struct forwarded_step *follower; /* the client's next step; only for its worker */
+    uint64_t number;                 /* set when it is submitted */
+    uint64_t pipeline;               /* of a follower, the number of the first step; otherwise 0 */
+    bool writes;
     atomic_uint owners; /* the client and the node */
     enum forward_state state;
     uint64_t submitted_ms; /* by the node's monotonic clock */
@@ -40,18 +48,19 @@ struct forward_gate {
     struct forwarded_step *first, *last;
     atomic_uint_fast64_t submitted, ended;
     atomic_uint_fast64_t offer_until_ms; /* before this time, a peer is expected to take steps */
+    atomic_bool takes_pipelines;         /* that peer also takes reads and followers */
+    atomic_uint_fast64_t broken;         /* the pipelines that began up to this step get no more followers */
     atomic_bool has_run_step;            /* a client's step has run on this node; the node clears it */
 };
 
-/* Returns the step's number. The caller has the node stepped. */
-static inline uint64_t forward_gate_submit(struct forward_gate *g, struct forwarded_step *step)
+/* The caller has the node stepped. */
+static inline void forward_gate_submit(struct forward_gate *g, struct forwarded_step *step)
 {
     spinlock_take(&g->lock);
     *(g->first ? &g->last->next : &g->first) = step;
     g->last = step;
-    const uint64_t number = atomic_fetch_add(&g->submitted, 1) + 1;
+    step->number = atomic_fetch_add(&g->submitted, 1) + 1;
     spinlock_give(&g->lock);
-    return number;
 }
 
 /* For the node: removes the oldest step from the list. NULL if there is none. */
@@ -64,9 +73,16 @@ static inline struct forwarded_step *forward_gate_take(struct forward_gate *g)
     return step;
 }
 
+/* Whether a step of this pipeline must not run on a peer, because an earlier one may not have. */
+static inline bool pipeline_is_broken(uint64_t pipeline, uint64_t broken)
+{
+    return pipeline > 0 && pipeline <= broken;
+}
+
 /* Runs a peer's step and appends its result. False: it has had no effect. It runs inside node_step, while no client
  * uses the keyspace, so it must not wait for one, and starts no step after until_ms. */
-typedef bool step_runner(void *context, struct bytes step, uint64_t until_ms, struct buffer *result);
+typedef bool step_runner(void *context, struct bytes step, uint64_t until_ms, struct step_marks *marks,
+                         struct buffer *result);
 struct node;
 /* Without this call the node does not offer to run its peers' steps. */
 void node_run_steps(struct node *n, step_runner *run, void *context);

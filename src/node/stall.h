@@ -65,6 +65,12 @@ static inline bool stall_begin_check(struct stall_watch *w, struct stall_client 
     return c->state == INPUT_TIMELY && (c->served_ms == 0 || now_ms - c->served_ms >= STALL_MS);
 }
 
+/* Whether the connection's input is certainly timely, without any of these checks. */
+static inline bool stall_is_excluded(const struct stall_client *c, uint64_t now_ms)
+{
+    return c->state == INPUT_TIMELY && now_ms - c->served_ms < STALL_MS;
+}
+
 /* Whether stall_check_read needs waited_ms, or can take 0. */
 static inline bool stall_needs_wait(const struct stall_watch *w, uint64_t now_ms)
 {

@@ -9,6 +9,7 @@
 #include "resp/consistency.h"
 #include "resp/cost.h"
 #include "resp/locking.h"
+#include "resp/lookahead.h"
 #include "resp/transaction.h"
 
 #define EVENT_WORDS_MAX 7u /* with AT and ID */
@@ -101,13 +102,15 @@ enum request_verdict request_admit(struct resp_session *s, const struct request 
         .use = data_use_of(s, q, c),
         .writes = is_exec ? transaction_writes(s) : command_may_write(c),
         .is_queued = s->transaction && !is_exec && transaction_length(s) >= 0,
-        .is_followed = q->end < s->input_bytes,
-        .may_forward = is_budget && budget_has_id(q),
+        .is_followed = q->end < s->input.len,
+        .may_forward = is_budget && budget_may_forward(q),
         .may_be_replay = request_may_be_replay(q, c),
         .reads_undecided = reads_undecided(s, q, c),
         .list_keys = is_exec || is_budget ? NULL : claimant_list_keys,
         .request = &claimant,
     };
+    if (profile.may_forward && profile.is_followed && command_may_forward(&s->context, false))
+        profile.precedes_only_steps = lookahead_finds_only_steps(s, bytes_after(s->input, q->end));
     if (!profile.writes) profile.avoids_proposal = avoids_proposal;
     /* Scripts, budgets and EXEC take their locks in their atomic section, and check the claims under them. */
     if (key_locks_are_on(s->service) && !(c->traits & TRAIT_RUNS_SCRIPT) && !is_budget)

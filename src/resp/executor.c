@@ -35,11 +35,17 @@ static bool executor_fell_back(const struct resp_session *s)
     return s->context.waits.fell_back;
 }
 
+static bool executor_has_forwarded(const struct resp_session *s)
+{
+    return command_has_forwarded(&s->context);
+}
+
 const struct executor resp_executor = {
     .needs_connection = executor_needs_connection,
     .open = executor_open,
     .begin = executor_begin,
     .fell_back = executor_fell_back,
+    .has_forwarded = executor_has_forwarded,
     .feed = resp_session_feed,
     .must_finish = resp_session_must_finish,
     .abandon = resp_session_abandon,

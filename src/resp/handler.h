@@ -48,6 +48,7 @@ struct resp_session {
     uint64_t first_commit, last_commit; /* the first nonzero and the highest wait_commit so far, for WAIT */
     uint64_t commands;                  /* executed and not yet added to the statistics */
     uint64_t input_bytes;               /* size of the current feed */
+    struct bytes input;                 /* its part from the start of the current batch on */
     uint32_t sample_limit;              /* for SAMPLE_REQUESTS; refreshed at least once per feed */
     enum reply_mode mode;
     enum consistency consistency;        /* QUIPU.CONSISTENCY */

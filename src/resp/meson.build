@@ -10,6 +10,7 @@ resp_sources = files(
   'cost.c',
   'executor.c',
   'locking.c',
+  'lookahead.c',
   'members_reply.c',
   'parser.c',
   'reply.c',

@@ -18,6 +18,7 @@
 #include "resp/diagnostics/unsupported.h"
 #include "resp/handler.h"
 #include "resp/locking.h"
+#include "resp/lookahead.h"
 #include "resp/pubsub/subscriptions.h"
 #include "resp/transaction.h"
 
@@ -426,6 +427,7 @@ static void reply_protocol_error(struct resp_session *s)
 static size_t pipeline_run(struct resp_session *s, struct bytes input, size_t out_len_max)
 {
     struct pipeline pipeline;
+    s->input = input;
     pipeline_read(s, input, &pipeline);
     if (!s->context.user) pipeline_limit(s, &pipeline);
     if (s->service->shard_table) pipeline_route(s, &pipeline);
@@ -511,6 +513,12 @@ static bool hold_replies(struct resp_session *s, bool has_run)
     return !held_replies_end_feed(s, has_run);
 }
 
+/* input.ptr is NULL for empty input. */
+static inline struct bytes unconsumed(struct bytes input, size_t used)
+{
+    return bytes_of(input.len > used ? input.ptr + used : NULL, input.len - used);
+}
+
 void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer *out,
                        struct session_result *ret_result)
 {
@@ -544,12 +552,12 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     const size_t out_len_max = out->len + FEED_OUT_BYTES_MAX;
     size_t used = 0;
     while (is_unpaused && !s->close && !out->failed && used < FEED_BYTES_MAX && out->len < out_len_max) {
-        struct bytes rest = bytes_of(input.len > used ? input.ptr + used : NULL, input.len - used);
-        size_t bytes = pipeline_run(s, rest, out_len_max);
+        size_t bytes = pipeline_run(s, unconsumed(input, used), out_len_max);
         if (bytes == 0 && !s->incremental.slice) break; /* a command retried after its slices is not consumed */
         used += bytes;
         is_unpaused = pause_is_over(s);
     }
+    const bool reads_ahead = lookahead_applies(s) && lookahead_run(s, unconsumed(input, used));
     if (s->redirect.view) redirect_end(s);
     if (s->held.is_open && (!s->pause.waits || s->pause.repeats)) held_replies_close(s);
     if (s->monitor) monitor_deliver(s);
@@ -570,6 +578,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
         .wait_commit = out->len > out_start ? s->context.wait_commit : 0,
         .close = s->close && !resp_session_must_finish(s) && !holds_replies,
         .wait = s->pause.waits || holds_replies,
+        .reads_ahead = reads_ahead,
         .is_subscribed = session_is_subscribed(s) || s->monitor,
         .is_working = s->incremental.slice != NULL || transaction_is_running(s),
     };

@@ -207,9 +207,10 @@ struct access server_access(const struct users *users)
     return (struct access){ .users = users, .log_in = access_log_in, .log_in_cancel = logins_cancel };
 }
 
-static bool run_step(void *service, struct bytes step, uint64_t until_ms, struct buffer *result)
+static bool run_step(void *service, struct bytes step, uint64_t until_ms, struct step_marks *marks,
+                     struct buffer *result)
 {
-    return clock_ms() <= until_ms && budget_transfer_run(service, step, result);
+    return clock_ms() <= until_ms && budget_transfer_run(service, step, marks, result);
 }
 
 void server_run_steps(struct server *s, struct node *node, uint64_t random_seed)

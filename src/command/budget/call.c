@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "base/random.h"
 #include "command/admission.h"
+#include "command/budget/marks.h"
 #include "command/budget/plan_steps.h"
 #include "command/budget/report.h"
 #include "command/budget/spending.h"
@@ -151,10 +152,18 @@ static enum err run_here(struct command_context *c, struct budget_call *call)
 static enum err forward_call(struct command_context *c, struct budget_call *call)
 {
     struct buffer request = { 0 };
-    c->forward.was_known = call->reports_replay && spending_is_known(c, call);
+    c->forward.was_known = call->reports_replay && call->step->writes && spending_is_known(c, call);
     transfer_write_step(c, call, &request);
-    const enum err err = command_forward(c, &request);
+    const enum err err = command_forward(c, &request, call->step->writes);
     return err == ERR_OK ? ERR_LOCKED : err;
+}
+
+enum err budget_call_forward_ahead(struct command_context *c, struct budget_call *call)
+{
+    struct buffer request = { 0 };
+    REQUIRE(call->level == CONSISTENCY_STRICT && !call->reports_replay);
+    transfer_write_step(c, call, &request);
+    return command_forward_ahead(c, &request, call->step->writes);
 }
 
 /* Whether the error is due to this node's state, so that a peer may have run the step without it. */
@@ -174,8 +183,10 @@ static enum err refuse_unconfirmed(const struct command_context *c, struct budge
 enum err budget_call_run(struct command_context *c, struct budget_call *call)
 {
     if (c->forward.state == FORWARD_WANTED) return forward_call(c, call);
-    if (c->forward.state == FORWARD_ANSWERED)
-        return transfer_read_result(buffer_view(&c->forward.step->result), call) ? ERR_OK : refuse_unconfirmed(c, call);
+    if (c->forward.state == FORWARD_ANSWERED) {
+        const bool is_valid = transfer_read_result(buffer_view(&c->forward.step->result), call);
+        return is_valid ? buffer_end(&call->rows) : refuse_unconfirmed(c, call);
+    }
     const enum err err = run_here(c, call);
     if (c->forward.state != FORWARD_UNKNOWN) return err;
     call->is_replayed &= c->forward.was_known; /* the record may be that of this request's own copy */
@@ -183,17 +194,19 @@ enum err budget_call_run(struct command_context *c, struct budget_call *call)
 }
 
 /* The origin has checked the user's role. A step cannot wait here for a command that runs in slices. */
-bool budget_transfer_run(const struct service *service, struct bytes step, struct buffer *result)
+bool budget_transfer_run(const struct service *service, struct bytes step, struct step_marks *marks,
+                         struct buffer *result)
 {
     const struct peer_info peer = { .id = random_u64(service->random), .address = "(peer)" };
     struct command_context c = { .service = service, .peer = &peer };
     struct forwarded_user user = { .user = { .name = "(forwarded)", .role = ROLE_ADMIN } };
-    struct budget_call call = { .level = CONSISTENCY_STRICT };
+    struct budget_call call = { .level = CONSISTENCY_STRICT, .marks = marks };
     const bool may_run = !key_claims_exist(service) && transfer_read_step(step, &c, &user, &call);
     command_set_user(&c, &user.user);
     command_seed_tickets(&c);
     const bool has_run = may_run && budget_call_check(&c, &call) == ERR_OK && run_here(&c, &call) == ERR_OK;
     REQUIRE(command_context_is_idle(&c));
+    if (has_run) marks_add(&c, &call);
     if (has_run) transfer_write_result(&call, result);
     budget_call_release(&call);
     buffer_release(&user.prefixes);

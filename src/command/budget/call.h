@@ -84,7 +84,8 @@ struct budget_call {
     struct named_meter meters[STEP_METERS_MAX];
     uint32_t count, limits_count, meters_count;
     bool fails_if_present, fails_if_absent; /* the preconditions of `set` and `delete` */
-    bool reports_replay; /* the client is told is_replayed, so it is worth a lookup before the step is forwarded */
+    bool reports_replay;      /* the client is told is_replayed, so it is worth a lookup before the step is forwarded */
+    struct step_marks *marks; /* NULL unless a peer has forwarded the step (marks.h) */
 
     /* Set by budget_call_check. */
     decimal amount; /* or the allowance, or `below` */
@@ -117,11 +118,15 @@ MUST_USE enum err budget_call_check(const struct command_context *c, struct budg
  * ERR_PARTIAL: call it again after command_admit_slice. It may have left jobs, which it runs itself.
  * ERR_INVALID, and the errors of the keyspace. */
 MUST_USE enum err budget_call_run(struct command_context *c, struct budget_call *call);
+/* For a checked call at `strict` that budget_step_may_forward, if command_may_forward_ahead. ERR_NOMEM. */
+MUST_USE enum err budget_call_forward_ahead(struct command_context *c, struct budget_call *call);
 void budget_call_release(struct budget_call *call);
 void budget_call_free(void *call); /* for one that was moved to the heap between slices */
 /* The work of a step_runner (node/forward_gate.h). The service has no wait queue and no key locks. */
-bool budget_transfer_run(const struct service *service, struct bytes step, struct buffer *result);
+bool budget_transfer_run(const struct service *service, struct bytes step, struct step_marks *marks,
+                         struct buffer *result);
 
+#define BUDGET_ROW_FIELDS_MIN 5u /* of a budget */
 #define BUDGET_ROW_FIELDS_MAX 23u
 
 /* A budget, or an item of its history. That of a budget starts with its name, spent, held, available and cap. */
@@ -134,5 +139,7 @@ struct budget_row {
 };
 /* Reads call->rows. False after the last. */
 bool budget_row_next(struct reader *rows, struct budget_row *ret_row);
+/* Whether bytes from a peer are one row of a budget. */
+bool budget_row_is_valid(struct bytes row);
 
 #endif

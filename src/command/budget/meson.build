@@ -9,6 +9,7 @@ command_sources += files(
   'credits.c',
   'due.c',
   'ended_step.c',
+  'marks.c',
   'plan.c',
   'plan_change.c',
   'plan_order.c',

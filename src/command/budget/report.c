@@ -46,6 +46,17 @@ bool budget_row_next(struct reader *rows, struct budget_row *ret_row)
     return ret_row->count > 0;
 }
 
+bool budget_row_is_valid(struct bytes row)
+{
+    struct reader r = reader_of(row);
+    uint32_t count = 0;
+    for (struct bytes name; (name = reader_string(&r, SIZE_MAX)).len > 0; count++) {
+        if (name.ptr[name.len - 1] != 0) return false;
+        (void)reader_string(&r, SIZE_MAX);
+    }
+    return reader_end(&r) == ERR_OK && count >= BUDGET_ROW_FIELDS_MIN && count <= BUDGET_ROW_FIELDS_MAX;
+}
+
 /* --- A budget --- */
 
 static void add_allowance(struct budget_call *call, const struct credits *t, const struct grant *period)

@@ -3,6 +3,7 @@
 
 #include "command/atomic.h"
 #include "command/budget/chain.h"
+#include "command/budget/marks.h"
 #include "command/budget/record.h"
 #include "command/budget/reversal.h"
 #include "command/budget/usage.h"
@@ -439,6 +440,7 @@ enum err spending_run(struct budget_run *r)
     s.credit = (struct credit){ 0 };
     s.affected = 0;
     begin(&s, &names);
+    if (call->marks && marks_forbid(r->context, call)) (void)run_note(r, ERR_LOCKED);
     if (action != BUDGET_REFUND && action != BUDGET_REVOKE) check_record(&s);
     for (uint32_t i = 0; i < call->count; i++) {
         balance_open(&s.balances[i], r, call->budgets[i].name);

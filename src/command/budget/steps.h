@@ -92,6 +92,12 @@ static inline bool budget_step_has_id(const struct budget_step *step)
     return budget_step_takes(step, ARGUMENT_ID);
 }
 
+/* Whether a peer may run it (command/forward.h), which requires that it is safe to run again. */
+static inline bool budget_step_may_forward(const struct budget_step *step)
+{
+    return budget_step_has_id(step) || budget_action_of(step) == BUDGET_GET;
+}
+
 /* Whether the step continues a reservation. It may then name only the first budget. */
 static inline bool budget_step_follows_hold(const struct budget_step *step)
 {

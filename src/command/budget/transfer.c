@@ -57,7 +57,7 @@ void transfer_write_step(const struct command_context *c, struct budget_call *ca
 
 static bool has_valid_counts(const struct budget_call *call)
 {
-    return call->count > 0 && call->count <= BUDGETS_MAX &&
+    return call->count > 0 && call->count <= (call->step->names == NAMES_SEVERAL ? BUDGETS_MAX : 1) &&
            call->limits_count <= (call->step->has_limits ? LIMITS_MAX : 0) &&
            call->meters_count <= (call->step->has_meters ? STEP_METERS_MAX : 0);
 }
@@ -86,7 +86,8 @@ bool transfer_read_step(struct bytes step, struct command_context *c, struct for
     call->count = reader_u8(&r);
     call->limits_count = reader_u8(&r);
     call->meters_count = reader_u8(&r);
-    if (!call->step || !budget_step_has_id(call->step) || c->db >= DATABASES || !has_valid_counts(call)) return false;
+    if (!call->step || !budget_step_may_forward(call->step) || c->db >= DATABASES || !has_valid_counts(call))
+        return false;
     for (uint32_t i = 0, count = list_texts(call, texts); i < count; i++) {
         const uint8_t presence = reader_u8(&r);
         if (presence != TEXT_MISSING) *texts[i] = reader_string(&r, step.len);
@@ -98,6 +99,10 @@ bool transfer_read_step(struct bytes step, struct command_context *c, struct for
 
 void transfer_write_result(const struct budget_call *call, struct buffer *out)
 {
+    if (call->step->result == RESULT_ROW) {
+        buffer_bytes(out, buffer_view(&call->rows));
+        return;
+    }
     buffer_u8(out, (uint8_t)call->state);
     buffer_u8(out, (uint8_t)call->refused_by);
     buffer_u8(out, (uint8_t)call->batch.decisive);
@@ -114,8 +119,17 @@ void transfer_write_result(const struct budget_call *call, struct buffer *out)
     if (call->reports_replay) buffer_u8(out, call->is_replayed);
 }
 
+static bool read_row(struct bytes result, struct budget_call *call)
+{
+    if (!budget_row_is_valid(result)) return false;
+    buffer_bytes(&call->rows, result);
+    call->rows_count = 1;
+    return true;
+}
+
 bool transfer_read_result(struct bytes result, struct budget_call *call)
 {
+    if (call->step->result == RESULT_ROW) return read_row(result, call);
     struct reader r = reader_of(result);
     const uint8_t state = reader_u8(&r);
     if (state > BUDGET_IS_ABSENT) return false;

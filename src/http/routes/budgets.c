@@ -164,7 +164,7 @@ static bool admit_call(struct exchange *x, struct budget_call *call)
 {
     if (!x->context->has_chosen_level) x->level = CONSISTENCY_STRICT;
     call->level = x->level;
-    x->may_forward = budget_step_has_id(call->step);
+    x->may_forward = budget_step_may_forward(call->step);
     x->reads_undecided = command_budget_is_undecided(x->context, call);
     x->budget_read = budget_action_of(call->step) == BUDGET_GET ? call : NULL;
     const bool is_admitted = exchange_admit(x, true);

@@ -24,8 +24,10 @@ struct origin_link {
 
 struct runner_link {
     struct vote_id permit;
-    struct buffer queue;   /* the steps that wait for a turn, as they were received */
+    struct buffer queue;   /* the steps that wait for a turn, for read_step */
     struct buffer results; /* of the current turn, as they will be sent */
+    struct buffer marks;   /* node/step_marks.h */
+    uint64_t broken;       /* the latest step that has been returned, or whose turn has failed */
     uint32_t missed_turns; /* in a row */
 };
 
@@ -33,6 +35,7 @@ static inline void runner_link_release(struct runner_link *link)
 {
     buffer_release(&link->queue);
     buffer_release(&link->results);
+    buffer_release(&link->marks);
 }
 
 #endif

@@ -23,6 +23,8 @@ struct origin {
     uint32_t routed; /* this many have been sent or returned */
     uint64_t ended;
     uint64_t offers_until_ms; /* of all links */
+    link_id link;             /* of the latest step that was sent */
+    uint64_t broken;          /* rule (6), for pipeline_is_broken */
 };
 
 static struct forward_gate *gate_of(struct node *n)
@@ -33,6 +35,11 @@ static struct forward_gate *gate_of(struct node *n)
 static void avoid(const struct node *n, struct peer_link *l)
 {
     l->origin.avoid_until_ms = n->now_ms + timeout_ms(n, TIMEOUT_AVOID_RUNNER);
+}
+
+static void break_pipelines(struct origin *o, uint64_t number)
+{
+    o->broken = greater(o->broken, number);
 }
 
 /* Rule (1). NULL: this node. One that would refuse a step, or could not merge its writes, forwards none. */
@@ -73,12 +80,13 @@ static void send_step(struct node *n, struct peer_link *l, uint32_t index)
     struct open_step *step = &n->origin->steps[index];
     const uint64_t seq = replicas_version(n->replicas, n->own)->known;
     struct buffer body = begin_permit(n, l);
-    buffer_u64(&body, n->origin->ended + 1 + index);
+    buffer_u64(&body, step->shared->number);
     buffer_u64(&body, seq);
     buffer_string(&body, buffer_view(&step->shared->request));
+    if (step->shared->pipeline > 0) buffer_u64(&body, step->shared->pipeline);
     node_send_body(n, l, FRAME_FORWARD, &body);
     vote_link_expedite(n, l, seq);
-    step->link = l->id;
+    n->origin->link = step->link = l->id;
     l->origin.unanswered++;
 }
 
@@ -90,16 +98,28 @@ static bool publish(struct node *n, uint64_t append)
     return append <= n->commits.published;
 }
 
+static bool takes_step(const struct peer_link *runner, const struct forwarded_step *step)
+{
+    if (!runner || step->request.len > FORWARD_STEP_BYTES_MAX) return false;
+    return runner->options & OPTION_PIPELINES || (step->writes && step->pipeline == 0);
+}
+
+/* Returning the follower of a broken pipeline breaks no others, or busy clients would keep breaking each other's. */
 static void route_steps(struct node *n, struct peer_link *runner)
 {
     for (struct origin *o = n->origin; o->routed < o->count; o->routed++) {
-        const struct open_step *step = &o->steps[o->routed];
-        if (!runner || o->routed >= FORWARD_STEPS_MAX || step->shared->request.len > FORWARD_STEP_BYTES_MAX)
-            step->shared->state = FORWARD_RETURNED;
-        else if (publish(n, step->append))
+        struct forwarded_step *step = o->steps[o->routed].shared;
+        if (runner && runner->id != o->link) break_pipelines(o, step->number - 1);
+        if (pipeline_is_broken(step->pipeline, o->broken)) {
+            step->state = FORWARD_RETURNED;
+        } else if (o->routed >= FORWARD_STEPS_MAX || !takes_step(runner, step)) {
+            step->state = FORWARD_RETURNED;
+            break_pipelines(o, step->number);
+        } else if (publish(n, o->steps[o->routed].append)) {
             send_step(n, runner, o->routed);
-        else
+        } else {
             return;
+        }
     }
 }
 
@@ -119,7 +139,9 @@ static bool read_results(struct node *n, struct peer_link *l, struct reader *r, 
         struct open_step *step = number - o->ended <= o->count ? &o->steps[number - o->ended - 1] : NULL;
         if (!step || step->link != l->id || step->shared->state != FORWARD_OPEN) return false;
         buffer_bytes(&step->shared->result, result);
-        step->shared->state = step->shared->result.failed ? FORWARD_UNKNOWN : state;
+        if (step->shared->result.failed) continue; /* it stays open, so it is recalled together with its followers */
+        step->shared->state = state;
+        if (state != FORWARD_ANSWERED) break_pipelines(o, number);
         step->floor = *floor;
         *floor = (struct frontier){ 0 };
         l->origin.unanswered--;
@@ -195,6 +217,7 @@ static void recall(struct node *n)
         *state = o->steps[i].link == 0 || *state == FORWARD_RETURNED ? FORWARD_RETURNED : FORWARD_UNKNOWN;
     }
     drop_steps(o, o->count);
+    break_pipelines(o, o->ended);
     FOR_EACH_LINK (n, l) {
         if (l->origin.unanswered > 0 && l->stage == LINK_ESTABLISHED) send_permit(n, l);
         l->origin.unanswered = 0;
@@ -215,6 +238,8 @@ void origin_step(struct node *n)
         if (l->origin.unanswered > 0 && l->origin.permit.number != voter_latest_proposal(n).number) send_permit(n, l);
     }
     atomic_store(&gate_of(n)->offer_until_ms, runner ? runner->origin.offer_until_ms : 0);
+    atomic_store(&gate_of(n)->takes_pipelines, runner && runner->options & OPTION_PIPELINES);
+    atomic_store(&gate_of(n)->broken, o->broken);
     atomic_store(&gate_of(n)->ended, o->ended);
 }
 

@@ -10,7 +10,10 @@
  *  (3) A step follows this node's earlier writes, of any level.
  *  (4) A step is answered only once this node holds all that its turn has read and written.
  *  (5) If a step is late or its link has closed, the node recalls all open steps, and their clients run them here. It
- *      then avoids that peer for a while. */
+ *      then avoids that peer for a while.
+ *  (6) A follower is sent only on the link of its pipeline's earlier steps, and only if none of them is known to have
+ *      been returned or recalled. The node does not track single pipelines: each such event ends all that have begun.
+ */
 #ifndef QUIPU_NODE_STRICT_ORIGIN_H
 #define QUIPU_NODE_STRICT_ORIGIN_H
 

@@ -23,7 +23,7 @@ struct runner {
 };
 
 struct queued_step {
-    uint64_t number, origin_seq;
+    uint64_t number, origin_seq, pipeline;
     struct bytes request;
 };
 
@@ -40,6 +40,7 @@ static bool read_step(struct reader *r, struct queued_step *ret_step)
     ret_step->number = reader_u64(r);
     ret_step->origin_seq = reader_u64(r);
     ret_step->request = reader_string(r, FORWARD_STEP_BYTES_MAX);
+    ret_step->pipeline = reader_left(r) > 0 ? reader_u64(r) : 0; /* only a follower's message has it */
     return !r->failed;
 }
 
@@ -59,12 +60,16 @@ bool runner_receive(struct node *n, struct peer_link *l, struct reader *r)
     struct runner_link *link = &l->runner;
     link->permit.electorate = reader_u64(r);
     link->permit.number = reader_u64(r);
-    drop_steps(link, reader_u64(r));
-    const struct bytes encoded = reader_bytes(r, reader_left(r));
-    if (encoded.len == 0) return true;
-    struct reader step = reader_of(encoded);
-    if (!read_step(&step, &(struct queued_step){ 0 }) || reader_left(&step) > 0) return false;
-    buffer_bytes(&link->queue, encoded);
+    const uint64_t ended = reader_u64(r);
+    drop_steps(link, ended);
+    step_marks_drop(&link->marks, ended);
+    if (reader_left(r) == 0) return true;
+    struct queued_step step;
+    if (!read_step(r, &step) || reader_left(r) > 0) return false;
+    buffer_u64(&link->queue, step.number);
+    buffer_u64(&link->queue, step.origin_seq);
+    buffer_string(&link->queue, step.request);
+    buffer_u64(&link->queue, step.pipeline);
     node_fail(n, buffer_end(&link->queue));
     n->runner->has_queue = true;
     return link->queue.len <= QUEUE_BYTES_MAX;
@@ -98,7 +103,7 @@ static void return_steps(struct node *n, struct peer_link *l, enum forward_messa
     if (l->runner.queue.len == 0) return;
     struct buffer body = begin_results(n, kind, &(struct frontier){ 0 });
     struct reader r = reader_of(buffer_view(&l->runner.queue));
-    for (struct queued_step step; read_step(&r, &step);)
+    for (struct queued_step step; read_step(&r, &step); l->runner.broken = step.number)
         put_result(&body, step.number, FORWARD_RETURNED, bytes_of(NULL, 0));
     drop_steps(&l->runner, UINT64_MAX);
     node_send_body(n, l, FRAME_FORWARD, &body);
@@ -114,7 +119,9 @@ static void report_failure(struct node *n, struct peer_link *l)
 {
     struct buffer body = begin_results(n, FORWARD_DECLINED, &(struct frontier){ 0 });
     for (struct reader r = reader_of(buffer_view(&l->runner.results)); reader_left(&r) > 0;) {
-        put_result(&body, reader_u64(&r), FORWARD_UNKNOWN, bytes_of(NULL, 0));
+        const uint64_t number = reader_u64(&r);
+        l->runner.broken = greater(l->runner.broken, number);
+        put_result(&body, number, FORWARD_UNKNOWN, bytes_of(NULL, 0));
         (void)reader_u8(&r);
         (void)reader_string(&r, SIZE_MAX);
     }
@@ -153,6 +160,18 @@ bool runner_wants_turn(const struct node *n)
     return false;
 }
 
+/* Rule (5). As on the origin, returning the follower of a broken pipeline breaks no others. */
+static bool run_step(struct node *n, struct runner_link *link, const struct queued_step *step, uint64_t until_ms,
+                     struct buffer *result)
+{
+    if (pipeline_is_broken(step->pipeline, link->broken)) return false;
+    struct step_marks marks = { &link->marks, step->number, step->pipeline };
+    const bool has_run = n->runner->run(n->runner->context, step->request, until_ms, &marks, result);
+    if (!has_run) link->broken = step->number;
+    node_fail(n, buffer_end(&link->marks));
+    return has_run;
+}
+
 /* The node answers no peer meanwhile, so all links together get half a barrier period. */
 static void run_steps(struct node *n, struct peer_link *l)
 {
@@ -161,7 +180,7 @@ static void run_steps(struct node *n, struct peer_link *l)
     struct buffer result = { 0 };
     uint64_t last = 0;
     for (struct queued_step step; read_step(&r, &step) && holds_earlier_writes(n, l, &step); last = step.number) {
-        const bool has_run = n->runner->run(n->runner->context, step.request, until_ms, &result);
+        const bool has_run = run_step(n, &l->runner, &step, until_ms, &result);
         node_fail(n, buffer_end(&result));
         put_result(&l->runner.results, step.number, has_run ? FORWARD_ANSWERED : FORWARD_RETURNED,
                    buffer_view(&result));

@@ -7,7 +7,9 @@
  *  (2) A step runs only in the first turn after the proposal in its latest permit, and once the node holds the origin's
  * earlier writes. It runs before the commands of the node's own clients, which may have arrived after the permit ended.
  *  (3) The results are sent once the turn is chosen and published. If it fails, their outcome is unknown.
- *  (4) A turn never waits for an origin. One whose steps keep missing their turns is declined. */
+ *  (4) A turn never waits for an origin. One whose steps keep missing their turns is declined.
+ *  (5) Once a step has been returned or its turn has failed, no follower runs whose pipeline had begun by then.
+ *  (6) A step's marks are kept until its origin reports that it has ended. */
 #ifndef QUIPU_NODE_STRICT_RUNNER_H
 #define QUIPU_NODE_STRICT_RUNNER_H
 

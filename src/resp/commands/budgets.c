@@ -47,9 +47,9 @@ enum consistency budget_level(const struct request *q, const struct command *c)
     return CONSISTENCY_STRICT;
 }
 
-bool budget_has_id(const struct request *q)
+bool budget_may_forward(const struct request *q)
 {
-    return budget_step_has_id(step_of(q));
+    return budget_step_may_forward(step_of(q));
 }
 
 /* Where the option's value goes; NULL if the step has no such option. */
@@ -189,6 +189,13 @@ static enum err continue_in_slices(struct resp_session *s, const struct budget_c
     s->incremental.own_level = &moved->level;
     incremental_begin(s, run_slice);
     return ERR_PARTIAL;
+}
+
+bool budget_forward_ahead(struct resp_session *s, const struct request *q, const struct command *c)
+{
+    struct budget_call call = { .step = step_of(q) };
+    return !read_call(q, c, &call) && budget_call_check(&s->context, &call) == ERR_OK &&
+           budget_call_forward_ahead(&s->context, &call) == ERR_OK;
 }
 
 void quipu_budget(struct resp_session *s, const struct request *q)

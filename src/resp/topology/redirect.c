@@ -39,6 +39,13 @@ static void reply_moved(struct resp_session *s, uint32_t slot, const char *node)
     reply_errorf(&s->reply, "MOVED %u %s:%u", slot, address.host, address.port);
 }
 
+/* Requires a primary. */
+static const struct view_member *slot_owner(const struct resp_session *s, uint32_t slot)
+{
+    const struct view *view = s->redirect.view;
+    return s->service->shard_table ? view->primary : routing_slot_owner(view, slot);
+}
+
 /* Keys of different slots have no common owner, and this node holds them all. */
 static bool refuses_slot(struct resp_session *s, const struct request *q, struct key_range keys)
 {
@@ -50,8 +57,7 @@ static bool refuses_slot(struct resp_session *s, const struct request *q, struct
         reply_error(&s->reply, "CLUSTERDOWN " NO_CANDIDATE_TEXT);
         return true;
     }
-    const struct view *view = s->redirect.view;
-    const struct view_member *owner = s->service->shard_table ? view->primary : routing_slot_owner(view, slot);
+    const struct view_member *owner = slot_owner(s, slot);
     if (!owner->is_self) reply_moved(s, slot, owner->node);
     return !owner->is_self;
 }
@@ -65,6 +71,15 @@ bool redirect_refuses(struct resp_session *s, const struct request *q, const str
     if (s->service->resp->is_cluster_mode) return refuses_slot(s, q, keys);
     s->close = true;
     return true;
+}
+
+bool redirect_is_unneeded(const struct resp_session *s, const struct request *q, const struct command *c)
+{
+    if (s->service->own_slots != OWN_SLOTS_SERVED) return false;
+    if (s->service->shard_table && redirect_verdict(s, q, c, SPREAD_ONE_SLOT) != ROUTE_HERE) return false;
+    if (!s->redirect.view || s->redirect.client != REDIRECT_ALL) return true;
+    return s->service->resp->is_cluster_mode && s->redirect.view->primary &&
+           slot_owner(s, routing_key_slot(request_arg(q, (uint32_t)c->key_first)))->is_self;
 }
 
 bool redirect_is_cluster(const struct service *service)

@@ -32,6 +32,8 @@ void redirect_begin(struct resp_session *s);
 void redirect_end(struct resp_session *s);
 /* Requires redirect.view. True: the command must not run; an error was written, or the session is closing. */
 bool redirect_refuses(struct resp_session *s, const struct request *q, const struct command *c);
+/* For a command with one key. True only if neither that function nor redirect_refuses_keys would refuse it. */
+bool redirect_is_unneeded(const struct resp_session *s, const struct request *q, const struct command *c);
 
 /* Whether clients must be cluster clients. */
 bool redirect_is_cluster(const struct service *service);

@@ -249,16 +249,24 @@ static uint64_t begin_feed(struct connections *set)
     return now_ms;
 }
 
-/* False: the session must not be fed yet. */
+/* As admit_input. */
+static bool check_stall(struct connection *c, uint64_t now_ms, size_t read_bytes)
+{
+    const bool may_be_delayed = stall_begin_check(&c->set->stall_watch, &c->stall, now_ms, read_bytes > 0);
+    if (may_be_delayed || c->stall.state == INPUT_DELAYED)
+        return connection_check_stall(c, now_ms, read_bytes, may_be_delayed);
+    c->stall.served_ms = now_ms;
+    return true;
+}
+
+/* False: the session must not be fed yet. Reading ahead does not count as serving the connection, or it would hide how
+ * long the earlier requests have waited. */
 static bool admit_input(struct connection *c, size_t read_bytes)
 {
     struct connections *set = c->set;
     const uint64_t now_ms = begin_feed(set);
-    const bool may_be_delayed = stall_begin_check(&set->stall_watch, &c->stall, now_ms, read_bytes > 0);
-    if (!may_be_delayed && c->stall.state != INPUT_DELAYED)
-        c->stall.served_ms = now_ms;
-    else if (!connection_check_stall(c, now_ms, read_bytes, may_be_delayed))
-        return false;
+    const bool is_ahead = c->is_held && read_bytes > 0;
+    if (!(is_ahead ? stall_is_excluded(&c->stall, now_ms) : check_stall(c, now_ms, read_bytes))) return false;
     set->options.service.own_slots = shard_table_own_state(set->options.service.shard_table);
     set->options.service.input = c->stall.state;
     set->options.service.input_delay_ms = now_ms - c->stall.delayed_since_ms;
@@ -294,6 +302,7 @@ static void feed_once(struct connection *c, struct bytes input, struct session_r
     c->set->fed_bytes += ret_result->consumed;
     const uint64_t released = watermark_released(c->set->options.watermark);
     outbox_close(&c->out, ret_result->wait_commit, released);
+    request_timer_note_feed(&c->timer, ret_result->consumed, out->len > before);
     c->set->has_immediate_reply |= ret_result->wait_commit <= released && out->len > before;
 }
 
@@ -327,6 +336,7 @@ static size_t feed(struct connection *c, struct bytes input, size_t read_bytes)
     }
     if (!admit_input(c, read_bytes)) {
         c->is_held = true;
+        c->reads_ahead = false;
         return 0;
     }
     for (;;) {
@@ -339,6 +349,7 @@ static size_t feed(struct connection *c, struct bytes input, size_t read_bytes)
             return at;
         }
         c->is_held = result.wait;
+        c->reads_ahead = result.reads_ahead;
         c->is_working = result.is_working;
         c->listens = result.is_subscribed;
         c->streams = result.is_streaming;
@@ -421,6 +432,11 @@ void connection_wake(void *connection)
 
 /* Reading */
 
+static bool refuses_input(const struct connection *c)
+{
+    return c->is_held && !c->reads_ahead;
+}
+
 uint8_t *connection_input_room(struct connection *c, size_t len)
 {
     if (c->in_at >= c->in.len - c->in_at) { /* amortized: moves at most one byte per consumed byte */
@@ -437,7 +453,7 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
 {
     (void)suggested;
     struct connection *c = handle->data;
-    if (c->is_held) { /* libuv reads nothing, and reports ENOBUFS */
+    if (refuses_input(c)) { /* libuv reads nothing, and reports ENOBUFS */
         *ret_buf = uv_buf_init(NULL, 0);
         return;
     }
@@ -467,7 +483,7 @@ static void limit_unauthenticated(struct connection *c, size_t got)
 __attribute__((cold, noinline)) static void time_request(struct connection *c)
 {
     if (!c->is_held && outbox_is_empty(&c->out)) return; /* incomplete, or without a reply */
-    request_timer_start(&c->timer, c->set->fed_at_us, c->set->options.service.random);
+    request_timer_start(&c->timer, c->set->fed_at_us, c->in.len - c->in_at, c->set->options.service.random);
 }
 
 inline void connection_receive(struct connection *c, struct bytes input, size_t got)
@@ -498,7 +514,7 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
         connection_advance(c);
         return;
     }
-    if (got == UV_ENOBUFS && c->is_held) {
+    if (got == UV_ENOBUFS && refuses_input(c)) {
         stop_reading(c);
         return;
     }
@@ -530,7 +546,8 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
 /* A held client rarely sends more, so its socket is watched until it does. That saves two system calls per wait. */
 static void set_reading(struct connection *c)
 {
-    const bool waits = c->has_ended || c->ignores_input || (c->is_held && !c->is_reading) || c->streams || c->is_paused;
+    const bool waits =
+        c->has_ended || c->ignores_input || (refuses_input(c) && !c->is_reading) || c->streams || c->is_paused;
     const bool wants = c->phase == PHASE_LINGERING || (c->phase == PHASE_OPEN && !waits && !is_draining(c));
     if (wants == c->is_reading) return;
     if (!wants) {

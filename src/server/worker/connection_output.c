@@ -140,7 +140,7 @@ static bool wait_for_commit(struct connection *c)
 /* A streamed response is timed up to its header. */
 __attribute__((cold, noinline)) static void time_reply(struct connection *c)
 {
-    if (c->is_held && !c->streams) return;
+    if (c->is_held && !c->streams && !(c->reads_ahead && c->timer.has_reply)) return;
     if (request_timer_is_released(&c->timer, &c->out, watermark_released(c->set->options.watermark)))
         request_timer_stop(&c->timer, clock_us());
 }

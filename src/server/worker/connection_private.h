@@ -35,12 +35,13 @@ struct connection {
         struct resp_session *resp;
         struct http_session *http;
     } session;
-    bool is_waiting; /* for a commit: is in set->waiting */
-    bool is_held;    /* the session waits for connection_wake */
-    bool listens;    /* it may be woken at any time to deliver a notification */
-    bool is_working; /* it waits for its own incremental work */
-    bool streams;    /* a streamed response: fed whenever the output drains */
-    bool is_paused;  /* too many unread replies or uncommitted requests, or it began during a drain */
+    bool is_waiting;  /* for a commit: is in set->waiting */
+    bool is_held;     /* the session waits for connection_wake */
+    bool reads_ahead; /* it takes input meanwhile */
+    bool listens;     /* it may be woken at any time to deliver a notification */
+    bool is_working;  /* it waits for its own incremental work */
+    bool streams;     /* a streamed response: fed whenever the output drains */
+    bool is_paused;   /* too many unread replies or uncommitted requests, or it began during a drain */
     bool is_reading, is_writing;
     bool has_ended;        /* no more input will come */
     bool ignores_input;    /* input is ignored because the node is stopping */

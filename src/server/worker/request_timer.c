@@ -7,10 +7,10 @@ void request_sampler_begin_period(struct request_sampler *s)
     s->skips = s->samples = 0;
 }
 
-void request_timer_start(struct request_timer *t, uint64_t started_us, struct random *random)
+void request_timer_start(struct request_timer *t, uint64_t started_us, size_t input_left, struct random *random)
 {
     struct request_sampler *s = t->sampler;
-    if (t->weight == 0) t->started_us = started_us;
+    if (t->weight == 0) *t = (struct request_timer){ s, .started_us = started_us, .input_left = input_left };
     t->weight += s->skips + 1;
     /* About sqrt(2n) samples of n requests. Fixed gaps could keep missing one step of a periodic workload. */
     if (++s->samples >= SAMPLER_EXACT) s->skips = (uint32_t)random_below(random, 2 * (s->samples - SAMPLER_EXACT + 1));

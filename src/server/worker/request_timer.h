@@ -4,7 +4,9 @@
  *
  *  (1) Reading the clock for every request would cost several percent. In each period, a worker times the first
  *      SAMPLER_EXACT requests and then ever fewer. A sample counts for the requests skipped before it.
- *  (2) A request is chosen when it arrives, so slow and fast ones are equally likely to be timed. */
+ *  (2) A request is chosen when it arrives, so slow and fast ones are equally likely to be timed.
+ *  (3) A session that reads ahead may never be idle. Its sample ends with the first output after the session has
+ *      consumed the input that had arrived at the start. */
 #ifndef QUIPU_SERVER_WORKER_REQUEST_TIMER_H
 #define QUIPU_SERVER_WORKER_REQUEST_TIMER_H
 
@@ -27,7 +29,9 @@ struct request_timer {
     struct request_sampler *sampler; /* NULL until the protocol is known */
     uint64_t weight;                 /* requests that the running sample counts for; 0: none is running */
     uint64_t started_us;
-    uint64_t commit; /* that the reply waits for; 0: not known yet */
+    uint64_t commit;   /* that the reply waits for; 0: not known yet */
+    size_t input_left; /* rule (3) */
+    bool has_reply;
 };
 
 /* Call about once a second. */
@@ -42,7 +46,14 @@ static inline bool request_timer_is_due(const struct request_timer *t)
 }
 
 /* If a sample is running, the request is queued behind that one and joins it. */
-void request_timer_start(struct request_timer *t, uint64_t started_us, struct random *random);
+void request_timer_start(struct request_timer *t, uint64_t started_us, size_t input_left, struct random *random);
+/* Rule (3). Call after each feed. */
+static inline void request_timer_note_feed(struct request_timer *t, size_t consumed, bool has_output)
+{
+    if (t->weight == 0) return;
+    t->input_left -= consumed < t->input_left ? consumed : t->input_left;
+    t->has_reply |= t->input_left == 0 && has_output;
+}
 /* For a running sample whose reply is in the outbox: whether that reply may be sent. */
 bool request_timer_is_released(struct request_timer *t, const struct outbox *out, uint64_t released);
 void request_timer_stop(struct request_timer *t, uint64_t now_us);

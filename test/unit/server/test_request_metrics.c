@@ -38,7 +38,7 @@ static void check_sampling(uint32_t cycle, uint32_t phase)
     for (uint32_t i = 0; i < REQUESTS * PERIODS; i++) {
         if (i % REQUESTS == 0) request_sampler_begin_period(&sampler);
         if (!request_timer_is_due(&timer)) continue;
-        request_timer_start(&timer, 0, &random);
+        request_timer_start(&timer, 0, 0, &random);
         request_timer_stop(&timer, i % cycle == phase ? 50 : 1);
     }
     const uint64_t fast = sampler.durations.counts[0], slow = sampler.durations.counts[1];
