@@ -158,7 +158,9 @@ static void world_release(struct world *w)
     assert_int_equal(w->lock.turns.holders + w->lock.turns.waiters, 0);
     assert_int_equal(w->strict.turns.holders + w->strict.turns.waiters, 0);
     assert_int_equal(w->strict.others.holders + w->strict.others.waiters, 0);
+    assert_int_equal(w->strict.readers.holders + w->strict.readers.waiters, 0);
     assert_int_equal(w->claims.count, 0);
+    undecided_keys_clear(&w->strict.proposed);
     shard_table_free(w->f.service.shard_table);
     buffer_release(&w->in);
     buffer_release(&w->out);
@@ -262,9 +264,46 @@ static void strict(struct world *w)
     w->f.service.consistency = CONSISTENCY_STRICT;
 }
 
+static void propose_key(struct world *w, const char *key)
+{
+    const uint64_t hash = keyspace_hash_key(w->f.service.keyspace, bytes_of_text(key));
+    buffer_bytes(&w->strict.proposed.hashes, bytes_of(&hash, sizeof hash));
+    w->strict.is_closed = w->strict.proposed.exist = true;
+}
+
+/* The turn has written the key that the requests read. */
 static void undecided(struct world *w)
 {
-    w->strict.is_closed = true;
+    propose_key(w, "k");
+}
+
+static void undecided_elsewhere(struct world *w)
+{
+    propose_key(w, "another key");
+}
+
+static void running_turn(struct world *w)
+{
+    w->strict.is_closed = w->strict.is_closed_to_readers = true;
+}
+
+static void admit_readers(struct world *w)
+{
+    assert_int_equal(turn_begin(&w->strict.readers), 1);
+    resume(w);
+    assert_int_equal(w->strict.readers.holders, 0);
+}
+
+static void seal_turn(struct world *w)
+{
+    undecided(w);
+    admit_readers(w);
+}
+
+static void seal_turn_elsewhere(struct world *w)
+{
+    undecided_elsewhere(w);
+    admit_readers(w);
 }
 
 static void exact_undecided(struct world *w)
@@ -470,6 +509,10 @@ static const struct row rows[] = {
       { WRITES, &reading },
       .before = { grant_lock_in_turn, admit_others } },
     { "undecided turn spares", undecided, .requests = { &ping } },
+    { "undecided other key", undecided_elsewhere, { WRITES }, .before = { admit_others } },
+    { "undecided other key spares", undecided_elsewhere, .requests = { &reading } },
+    { "running turn", running_turn, { &reading }, .before = { seal_turn, admit_others } },
+    { "running turn on another key", running_turn, { &reading }, .before = { seal_turn_elsewhere } },
     { "key claim", claimed, { WRITES, &reading }, .before = { release_claim } },
     { "key claim spares", claimed, .requests = { &ping } },
     { "limits take the lock", fresh, { LIMITS }, .before = { grant_lock } },
