@@ -214,8 +214,7 @@ static inline uint64_t stripe_pending_seq(const struct keyspace *k, const struct
     return keyspace_seq_before(k, own->seq) + !(c->kind & CELL_DIRTY);
 }
 
-/* Expires counters, and calls stripe_compact_arena. Returns the work done, in counters; below cells_max, none is due.
- */
+/* Expires counters, and calls stripe_compact_arena. Returns how many it has visited; below cells_max, none is due. */
 uint32_t stripe_expire(const struct keyspace *k, struct stripe *s, uint32_t cells_max);
 
 /* A cell_ref is the stripe index and the cell number, 32 bits each. */
