@@ -13,6 +13,11 @@ static void check_result(const struct budget_call *call)
 {
     REQUIRE(budget_state_name(call->state) && call->refused_by < call->count);
     REQUIRE(call->state != BUDGET_IS_LIMITED || call->batch.decisive < call->batch.count);
+    if (call->step->result != RESULT_ROW) return;
+    struct reader rows = reader_of(buffer_view(&call->rows));
+    struct budget_row row;
+    REQUIRE(budget_row_next(&rows, &row) && row.count >= BUDGET_ROW_FIELDS_MIN && reader_left(&rows) == 0);
+    for (uint32_t i = 0; i < row.count; i++) REQUIRE(strlen(row.fields[i].name) < call->rows.len);
 }
 
 /* Does the origin's part, and appends the step as that would have sent it. */
@@ -31,6 +36,7 @@ static void check_origin(struct resp_fixture *f, struct bytes step, struct bytes
     check_result(&call);
     transfer_write_result(&call, &again);
     REQUIRE(bytes_equal(result, buffer_view(&again)));
+    buffer_clear(&call.rows);
     if (transfer_read_result(forged, &call)) check_result(&call);
     budget_call_release(&call);
     buffer_release(&user.prefixes);
@@ -44,7 +50,11 @@ static bool run_step(struct bytes step, struct bytes forged, struct buffer *resu
     resp_fixture_init(&f);
     f.service.budget_id_retention_ms = BUDGET_RETENTION_MS_DEFAULT;
     for (uint32_t i = 0; i < RESOLUTIONS; i++) f.service.meter_retention_ms[i] = 7 * DAY_MS;
-    const bool has_run = budget_transfer_run(&f.service, fence_copy(0, step), result);
+    struct buffer marks = { 0 };
+    const bool has_run =
+        budget_transfer_run(&f.service, fence_copy(0, step), &(struct step_marks){ &marks, .number = 1 }, result);
+    REQUIRE(has_run == (marks.len > 0));
+    buffer_release(&marks);
     REQUIRE(!keyspace_in_section());
     if (has_run)
         check_origin(&f, step, buffer_view(result), forged, encoded);

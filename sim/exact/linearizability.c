@@ -108,7 +108,7 @@ static void promise(struct linearizability *h, struct node_history *own)
 static void reply(struct linearizability *h, uint32_t node)
 {
     struct node_history *own = &h->nodes[node];
-    const uint64_t commit = sim_reply_commit(h->sim, node, sim_read(h->sim, node, COUNTER).commit);
+    const uint64_t commit = sim_key_reply_commit(h->sim, node, COUNTER, sim_read(h->sim, node, COUNTER).commit);
     const bool waits = commit > flush_acknowledged(&sim_machine(h->sim, node)->flush.state);
     if (waits && own->shown_commit > 0) return;
     own->shown = read_counts(h, node);

@@ -64,9 +64,7 @@ static void check_watermark(struct sim *s, uint32_t node, uint32_t counter, uint
     uint64_t least = is_next ? l->append_last + 1 : !s->options.unchecked && taken > done ? taken : 0;
     const uint64_t at_risk = append_at_risk(s, l, counter);
     if (at_risk > least) least = at_risk;
-    const struct keyspace *k = node_keyspace(sim_machine(s, node)->node);
-    const uint64_t hash = keyspace_hash(k, bytes_of_text(s->registry.counters[counter].name));
-    watermark = greater(watermark, keyspace_unsynced_commit_of(k, hash)); /* as command_depend_on_key */
+    watermark = sim_key_reply_commit(s, node, s->registry.counters[counter].name, watermark);
     s->tally->checks[CHECK_REPLY_DURABLE]++;
     if (watermark < least)
         oracle_fail(s, node, "REPLY_DURABLE", "a reply about %s waits for commit %llu, and should for %llu",

@@ -186,6 +186,13 @@ static inline uint64_t sim_reply_commit(const struct sim *s, uint32_t node, uint
     return unsynced > commit ? unsynced : commit;
 }
 
+/* The same for a reply that shows only the counter with this stored name: as command_depend_on_key. */
+static inline uint64_t sim_key_reply_commit(const struct sim *s, uint32_t node, const char *name, uint64_t commit)
+{
+    const struct keyspace *k = node_keyspace(sim_machine(s, node)->node);
+    return greater(commit, keyspace_unsynced_commit_of(k, keyspace_hash(k, bytes_of_text(name))));
+}
+
 /* world.c */
 struct sim_task *sim_schedule(struct sim *s, uint64_t at_ms); /* the caller fills it in immediately */
 void sim_event(struct sim *s, uint32_t node, struct event *event);

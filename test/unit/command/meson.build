@@ -8,4 +8,5 @@ unit_tests = {
                                                '../../../sim/budgets/plan_model.c')) },
   'feed': { 'link': command, 'threaded': true },
   'limit': { 'link': resp, 'threaded': false },
+  'unsynced_reads': { 'link': resp, 'threaded': false },
 }
