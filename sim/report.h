@@ -30,6 +30,9 @@
     X(STRICT_UNKNOWN, "... also with a command whose outcome is unknown")                                              \
     X(STRICT_RESTART, "a node that has lost an acknowledged strict write refuses to read its key")                     \
     X(STRICT_AVAILABLE, "a strict command succeeds with a majority, or fails in time without one")                     \
+    X(READ_UNDECIDED, "no read of a lower level shows a write of an undecided or undone turn")                         \
+    X(READ_PASSES, "... but a read of another key does not wait for the vote or the undo")                             \
+    X(READ_EXCLUDES_TURN, "... and the next turn waits for that read")                                                 \
     X(BUDGET, "a step on budgets has the reply of the reference's model, which conserves credit")                      \
     X(BUDGET_UNKNOWN, "... also a step that took effect without an acknowledgement")                                   \
     X(BUDGET_PERIOD, "... and the first step after a period's end")                                                    \

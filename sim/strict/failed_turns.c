@@ -58,6 +58,7 @@ static void run_story(const struct story *story, uint64_t seed, struct tally *ta
     struct strict_clients c = { .sim = sim_new(&options), .source = REQUESTS_SCRIPTED };
     struct sim *s = c.sim;
     s->tally = tally;
+    c.readers = strict_readers_new(s, &c.workload);
     sim_start_all(s);
     sim_run_ms(s, 3000);
     for (uint32_t i = 0; i < DATA_TYPES_COUNT; i++)

@@ -11,6 +11,8 @@ sim_sources += files(
   'own_writes.c',
   'power_loss.c',
   'proposals.c',
+  'read_gate.c',
+  'readers.c',
   'safety.c',
   'scripted.c',
   'serializability.c',

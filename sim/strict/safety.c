@@ -331,6 +331,13 @@ static void shape_all_faults(struct run *r)
     commands_enable_gc(r);
 }
 
+static void shape_with_readers(struct run *r)
+{
+    struct safety *safety = r->options.extension;
+    shape_all_faults(r);
+    safety->clients.readers = strict_readers_new(r->sim, &safety->clients.workload);
+}
+
 static void shape_churn(struct run *r)
 {
     static const enum fault often[] = { FAULT_PARTITION_HALVES,
@@ -358,7 +365,7 @@ static void shape_churn(struct run *r)
     r->nodes_max += 2;
     r->sim->options.backoff_ms_max = 1000;
     r->one_in[FORCE_FRAME_SMALL] = run_draw(r, 2) * 2;
-    shape_all_faults(r);
+    shape_with_readers(r);
 }
 
 static void add_budgets(struct run *r)
@@ -414,7 +421,7 @@ static void run_with(uint64_t seed, struct tally *tally, void (*shape)(struct ru
 
 void scenario_strict_safety(uint64_t seed, struct tally *tally)
 {
-    run_with(seed, tally, shape_all_faults);
+    run_with(seed, tally, shape_with_readers);
 }
 
 void scenario_strict_in_churn(uint64_t seed, struct tally *tally)

@@ -82,6 +82,7 @@ void scenario_strict_without_faults(uint64_t seed, struct tally *tally)
 {
     struct strict_clients *c =
         scripted_start((struct sim_options){ .seed = seed, .nodes = 3, .async = seed % 2 }, tally);
+    c->readers = strict_readers_new(c->sim, &c->workload);
     strict_clients_serve(c, 5000);
     scenario_expect(c->sim, c->workload.count >= DATA_TYPES_COUNT, "every type has had a history");
     scripted_finish(c);

@@ -9,7 +9,7 @@
 /* An ordinary random run (run.h) with all its faults, except where the promise ends: disks are lost, restored or
  * corrupted only one at a time, and no operator overrides a vote. Some runs have a second region and
  * --forget-after-ms. Further faults strike between a turn's commands and its votes. Whenever the healed nodes include a
- * majority of the voters, they all have to serve. */
+ * majority of the voters, they all have to serve. Clients of lower levels read the same keys (readers.h). */
 void scenario_strict_safety(uint64_t seed, struct tally *tally);
 /* The same with only partitions, crashes, lost disks and changes of members, in quick succession. */
 void scenario_strict_in_churn(uint64_t seed, struct tally *tally);
@@ -59,6 +59,8 @@ void scenario_strict_with_sick_member(uint64_t seed, struct tally *tally);
 void scenario_strict_takeovers(uint64_t seed, struct tally *tally);
 /* A worker admits requests and releases replies while its node loses its majority or wakes from a stall. */
 void scenario_strict_admission(uint64_t seed, struct tally *tally);
+/* Reads wait for a turn or a sync only if it has written their keys, and they do not starve the turns. */
+void scenario_strict_read_gate(uint64_t seed, struct tally *tally);
 /* A failed turn leaves no id, TTL or notification behind, and loses no repair that a merge has asked for. */
 void scenario_strict_undo(uint64_t seed, struct tally *tally);
 /* A complete query of meters covers a turn that has run, but is still being voted on or has lost its proposer. */

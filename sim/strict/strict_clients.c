@@ -6,7 +6,6 @@
 #include "sim/world/world.h"
 
 #define FINAL_READS_MS_MAX 30000u
-#define METER_RETENTION_MS (7 * DAY_MS)
 
 static void end_request(struct strict_clients *c, struct strict_client *client, enum request_end end)
 {
@@ -34,9 +33,7 @@ static void send_request(struct strict_clients *c, uint32_t node, struct strict_
     const struct request_profile profile = { .level = CONSISTENCY_STRICT,
                                              .use = USES_ALL_VALUES,
                                              .writes = client->request.ops[0].kind != OP_READ };
-    if (!sim_session_is_open(session)) sim_session_open(session, c->sim, node);
-    for (uint32_t i = 0; i <= RESOLUTION_DAY; i++) session->service.meter_retention_ms[i] = METER_RETENTION_MS;
-    session->service.meter_id_retention_ms = METER_RETENTION_MS;
+    if (!sim_session_is_open(session)) transaction_open_session(session, c->sim, node);
     client->stage = CLIENT_WAITING;
     client->sent_ms = c->sim->now_ms;
     (void)sim_session_send(session, profile);
@@ -80,6 +77,7 @@ static void execute(struct strict_clients *c, uint32_t node, struct strict_clien
     sim_session_enter_section(session);
     for (uint32_t i = 0; i < r->count; i++) {
         transaction_execute(&session->context, strict_workload_keys(&c->workload, r->history + i), &r->ops[i]);
+        if (c->readers) strict_readers_note(c->readers, session, r->history + i, &r->ops[i]);
         has_written |= r->ops[i].effect == EFFECT_APPLIED;
     }
     sim_session_leave_section(session);
@@ -137,6 +135,11 @@ void strict_clients_step(struct strict_clients *c)
             advance(c, node, client);
         if (client->stage != CLIENT_THINKING && c->observe) c->observe(c, node, client->sent_ms, NULL);
     }
+    for (uint32_t node = 0; c->readers && node < s->options.nodes; node++) {
+        const struct machine *m = sim_machine(s, node);
+        if (m->up && !m->paused)
+            strict_readers_step(c->readers, node, !m->node->stopping && !c->is_resting && !is_idle(c, node));
+    }
 }
 
 void strict_clients_serve(struct strict_clients *c, uint32_t ms)
@@ -185,5 +188,6 @@ void strict_clients_conclude(struct strict_clients *c)
 
 void strict_clients_release(struct strict_clients *c)
 {
+    strict_readers_free(c->readers);
     strict_workload_release(&c->workload);
 }

@@ -5,6 +5,7 @@
 #define QUIPU_SIM_STRICT_STRICT_CLIENTS_H
 
 #include "sim/strict/own_writes.h"
+#include "sim/strict/readers.h"
 #include "sim/strict/strict_workload.h"
 #include "sim/world/session.h"
 
@@ -40,6 +41,7 @@ struct strict_clients {
     uint64_t acknowledged_ms[STRICT_NODES_MAX]; /* the latest on each node */
     struct own_writes own_writes[STRICT_NODES_MAX];
     struct strict_workload workload;
+    struct strict_readers *readers; /* owned; NULL: the run has none */
 };
 
 /* Call every few milliseconds. */

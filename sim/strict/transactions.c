@@ -11,6 +11,7 @@
 #define MALFORMED (-1)         /* a value that no operation writes */
 #define UNIT (DECIMAL_ONE / 4) /* of decimals */
 #define TEXT_BYTES 32u
+#define METER_RETENTION_MS (7 * DAY_MS)
 
 /* One key, in one operation. */
 struct target {
@@ -315,6 +316,20 @@ lock_set transaction_locks(const struct command_context *c, const struct history
         locks |= command_lock_of(c, command_hash(c, bytes_of_text(name)));
     }
     return locks;
+}
+
+void transaction_open_session(struct sim_session *x, struct sim *s, uint32_t node)
+{
+    sim_session_open(x, s, node);
+    for (uint32_t i = 0; i <= RESOLUTION_DAY; i++) x->service.meter_retention_ms[i] = METER_RETENTION_MS;
+    x->service.meter_id_retention_ms = METER_RETENTION_MS;
+}
+
+struct model_key transaction_read(struct command_context *c, const struct history_keys *keys, uint32_t key)
+{
+    char name[HISTORY_KEY_BYTES];
+    history_key_name(keys, key, name);
+    return read_key(&(struct target){ c, keys, NULL, command_key(c, bytes_of_text(name)) });
 }
 
 void transaction_execute(struct command_context *c, const struct history_keys *keys, struct strict_op *op)

@@ -9,6 +9,7 @@
 #include "command/context.h"
 #include "command/data_type.h"
 #include "sim/strict/serializability.h"
+#include "sim/world/session.h"
 
 #define HISTORY_KEY_BYTES 32u
 
@@ -24,6 +25,9 @@ void history_key_name(const struct history_keys *keys, uint32_t key, char ret_na
 /* Whether increments of the type take an id. */
 bool transaction_takes_id(enum data_type type);
 lock_set transaction_locks(const struct command_context *c, const struct history_keys *keys);
+/* Opens a session whose service keeps the buckets and ids of the histories' meters. */
+void transaction_open_session(struct sim_session *x, struct sim *s, uint32_t node);
+struct model_key transaction_read(struct command_context *c, const struct history_keys *keys, uint32_t key);
 /* Inside an atomic section. Sets op->seen and op->effect. If the node refuses writes, the operation becomes a read. */
 void transaction_execute(struct command_context *c, const struct history_keys *keys, struct strict_op *op);
 

@@ -25,7 +25,7 @@ QUICK_SCENARIOS = [f"SIM-{name}" for name in (
     "25", "25f", "25h",  # ids and meters
     "28", "41", "41o", "41q", "80", "81", "82",  # TTLs, exact consistency and all types
     "66", "66b", "83",  # whole transactions, and cursors
-    "43", "43c", "43j", "43m", "43o", "43p", "43q",  # strict consistency
+    "43", "43a", "43c", "43j", "43m", "43o", "43p", "43q",  # strict consistency
     "90", "90b", "90c", "91")]  # budgets and rate limits
 SLOW_SCENARIOS = ["SIM-17b"]  # these take minutes, so only the full suite runs them
 SMALL_SEEDS = ("--seeds", "1001..1020", "--small", "--no-scenarios")
