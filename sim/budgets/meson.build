@@ -18,6 +18,7 @@ sim_sources += files(
   'resend_client.c',
   'resends.c',
   'retrying_client.c',
+  'step_draws.c',
   'subscriptions.c',
   'usage_model.c',
 )
