@@ -84,6 +84,11 @@
     X(FORWARD_RECALLED, "... and so is one that may have run")                                                         \
     X(FORWARD_LATE, "a recalled copy that took effect did so before its origin's answer")                              \
     X(FORWARD_REFUSED, "a step that may have run gets UNCONFIRMED if its origin cannot run it")                        \
+    X(FORWARD_READ, "a forwarded read shows the latest step")                                                          \
+    X(PIPELINE, "the steps of a forwarded pipeline take effect in the order sent")                                     \
+    X(PIPELINE_AFRESH, "... and a read or a refused step that runs again sees no later one")                           \
+    X(PIPELINE_REPLAYED, "... nor does a replay see a later step with its id")                                         \
+    X(PIPELINE_OLDER, "a runner of release 0.8.0 gets only single steps that write")                                   \
     X(LIMIT_ADMISSION, "under exact and strict, a rate limit admits no more than its bound")                           \
     X(LIMIT_REJECTION, "at any level, it rejects only if the last window leaves no room")                              \
     X(LIMIT_RESET, "... and admits a lone client exactly from reset_ms on")                                            \

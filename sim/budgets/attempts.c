@@ -65,6 +65,39 @@ void attempts_check_run(struct attempts *a, struct sim *s, const struct attempt_
     s->tally->checks[CHECK_FORWARD_LATE] += is_answered && !run->is_acknowledged;
 }
 
+static bool share_limit(const struct budget_step_sent *a, const struct budget_step_sent *b)
+{
+    return a->limits_count > 0 && b->limits_count > 0 && step_limit_key(a, 0) == step_limit_key(b, 0);
+}
+
+static bool must_precede(const struct attempt *attempt, enum repetition repetition, const struct attempt *later)
+{
+    if (repetition == REPEATS_NOTHING) return true;
+    if (attempt->sent.request > 0 && attempt->sent.request == later->sent.request) return true;
+    return repetition == REPEATS_COPY_WITHOUT_RECORD &&
+           (step_named_budgets(&attempt->sent) & later->used_budgets || share_limit(&attempt->sent, &later->sent));
+}
+
+/* Rule (2) covers the attempts that were sent after the answer. */
+void attempts_check_order(struct attempts *a, struct sim *s, const struct attempt_run *run, enum repetition repetition,
+                          uint32_t budgets)
+{
+    struct attempt *attempt = &a->items[run->attempt];
+    attempt->has_run = true;
+    attempt->used_budgets |= budgets;
+    for (uint32_t i = 1, later = attempt->next; i < PIPELINE_STEPS && later > 0; i++, later = a->items[later].next) {
+        if (a->items[later].has_run && must_precede(attempt, repetition, &a->items[later]))
+            oracle_fail(s, run->node, "PIPELINE", "attempt %u (%s) runs after attempt %u (%s) of its connection",
+                        run->attempt, budget_steps[attempt->sent.action].name, later,
+                        budget_steps[a->items[later].sent.action].name);
+    }
+    if (attempt->next == 0) return;
+    const bool has_forwarded_follower = a->items[attempt->next].is_follower;
+    s->tally->checks[CHECK_PIPELINE] += has_forwarded_follower && run->node != attempt->node;
+    s->tally->checks[CHECK_PIPELINE_AFRESH] += has_forwarded_follower && repetition == REPEATS_COPY_WITHOUT_RECORD;
+    s->tally->checks[CHECK_PIPELINE_REPLAYED] += has_forwarded_follower && repetition == REPEATS_COPY_WITH_RECORD;
+}
+
 void attempts_release(struct attempts *a)
 {
     free(a->items);

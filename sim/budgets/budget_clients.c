@@ -11,6 +11,9 @@
 
 #define LINK_KEY STRICT_KEY_PREFIX "latest step"
 #define GRANT_PAUSE_MS 150u /* so that at most 32 are used up at a time, which is all that a refund can go back to */
+#define GAP_MS_MAX 8u       /* between the steps of a pipeline: about a turn */
+#define LATE_PERIODS 2u     /* as in origin.c */
+#define EARLY_RECALL_MS_MAX 12u
 #define FINAL_READS (1 + MODEL_BUDGETS)
 #define FINAL_READS_MS_MAX 30000u
 
@@ -33,6 +36,8 @@ struct budget_clients *budget_clients_new(struct strict_clients *beside, const s
     c->hold_ms_max = c->hoards ? 20000 : 500u << sim_random(s, 4);
     c->retention_ms = (1000u << sim_random(s, 4)) + 2 * wrong_clocks_tolerance_ms(clocks);
     c->habits.older_nodes = sim_random(s, 3) == 0 ? sim_random(s, UINT8_MAX) : 0;
+    c->habits.simple_nodes = sim_random(s, 3) == 0 ? sim_random(s, UINT8_MAX) : 0;
+    c->habits.pipeline_one_in = 4 * sim_random(s, 2);
     c->habits.mark_one_in = 4 * sim_random(s, 3);
     c->habits.return_one_in = 16 * sim_random(s, 2);
     for (uint32_t i = 0; i < STRICT_NODES_MAX; i++) c->runners[i] = (struct budget_runner){ c, i };
@@ -56,7 +61,7 @@ void budget_clients_free(struct budget_clients *c)
     if (c->consumer) consumer_free(c->consumer);
     expected_rows_release(&c->expected_rows);
     for (uint32_t i = 1; i <= c->steps_count; i++) free(c->steps[i].reply);
-    for (uint32_t i = 0; i < STRICT_CLIENTS; i++) command_end_forward(&c->clients[i].session.context);
+    for (uint32_t i = 0; i < STRICT_CLIENTS; i++) command_drop_forwarded(&c->clients[i].session.context);
     attempts_release(&c->attempts);
     budget_model_release(&c->model);
     free(c->steps);
@@ -103,6 +108,17 @@ static void acknowledge(struct budget_clients *c, struct logged_step *step)
     const int64_t until_ms = step->now_ms + step->sent.ttl_ms + c->retention_ms;
     q->was_held = true;
     if (!q->may_have_ended && until_ms > q->remembered_until_ms) q->remembered_until_ms = until_ms;
+}
+
+static bool has_left_record(const char *reply)
+{
+    static const enum budget_state states[] = { BUDGET_IS_HELD,    BUDGET_IS_RELEASED, BUDGET_IS_SETTLED,
+                                                BUDGET_IS_CHARGED, BUDGET_IS_CREDITED, BUDGET_IS_REFUNDED,
+                                                BUDGET_IS_REVOKED };
+    for (size_t i = 0; i < sizeof states / sizeof *states; i++) {
+        if (bytes_starts_with(bytes_of_text(reply), budget_state_name(states[i]))) return true;
+    }
+    return false;
 }
 
 /* Returns the link, and replaces it by `number` unless that is 0. */
@@ -155,41 +171,151 @@ static uint32_t log_step(struct budget_clients *c, struct sim_session *session, 
     return number;
 }
 
-/* Also if the client gives up, or has lost its connection. */
-static void end_step(struct budget_clients *c, struct budget_client *client)
+/* --- Answers --- */
+
+/* The step that is being dispatched. */
+static struct pending_step *current(struct budget_client *client)
 {
-    const uint32_t logged = client->logged > 0 ? client->logged : c->attempts.items[client->attempt].copy;
-    if (logged > 0) c->steps[logged].needs_resend = !c->steps[logged].run.is_acknowledged;
-    command_end_forward(&client->session.context);
-    client->logged = 0;
-    client->stage = CLIENT_THINKING;
-    client->due_ms = c->sim->now_ms + 1 + sim_random(c->sim, c->habits.think_ms_max);
+    return &client->steps[client->dispatched];
 }
 
-static void observe(struct budget_clients *c, const struct budget_client *client, const enum strict_reply *reply)
+static bool is_simple(const struct budget_clients *c, uint32_t node)
 {
-    const struct attempt *attempt = &c->attempts.items[client->attempt];
+    return c->habits.simple_nodes >> node & 1;
+}
+
+static void observe(struct budget_clients *c, const struct pending_step *step, const enum strict_reply *reply)
+{
+    const struct attempt *attempt = &c->attempts.items[step->attempt];
     if (c->beside->observe) c->beside->observe(c->beside, attempt->node, attempt->sent_ms, reply);
 }
 
-static void answer(struct budget_clients *c, struct budget_client *client, enum strict_reply reply)
+static void check_runner(struct budget_clients *c, const struct pending_step *step)
 {
-    const enum forward_state state = client->session.context.forward.state;
-    sim_trace(c->sim, client->session.node, "budget reply: kind, attempt", reply, client->attempt);
-    if (c->attempts.items[client->attempt].copy > 0 && (reply == REPLY_NOREPLICAS || state == FORWARD_RETURNED))
-        oracle_fail(c->sim, client->session.node, "FORWARD_REFUSED",
-                    "attempt %u has run, but its origin rules that out", client->attempt);
-    attempts_answer(&c->attempts, client->attempt, reply);
-    observe(c, client, &reply);
-    if (reply == REPLY_ACKNOWLEDGED) {
-        if (client->logged > 0) acknowledge(c, &c->steps[client->logged]);
-        if (minority_has_step(&client->step)) minority_acknowledge(&c->minority, &client->step);
-        c->read_back[client->session.node] += client->is_final_read;
-        c->sim->tally->checks[CHECK_FORWARDED] += state == FORWARD_ANSWERED;
-        c->sim->tally->checks[CHECK_FORWARD_RETURNED] += state == FORWARD_RETURNED;
-        c->sim->tally->checks[CHECK_FORWARD_RECALLED] += state == FORWARD_UNKNOWN;
+    const struct attempt *attempt = &c->attempts.items[step->attempt];
+    if (step->logged == 0 || !is_simple(c, c->steps[step->logged].run.node)) return;
+    if (attempt->sent_ms <= c->unmasked_ms[attempt->node]) return;
+    if (attempt->is_follower || step->sent.action == BUDGET_GET)
+        oracle_fail(c->sim, attempt->node, "PIPELINE_OLDER", "attempt %u was sent to an older release", step->attempt);
+    c->sim->tally->checks[CHECK_PIPELINE_OLDER]++;
+}
+
+static void answer(struct budget_clients *c, const struct budget_client *client, const struct pending_step *step,
+                   enum strict_reply reply)
+{
+    const uint32_t node = client->session.node;
+    const bool is_read = step->sent.action == BUDGET_GET;
+    const bool has_effect = c->attempts.items[step->attempt].copy > 0 && !is_read;
+    uint64_t *checks = c->sim->tally->checks;
+    sim_trace(c->sim, node, "budget reply: kind, attempt", reply, step->attempt);
+    if (has_effect && (reply == REPLY_NOREPLICAS || step->forwarding == FORWARD_RETURNED))
+        oracle_fail(c->sim, node, "FORWARD_REFUSED", "attempt %u has run, but its origin rules that out",
+                    step->attempt);
+    if (is_read && step->reply == REPLY_UNCONFIRMED)
+        oracle_fail(c->sim, node, "FORWARD_READ", "attempt %u only reads, but gets UNCONFIRMED", step->attempt);
+    attempts_answer(&c->attempts, step->attempt, reply);
+    observe(c, step, &reply);
+    if (reply != REPLY_ACKNOWLEDGED) return;
+    if (step->logged > 0) acknowledge(c, &c->steps[step->logged]);
+    if (minority_has_step(&step->sent)) minority_acknowledge(&c->minority, &step->sent);
+    if (step->forwarding == FORWARD_ANSWERED) check_runner(c, step);
+    c->read_back[node] += client->is_final_read;
+    checks[CHECK_FORWARDED] += step->forwarding == FORWARD_ANSWERED;
+    checks[CHECK_FORWARD_READ] += step->forwarding == FORWARD_ANSWERED && is_read;
+    checks[CHECK_FORWARD_RETURNED] += step->forwarding == FORWARD_RETURNED && !is_read;
+    checks[CHECK_FORWARD_RECALLED] += step->forwarding == FORWARD_UNKNOWN;
+}
+
+/* The first `count` steps. Also if the client gives up, or has lost its connection. It pauses after a pipeline for as
+ * long as it would have between single steps. */
+static void end_steps(struct budget_clients *c, struct budget_client *client, uint32_t count)
+{
+    for (const struct pending_step *step = client->steps; step < client->steps + count; step++) {
+        const uint32_t logged = step->logged > 0 ? step->logged : c->attempts.items[step->attempt].copy;
+        if (logged > 0) c->steps[logged].needs_resend = !c->steps[logged].run.is_acknowledged;
+        client->pause_ms += c->habits.stream_ms > 0 ? 0 : 1 + sim_random(c->sim, c->habits.think_ms_max);
     }
-    end_step(c, client);
+    client->count -= count;
+    memmove(client->steps, client->steps + count, client->count * sizeof *client->steps);
+    client->dispatched = 0;
+    client->wait_commit = 0;
+    if (client->count > 0) return;
+    client->stage = CLIENT_THINKING;
+    client->due_ms = c->sim->now_ms + client->pause_ms;
+    client->pause_ms = client->unsent = 0;
+}
+
+/* --- Dispatching --- */
+
+static bool may_follow(const struct budget_clients *c, uint32_t node, const struct budget_step_sent *step)
+{
+    return step_may_forward(step) && !is_simple(c, node);
+}
+
+static void dispatch(struct budget_clients *c, struct budget_client *client)
+{
+    struct sim_session *session = &client->session;
+    struct budget_step_sent *step = &current(client)->sent;
+    step->is_followed = client->dispatched + 1 < client->count;
+    step->precedes_only_steps = true;
+    for (uint32_t i = client->dispatched + 1; i < client->count; i++)
+        step->precedes_only_steps &= may_follow(c, session->node, &client->steps[i].sent);
+    client->stage = CLIENT_WAITING;
+    budget_step_send(session, c->sim, session->node, step);
+    session->service.budget_id_retention_ms = c->retention_ms;
+}
+
+static void hold_reply(struct budget_client *client, enum strict_reply reply)
+{
+    struct command_context *context = &client->session.context;
+    current(client)->reply = reply;
+    current(client)->forwarding = context->forward.state;
+    command_end_forward(context);
+    client->wait_commit = greater(client->wait_commit, context->wait_commit);
+    client->dispatched++;
+}
+
+static enum strict_reply refusal_of(enum request_verdict verdict)
+{
+    return verdict == ADMIT_UNCONFIRMED ? REPLY_UNCONFIRMED : REPLY_NOREPLICAS;
+}
+
+/* As on the server, the rest of a pipeline is dispatched while its worker still has the turn that refuses commands. */
+static void wake(void *session)
+{
+    struct budget_client *client = (void *)((char *)session - offsetof(struct budget_client, session));
+    const enum request_verdict *verdict = &client->session.verdict;
+    client->wake_session(session);
+    while (client->stage == CLIENT_WAITING && *verdict != ADMIT_RUN && *verdict != ADMIT_WAIT &&
+           client->dispatched + 1 < client->count) {
+        hold_reply(client, refusal_of(*verdict));
+        dispatch(client->clients, client);
+    }
+}
+
+static void connect_client(struct budget_clients *c, struct budget_client *client, uint32_t node)
+{
+    struct sim_session *session = &client->session;
+    if (sim_session_is_open(session)) return;
+    budget_session_open(session, c->sim, node);
+    client->clients = c;
+    client->wake_session = session->context.blocked.wake;
+    session->context.blocked.wake = wake;
+}
+
+/* The current step has its reply. The next one runs in the same turn if the client holds one. */
+static void end_dispatch(struct budget_clients *c, struct budget_client *client, enum strict_reply reply)
+{
+    hold_reply(client, reply);
+    client->stage = CLIENT_HELD;
+    if (client->dispatched < client->count && command_holds_strict_turn(&client->session.context)) dispatch(c, client);
+    if (client->stage == CLIENT_HELD || client->session.verdict == ADMIT_WAIT) sim_session_end_feed(&client->session);
+}
+
+static void give_up(struct budget_clients *c, struct budget_client *client)
+{
+    current(client)->is_given_up = true;
+    end_dispatch(c, client, REPLY_UNCONFIRMED);
 }
 
 static void await_dispatch(struct budget_client *client)
@@ -205,7 +331,7 @@ static enum step_outcome run_here(const struct budget_clients *c, struct budget_
     const enum err refusal = keyspace_writes_refused(k);
     if (context->forward.state == FORWARD_UNKNOWN && occurs(c->sim, c->habits.full_one_in))
         keyspace_refuse_writes(k, ERR_FULL);
-    const enum step_outcome outcome = budget_step_dispatch(context, &client->step, ret_reply);
+    const enum step_outcome outcome = budget_step_dispatch(context, &current(client)->sent, ret_reply);
     keyspace_refuse_writes(k, refusal);
     return outcome;
 }
@@ -214,7 +340,7 @@ static enum step_outcome run_here(const struct budget_clients *c, struct budget_
 static void execute(struct budget_clients *c, uint32_t node, struct budget_client *client)
 {
     struct sim_session *session = &client->session;
-    const struct budget_step_sent *step = &client->step;
+    const struct budget_step_sent *step = &current(client)->sent;
     const int64_t now_ms = (int64_t)sim_expiry_clock_ms(c->sim, node);
     const bool has_time = wrong_clocks_has_time(c->clocks, node);
     if ((has_time && now_ms < c->latest_ms) || gate_is_closed(keyspace_merge_gate(session->service.keyspace))) return;
@@ -223,36 +349,68 @@ static void execute(struct budget_clients *c, uint32_t node, struct budget_clien
     char *reply = NULL;
     const enum step_outcome outcome = gives_up ? STEP_REFUSED : run_here(c, client, &reply);
     if (outcome == STEP_REPLIED) wrong_clocks_check(c->clocks, node);
-    client->stage = CLIENT_HELD;
-    if (gives_up)
-        end_step(c, client);
-    else if (outcome == STEP_REPLIED)
-        client->logged = log_step(c, session, client->attempt, reply, now_ms);
-    else if (outcome == STEP_BLOCKED)
+    if (gives_up) {
+        give_up(c, client);
+    } else if (outcome == STEP_REPLIED) {
+        current(client)->logged = log_step(c, session, current(client)->attempt, reply, now_ms);
+        end_dispatch(c, client, REPLY_ACKNOWLEDGED);
+    } else if (outcome == STEP_BLOCKED) {
         await_dispatch(client);
-    else
-        answer(c, client, outcome == STEP_REFUSED ? REPLY_NOREPLICAS : REPLY_UNCONFIRMED);
-    if (client->stage == CLIENT_THINKING) waits_drop_outcome(&session->context);
-    sim_session_end_feed(session);
+        sim_session_end_feed(session);
+    } else {
+        end_dispatch(c, client, outcome == STEP_REFUSED ? REPLY_NOREPLICAS : REPLY_UNCONFIRMED);
+    }
 }
 
 /* --- Forwarding. The core treats a copy as opaque bytes, so the number of its attempt travels at its end. --- */
 
-static void forward(struct budget_clients *c, struct budget_client *client)
+/* Backdates the origin's open steps, so that they are late within a few milliseconds. */
+static void recall_soon(struct budget_clients *c, uint32_t origin)
+{
+    const uint64_t late_ms = LATE_PERIODS * sim_node(c->sim, origin)->config.barrier_period_ms;
+    const uint64_t submitted_ms = sim_node_ms(c->sim, origin) - late_ms + sim_random(c->sim, EARLY_RECALL_MS_MAX);
+    for (uint32_t i = 2 * origin; i < 2 * origin + 2; i++) {
+        for (struct forwarded_step *step = c->clients[i].session.context.forward.step; step; step = step->follower)
+            step->submitted_ms = lesser(step->submitted_ms, submitted_ms);
+    }
+}
+
+/* For the step that has just been submitted, before its node takes it. */
+static void label_copy(struct budget_clients *c, struct budget_client *client, uint32_t attempt)
+{
+    struct forwarded_step *copy = client->session.context.forward.last;
+    sim_trace(c->sim, client->session.node, "budget step forwarded: attempt, pipeline", attempt, copy->pipeline);
+    buffer_u32(&copy->request, attempt);
+    copy->submitted_ms += c->habits.recall_delay_ms;
+    if (occurs(c->sim, 4 * c->habits.recall_one_in)) recall_soon(c, client->session.node);
+}
+
+static void forward_followers(struct budget_clients *c, struct budget_client *client)
 {
     struct command_context *context = &client->session.context;
+    while (client->dispatched + context->forward.count < client->count && command_may_forward_ahead(context)) {
+        const struct pending_step *step = current(client) + context->forward.count;
+        if (!may_follow(c, client->session.node, &step->sent) || !budget_step_forward_ahead(context, &step->sent))
+            return;
+        c->attempts.items[step->attempt].is_follower = true;
+        label_copy(c, client, step->attempt);
+    }
+}
+
+static void forward(struct budget_clients *c, struct budget_client *client)
+{
+    const struct pending_step *step = current(client);
     char *error = NULL;
-    if (budget_step_dispatch(context, &client->step, &error) == STEP_BLOCKED) {
-        sim_trace(c->sim, client->session.node, "budget step forwarded: attempt, mark", client->attempt, client->mark);
-        buffer_u32(&context->forward.step->request, client->attempt);
-        context->forward.step->submitted_ms += c->habits.recall_delay_ms;
+    if (budget_step_dispatch(&client->session.context, &step->sent, &error) == STEP_BLOCKED) {
+        label_copy(c, client, step->attempt);
+        forward_followers(c, client);
         await_dispatch(client);
+        sim_session_end_feed(&client->session);
     } else {
-        REQUIRE(client->step.limit_flaw || client->step.meter_flaw);
-        end_step(c, client);
+        REQUIRE(step->sent.limit_flaw || step->sent.meter_flaw);
+        give_up(c, client);
     }
     free(error);
-    sim_session_end_feed(&client->session);
 }
 
 /* A step_runner. It returns the steps for which `execute` would wait or give up. */
@@ -278,32 +436,49 @@ static bool run_copy(void *context, struct bytes copy, uint64_t until_ms, struct
     char *reply = budget_step_run_copy(&session.context, &attempt->sent, encoded, marks, result);
     if (!reply) return false;
     wrong_clocks_check(c->clocks, node);
+    /* Recalls aim at the steps whose reply a follower could change. */
+    const bool is_plain = has_left_record(reply) && attempt->sent.action != BUDGET_RESERVE;
+    if (occurs(c->sim, c->habits.recall_one_in * (is_plain ? 8 : 1))) recall_soon(c, attempt->node);
     attempt->copy = log_step(c, &session, number, reply, now_ms);
     return true;
 }
 
 static void check_result(struct budget_clients *c, struct budget_client *client, const char *reply)
 {
-    const uint32_t node = client->session.node;
-    const struct logged_step *step = client->logged > 0 ? &c->steps[client->logged] : NULL;
+    const uint32_t node = client->session.node, logged = current(client)->logged, attempt = current(client)->attempt;
+    const struct logged_step *step = logged > 0 ? &c->steps[logged] : NULL;
     if (!step || !bytes_starts_with(bytes_of_text(step->reply), reply))
-        oracle_fail(c->sim, node, "FORWARDED", "attempt %u gets a reply that no runner gave: %s", client->attempt,
-                    reply);
-    if (swap_link(&client->session.context, 0) < (step->is_linked ? client->logged : step->link))
-        oracle_fail(c->sim, node, "FORWARDED", "attempt %u is answered before its node can read it", client->attempt);
+        oracle_fail(c->sim, node, "FORWARDED", "attempt %u gets a reply that no runner gave: %s", attempt, reply);
+    if (swap_link(&client->session.context, 0) < (step->is_linked ? logged : step->link))
+        oracle_fail(c->sim, node, "FORWARDED", "attempt %u is answered before its node can read it", attempt);
 }
 
 static void take_result(struct budget_clients *c, struct budget_client *client)
 {
+    struct pending_step *step = current(client);
     char *reply = NULL;
-    REQUIRE(budget_step_dispatch(&client->session.context, &client->step, &reply) == STEP_REPLIED);
+    REQUIRE(budget_step_dispatch(&client->session.context, &step->sent, &reply) == STEP_REPLIED);
     const uint64_t wait_commit = client->session.context.wait_commit; /* which the check's read would raise */
-    client->logged = c->attempts.items[client->attempt].copy;
-    if (!minority_has_step(&client->step)) check_result(c, client, reply);
+    step->logged = c->attempts.items[step->attempt].copy;
+    if (!minority_has_step(&step->sent)) check_result(c, client, reply);
     free(reply);
     client->session.context.wait_commit = wait_commit;
-    client->stage = CLIENT_HELD;
-    sim_session_end_feed(&client->session);
+    end_dispatch(c, client, REPLY_ACKNOWLEDGED);
+}
+
+/* All nodes run this release, so the option of each simple node is taken from its peers whenever it has arrived. */
+static void mask_options(struct budget_clients *c, uint32_t node)
+{
+    struct node *n = sim_node(c->sim, node);
+    for (uint32_t peer = 0; peer < c->sim->options.nodes; peer++) {
+        if (!is_simple(c, peer)) continue;
+        FOR_EACH_PEER (n, l) {
+            if (!(l->options & OPTION_PIPELINES) || strcmp(link_name(n, l), sim_machine(c->sim, peer)->name) != 0)
+                continue;
+            l->options &= ~(uint64_t)OPTION_PIPELINES;
+            c->unmasked_ms[node] = c->sim->now_ms;
+        }
+    }
 }
 
 /* --- A client's stages --- */
@@ -313,88 +488,150 @@ static bool is_older(const struct budget_clients *c, uint32_t node)
     return c->habits.older_nodes >> node & 1;
 }
 
+static void add_step(struct budget_clients *c, struct budget_client *client, struct budget_step_sent step)
+{
+    const uint32_t node = client->session.node;
+    if (step.request > 0 && !minority_has_step(&step)) c->requests[step.request].attempts++;
+    step.may_forward = !is_older(c, node) && (step.action != BUDGET_GET || !is_simple(c, node));
+    step.omits_replay = client->count > 0 && step_may_forward(&step);
+    const uint32_t attempt =
+        attempts_add(&c->attempts, (struct attempt){ step, node, c->sim->now_ms, .mark = client->mark });
+    if (client->count > 0) c->attempts.items[client->steps[client->count - 1].attempt].next = attempt;
+    client->steps[client->count++] = (struct pending_step){ step, .attempt = attempt };
+    client->next_send_ms =
+        c->sim->now_ms + (c->habits.stream_ms > 0 ? c->habits.stream_ms : sim_random(c->sim, client->gap_ms_max));
+}
+
+/* `earlier` is a step of its pipeline, or NULL. */
+static struct budget_step_sent draw_next(struct budget_clients *c, uint32_t node,
+                                         const struct budget_step_sent *earlier)
+{
+    if (c->habits.reading_nodes >> node & 1) return draw_budgets(c->sim, BUDGET_GET);
+    if (c->habits.only_charges) return draw_covered_charge(c);
+    struct budget_step_sent step = earlier ? draw_follower(c, earlier) : draw_step(c);
+    draw_variation(c->sim, &step);
+    return step;
+}
+
+static void continue_pipeline(struct budget_clients *c, struct budget_client *client)
+{
+    struct sim *s = c->sim;
+    while (client->unsent > 0 && client->count < PIPELINE_STEPS && s->now_ms >= client->next_send_ms &&
+           c->phase == DRAWING) {
+        const uint32_t earlier = occurs(s, 4) ? sim_random(s, client->count - 1) : client->count - 1;
+        add_step(c, client, draw_next(c, client->session.node, &client->steps[earlier].sent));
+        client->unsent -= c->habits.stream_ms == 0;
+    }
+}
+
 static void send_next(struct budget_clients *c, uint32_t node, struct budget_client *client)
 {
     struct sim *s = c->sim;
     const uint32_t read = c->read_back[node];
+    struct budget_step_sent step;
     client->is_final_read = c->phase == READING_BACK;
     if (client->is_final_read) {
         if (client != &c->clients[2 * node] || read == FINAL_READS) return;
-        client->step = draw_budgets(s, read < MODEL_BUDGETS ? BUDGET_HISTORY : BUDGET_LIST);
-        client->step.budgets[0] = read % MODEL_BUDGETS;
+        step = draw_budgets(s, read < MODEL_BUDGETS ? BUDGET_HISTORY : BUDGET_LIST);
+        step.budgets[0] = read % MODEL_BUDGETS;
     } else if (c->consumer && !consumer_is_ready(c->consumer)) {
         return;
-    } else if (c->habits.only_charges) {
-        client->step = draw_covered_charge(c);
     } else if (!c->has_minority || sim_random(s, client->is_cut_off ? 1 : 3) > 0 ||
-               !minority_draw(&c->minority, s, client->is_cut_off, &client->step)) {
-        client->step = draw_step(c);
-        draw_variation(s, &client->step);
+               !minority_draw(&c->minority, s, client->is_cut_off, &step)) {
+        step = draw_next(c, node, NULL);
+        client->unsent = occurs(s, c->habits.pipeline_one_in) ? 1 + sim_random(s, 2u << sim_random(s, 2)) : 0;
+        client->gap_ms_max = sim_random(s, 1) * GAP_MS_MAX;
     }
-    budget_session_open(&client->session, s, node);
+    connect_client(c, client, node);
     if (occurs(s, c->habits.mark_one_in)) client->mark = attempts_write_mark(&c->attempts, &client->session);
-    if (client->step.request > 0 && !minority_has_step(&client->step)) c->requests[client->step.request].attempts++;
-    client->step.may_forward = !is_older(c, node);
-    client->attempt =
-        attempts_add(&c->attempts, (struct attempt){ client->step, node, s->now_ms, .mark = client->mark });
-    client->stage = CLIENT_WAITING;
-    budget_step_send(&client->session, s, node, &client->step);
-    client->session.service.budget_id_retention_ms = c->retention_ms;
+    add_step(c, client, step);
+    continue_pipeline(c, client);
+    dispatch(c, client);
 }
 
 static void await_admission(struct budget_clients *c, struct budget_client *client)
 {
     struct sim *s = c->sim;
     const struct client_forward *forwarding = &client->session.context.forward;
-    const enum request_verdict verdict =
-        forwarding->state == FORWARD_WANTED ? ADMIT_RUN : sim_session_poll(&client->session);
+    const bool is_in_feed =
+        forwarding->state == FORWARD_WANTED || (client->dispatched > 0 && client->session.verdict == ADMIT_RUN);
+    const enum request_verdict verdict = is_in_feed ? ADMIT_RUN : sim_session_poll(&client->session);
     if (verdict == ADMIT_WAIT) return;
     /* Forwarding reads the step's record in a section, for which a server's thread would wait out the merge. */
     struct gate *gate = keyspace_merge_gate(client->session.service.keyspace);
     if (forwarding->state == FORWARD_WANTED && gate_is_closed(gate)) return;
-    if (client->step.level == CONSISTENCY_STRICT) client->is_cut_off = verdict != ADMIT_RUN;
+    if (current(client)->sent.level == CONSISTENCY_STRICT) client->is_cut_off = verdict != ADMIT_RUN;
     client->stage = CLIENT_RUNNING;
     client->due_ms = s->now_ms + (sim_random(s, 199) == 0 ? sim_random(s, c->beside->script_ms_max) : 0);
     s->tally->checks[CHECK_FORWARD_REFUSED] += verdict == ADMIT_UNCONFIRMED;
     if (verdict != ADMIT_RUN)
-        answer(c, client, verdict == ADMIT_UNCONFIRMED ? REPLY_UNCONFIRMED : REPLY_NOREPLICAS);
+        end_dispatch(c, client, refusal_of(verdict));
     else if (forwarding->state == FORWARD_WANTED)
         forward(c, client);
     else if (forwarding->state == FORWARD_ANSWERED)
         take_result(c, client);
 }
 
-/* As on the server, a reply waits for its turn's outcome and for the commit of its command, and for no later one. */
-static void await_reply(struct budget_clients *c, struct budget_client *client)
+/* As on the server, replies wait for their turn's outcome and for the commit of their commands, and for no later one.
+ * Refusals alone wait for nothing. */
+static enum reply_verdict judge_replies(const struct budget_clients *c, struct budget_client *client)
 {
     struct sim_session *session = &client->session;
+    bool has_run = false;
+    for (uint32_t i = 0; i < client->dispatched; i++) has_run |= client->steps[i].reply == REPLY_ACKNOWLEDGED;
+    if (!has_run) {
+        waits_drop_outcome(&session->context);
+        return REPLIES_LEAVE;
+    }
     const enum reply_verdict verdict = sim_session_reply(session);
-    if (verdict == REPLIES_WAIT) return;
+    if (verdict != REPLIES_LEAVE) return verdict;
     const uint64_t acknowledged = flush_acknowledged(&sim_machine(c->sim, session->node)->flush.state);
-    if (verdict == REPLIES_LEAVE && acknowledged < session->context.wait_commit) return;
-    client->is_cut_off |= verdict != REPLIES_LEAVE;
-    answer(c, client, verdict == REPLIES_LEAVE ? REPLY_ACKNOWLEDGED : REPLY_UNCONFIRMED);
+    return acknowledged < client->wait_commit ? REPLIES_WAIT : REPLIES_LEAVE;
 }
 
-/* The node may crash in any stage. */
-static void advance(struct budget_clients *c, uint32_t node, struct budget_client *client)
+static void await_replies(struct budget_clients *c, struct budget_client *client)
 {
-    const bool is_due = c->sim->now_ms >= client->due_ms;
-    if (client->stage == CLIENT_THINKING && is_due) send_next(c, node, client);
+    const enum reply_verdict verdict = judge_replies(c, client);
+    if (verdict == REPLIES_WAIT) return;
+    client->is_cut_off |= verdict != REPLIES_LEAVE;
+    for (const struct pending_step *step = client->steps; step < current(client); step++) {
+        const bool has_failed = verdict != REPLIES_LEAVE && step->reply == REPLY_ACKNOWLEDGED;
+        if (!step->is_given_up) answer(c, client, step, has_failed ? REPLY_UNCONFIRMED : step->reply);
+    }
+    end_steps(c, client, client->dispatched);
+    if (client->count > 0) dispatch(c, client);
+}
+
+static void run_stage(struct budget_clients *c, uint32_t node, struct budget_client *client)
+{
     if (client->stage == CLIENT_WAITING)
         await_admission(c, client);
-    else if (client->stage == CLIENT_RUNNING && is_due)
+    else if (client->stage == CLIENT_RUNNING && c->sim->now_ms >= client->due_ms)
         execute(c, node, client);
     else if (client->stage == CLIENT_HELD)
-        await_reply(c, client);
-    if (client->stage != CLIENT_THINKING) observe(c, client, NULL);
+        await_replies(c, client);
+}
+
+/* The node may crash in any stage. A single step passes one stage at a time, and a pipeline as many as it can. */
+static void advance(struct budget_clients *c, uint32_t node, struct budget_client *client)
+{
+    if (client->stage == CLIENT_THINKING && c->sim->now_ms >= client->due_ms) send_next(c, node, client);
+    if (client->stage == CLIENT_THINKING) return;
+    continue_pipeline(c, client);
+    forward_followers(c, client);
+    enum client_stage before;
+    do {
+        before = client->stage;
+        run_stage(c, node, client);
+    } while (client->count > 1 && client->stage != before && sim_session_is_open(&client->session));
+    if (client->stage != CLIENT_THINKING) observe(c, client->steps, NULL);
 }
 
 static void disconnect(struct budget_clients *c, struct budget_client *client)
 {
     sim_session_close(&client->session);
     client->mark = 0;
-    if (client->stage != CLIENT_THINKING) end_step(c, client);
+    if (client->stage != CLIENT_THINKING) end_steps(c, client, client->count);
 }
 
 static bool is_idle(const struct budget_clients *c, uint32_t node)
@@ -412,6 +649,7 @@ void budget_clients_step(struct budget_clients *c)
         if (!sim_session_is_open(&client->session)) disconnect(c, client);
         if (!m->up || m->paused) continue;
         if (!is_older(c, node)) node_run_steps(m->node, run_copy, &c->runners[node]);
+        mask_options(c, node);
         if (m->node->stopping || c->beside->is_resting || c->phase == CONCLUDED || is_idle(c, node))
             disconnect(c, client);
         else
@@ -430,6 +668,16 @@ void budget_clients_await_clocks(struct budget_clients *c)
 
 /* --- Checks --- */
 
+/* A copy that is not linked has written nothing, so it has found the record of an earlier attempt. */
+static enum repetition repetition_of(const struct budget_clients *c, uint32_t number)
+{
+    const uint32_t copy = c->attempts.items[c->steps[number].run.attempt].copy;
+    if (copy == 0 || copy == number) return REPEATS_NOTHING;
+    const struct logged_step *first = &c->steps[copy];
+    return has_left_record(first->reply) && (first->has_effect || !first->is_linked) ? REPEATS_COPY_WITH_RECORD
+                                                                                     : REPEATS_COPY_WITHOUT_RECORD;
+}
+
 static void check_step(struct budget_clients *c, uint32_t number)
 {
     struct sim *s = c->sim;
@@ -439,6 +687,9 @@ static void check_step(struct budget_clients *c, uint32_t number)
                     c->link);
     if (step->is_linked) c->link = number;
     attempts_check_run(&c->attempts, s, &step->run);
+    if (step->run.is_acknowledged || has_left_record(step->reply))
+        attempts_check_order(&c->attempts, s, &step->run, repetition_of(c, number),
+                             budget_model_budgets_of(&c->model, &step->sent));
     const uint32_t periods = c->model.budgets[0].credit.past_count;
     if (c->consumer) expected_rows_begin_step(&c->expected_rows, &c->model, step->mode, step->now_ms);
     budget_model_check(&c->model, s, step->run.node, &step->sent, step->now_ms, step->reply);

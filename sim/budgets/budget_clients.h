@@ -9,7 +9,9 @@
  *
  * Steps name rate limits and meters, which the client reads in the same turn, also after a refusal or an error.
  *
- * Nodes forward steps as on the server. The runner then handles the link and the usage, and attempts.h adds rules. */
+ * Nodes forward steps as on the server. The runner then handles the link and the usage, and attempts.h adds rules.
+ *
+ * Clients also send pipelines, at once or step by step, and forward them as a session of the Redis protocol does. */
 #ifndef QUIPU_SIM_BUDGETS_BUDGET_CLIENTS_H
 #define QUIPU_SIM_BUDGETS_BUDGET_CLIENTS_H
 
@@ -22,11 +24,16 @@ struct budget_clients;
 struct budget_habits {
     uint32_t think_ms_max;
     uint32_t older_nodes;     /* a bit for each node that neither forwards steps nor offers to run them */
+    uint32_t simple_nodes;    /* ... and for each that forwards and takes no reads or pipelines, like release 0.8.0 */
+    uint32_t pipeline_one_in; /* a step begins a pipeline */
+    uint32_t stream_ms;       /* a pipeline never ends, and has this time between its steps; 0: pipelines are random */
+    uint32_t recall_one_in;   /* an origin recalls a step within milliseconds. Only while it keeps its majority */
     uint32_t mark_one_in;     /* a write of a lower level comes just before a step */
     uint32_t return_one_in;   /* a runner has no time left for a step */
     uint32_t full_one_in;     /* an origin's disk is full just as it runs a recalled step */
     uint32_t recall_delay_ms; /* an origin waits this much longer for a result */
     bool only_charges;        /* which are valid and succeed */
+    uint32_t reading_nodes;   /* a bit for each node whose clients only read balances */
 };
 
 /* `has_minority`: they also send the steps of minority.h. `has_written` is called when a step has run, before its node

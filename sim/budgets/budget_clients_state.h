@@ -32,13 +32,31 @@ struct logged_step {
     struct ledger_mode mode;
 };
 
+/* A step that its client has sent, and that has no answer yet. */
+struct pending_step {
+    struct budget_step_sent sent;
+    uint32_t attempt;
+    /* Once it has been dispatched: */
+    uint32_t logged; /* the step's number; 0: it has none */
+    enum forward_state forwarding;
+    enum strict_reply reply; /* REPLY_ACKNOWLEDGED: unless its turn fails */
+    bool is_given_up;
+};
+
 struct budget_client {
+    struct budget_clients *clients;
     enum client_stage stage;
     struct sim_session session;
+    void (*wake_session)(void *session); /* which the client wraps */
     uint64_t due_ms;
-    struct budget_step_sent step;
-    uint32_t attempt, mark;
-    uint32_t logged; /* the step's number; 0: it has none */
+    struct pending_step steps[PIPELINE_STEPS];
+    uint32_t count, dispatched; /* the replies to the first `dispatched` steps are held */
+    uint64_t wait_commit;       /* of those replies */
+    uint32_t unsent;            /* further steps of the pipeline */
+    uint32_t gap_ms_max;        /* between them */
+    uint64_t next_send_ms;
+    uint32_t pause_ms; /* that it owes for the steps so far */
+    uint32_t mark;
     bool is_cut_off, is_final_read;
 };
 
@@ -59,6 +77,7 @@ struct budget_clients {
     struct budget_client clients[STRICT_CLIENTS];
     struct budget_runner runners[STRICT_NODES_MAX];
     uint32_t read_back[STRICT_NODES_MAX];
+    uint64_t unmasked_ms[STRICT_NODES_MAX]; /* when a node last knew that one of habits.simple_nodes takes pipelines */
     struct attempts attempts;
 
     struct client_request *requests; /* from 1 */

@@ -522,8 +522,9 @@ void budget_model_check(struct budget_model *m, struct sim *s, uint32_t node, co
         printf("budget step at %lld: %s " REQUEST_ID_FORMAT " %s, cap %s, ttl %lld: %s\n", (long long)now_ms, name,
                step->request, word_of_amount(step->amount).text, word_of_amount(step->cap.amount).text,
                (long long)step->ttl_ms, reply);
+    const bool may_omit_replay = step->is_recalled || step->omits_replay;
     char *replayed =
-        expected && step->is_recalled && !strstr(reply, REPLAYED_WORD) ? strstr(expected, REPLAYED_WORD) : NULL;
+        expected && may_omit_replay && !strstr(reply, REPLAYED_WORD) ? strstr(expected, REPLAYED_WORD) : NULL;
     if (replayed) memmove(replayed, replayed + strlen(REPLAYED_WORD), strlen(replayed + strlen(REPLAYED_WORD)) + 1);
     if (expected && strcmp(expected, reply) != 0) {
         fprintf(stderr, "expected: %s\nreturned: %s\n", expected, reply);
@@ -531,6 +532,15 @@ void budget_model_check(struct budget_model *m, struct sim *s, uint32_t node, co
     }
     free(expected);
     m->tally->checks[CHECK_BUDGET]++;
+}
+
+uint32_t budget_model_budgets_of(const struct budget_model *m, const struct budget_step_sent *step)
+{
+    uint32_t budgets = step_named_budgets(step);
+    if (!budget_step_follows_hold(&budget_steps[step->action]) || step->request >= m->requests_cap) return budgets;
+    const struct model_request *q = &m->requests[step->request];
+    for (uint32_t i = 0; i < q->count && q->reserved.exists && !has_ended(q); i++) budgets |= 1u << q->budgets[i];
+    return budgets;
 }
 
 void budget_model_release(struct budget_model *m)

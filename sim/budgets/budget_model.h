@@ -32,6 +32,8 @@ char *budget_model_apply(struct budget_model *m, const struct budget_step_sent *
 /* Applies a step that has run on this node, and ends the run unless it had the expected reply. */
 void budget_model_check(struct budget_model *m, struct sim *s, uint32_t node, const struct budget_step_sent *step,
                         int64_t now_ms, const char *reply);
+/* A bit for each budget that the step would use now: those that it names, and the others of its open reservation. */
+uint32_t budget_model_budgets_of(const struct budget_model *m, const struct budget_step_sent *step);
 void budget_model_release(struct budget_model *m);
 
 #endif

@@ -233,9 +233,10 @@ static void add_parts(struct budget_call *call, const struct budget_step_sent *s
 
 static struct budget_call call_of(const struct budget_step_sent *step, struct words *w)
 {
-    struct budget_call call = {
-        .step = &budget_steps[step->action], .level = step->level, .count = step->count, .reports_replay = true
-    };
+    struct budget_call call = { .step = &budget_steps[step->action],
+                                .level = step->level,
+                                .count = step->count,
+                                .reports_replay = !step->omits_replay };
     for (enum budget_argument i = 0; i < ARGUMENT_COUNT; i++) {
         if (budget_step_takes(call.step, i) && w->arguments[i][0]) call.arguments[i] = bytes_of_text(w->arguments[i]);
     }
@@ -278,7 +279,9 @@ void budget_step_send(struct sim_session *session, struct sim *s, uint32_t node,
     const struct request_profile profile = { .level = step->level,
                                              .use = USES_ALL_VALUES,
                                              .writes = kind->writes,
-                                             .may_forward = step->may_forward && budget_step_has_id(kind) };
+                                             .is_followed = step->is_followed,
+                                             .precedes_only_steps = step->precedes_only_steps,
+                                             .may_forward = step_may_forward(step) };
     budget_session_open(session, s, node);
     (void)sim_session_send(session, profile);
 }
@@ -311,6 +314,17 @@ char *budget_step_run(struct command_context *c, const struct budget_step_sent *
     char *reply = NULL;
     REQUIRE(budget_step_dispatch(c, step, &reply) <= STEP_REFUSED);
     return reply;
+}
+
+bool budget_step_forward_ahead(struct command_context *c, const struct budget_step_sent *step)
+{
+    struct words w = { 0 };
+    write_words(step, &w);
+    struct budget_call call = call_of(step, &w);
+    const bool is_valid = budget_call_check(c, &call) == ERR_OK;
+    if (is_valid) REQUIRE(budget_call_forward_ahead(c, &call) == ERR_OK);
+    budget_call_release(&call);
+    return is_valid;
 }
 
 char *budget_step_run_copy(struct command_context *c, const struct budget_step_sent *step, struct bytes copy,

@@ -51,7 +51,9 @@ struct budget_step_sent {
     decimal metered;       /* the amount for each */
     bool reverses_meters, may_forward;
     enum step_flaw limit_flaw, meter_flaw; /* at most one of them */
-    bool reads_usage; /* the reply goes on with the request's limits and all meters, as they are after the step */
+    bool is_followed, precedes_only_steps; /* as in struct request_profile */
+    bool omits_replay; /* its reply need not say that it is a replay, as in a pipeline of the Redis protocol */
+    bool reads_usage;  /* the reply goes on with the request's limits and all meters, as they are after the step */
 };
 
 static inline uint32_t step_limit_key(const struct budget_step_sent *step, uint32_t limit)
@@ -63,6 +65,19 @@ static inline uint32_t step_limit_key(const struct budget_step_sent *step, uint3
 static inline uint32_t step_meter(const struct budget_step_sent *step, uint32_t position)
 {
     return step->budgets[step->reverses_meters ? step->meters_count - 1 - position : position];
+}
+
+static inline bool step_may_forward(const struct budget_step_sent *step)
+{
+    return step->may_forward && budget_step_may_forward(&budget_steps[step->action]);
+}
+
+/* A bit for each budget that the step names. */
+static inline uint32_t step_named_budgets(const struct budget_step_sent *step)
+{
+    uint32_t budgets = 0;
+    for (uint32_t i = 0; i < step->count; i++) budgets |= 1u << step->budgets[i];
+    return budgets;
 }
 
 /* Opens the session if necessary, with the settings that steps need. */
@@ -80,6 +95,8 @@ enum step_outcome budget_step_dispatch(struct command_context *c, const struct b
                                        char **ret_reply);
 /* The same for a step that is not forwarded. Returns the reply, or NULL if the node refuses writes. */
 char *budget_step_run(struct command_context *c, const struct budget_step_sent *step);
+/* Forwards the step as a follower, if command_may_forward_ahead. False: it is invalid. */
+bool budget_step_forward_ahead(struct command_context *c, const struct budget_step_sent *step);
 /* Runs the step's forwarded copy, as a step_runner does. Returns the reply, or NULL if it has had no effect. */
 char *budget_step_run_copy(struct command_context *c, const struct budget_step_sent *step, struct bytes copy,
                            struct step_marks *marks, struct buffer *result);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/budgets/forwarding.h"
 
+#include "node/context.h"
 #include "node/replication/divergence.h"
 #include "sim/scenarios/scenario_common.h"
 #include "sim/strict/availability.h"
@@ -18,6 +19,8 @@
 #define FAULTS_MIN 6u
 #define FAULTS_MAX 200u
 #define LOST_RESULTS_MAX 20u
+#define STREAM_MS 4u /* a third of a turn */
+#define RECALLING_MS 2500u
 
 struct forwarding {
     struct availability cluster; /* first, for `measure` */
@@ -231,6 +234,35 @@ void scenario_forwarding_costs(uint64_t seed, struct tally *tally)
     run_with_member_down(seed, tally);
 }
 
+/* The runner's own clients are left out: only a session of the Redis protocol books their next turn early. */
+static void expect_shared_turns(struct forwarding *f, uint32_t runner, const char *what)
+{
+    struct sim *s = f->cluster.sim;
+    const uint32_t origins = ~(1u << runner);
+    availability_serve(&f->cluster, SETTLING_MS / 4);
+    const uint64_t turns = count_turns(s, origins), recalled = count(s, origins, STAT_steps_recalled);
+    expect_latency(f, origins, SYNC_MS * 5 / 2, what);
+    scenario_expect(s, count_turns(s, origins) == turns && count(s, origins, STAT_steps_recalled) == recalled, what);
+    for (uint32_t i = 0; i < s->options.nodes; i++)
+        scenario_expect(s, i == runner || f->latencies[i].replies > 2 * MEASURED_MS / STREAM_MS * 9 / 10, what);
+}
+
+void scenario_pipeline_costs(uint64_t seed, struct tally *tally)
+{
+    struct forwarding f = { 0 };
+    start_measured(&f, seed, 3, tally);
+    struct sim *s = f.cluster.sim;
+    for (uint32_t i = 0; i < s->options.nodes; i++) sim_slow_disk(s, i, SYNC_MS);
+    availability_serve(&f.cluster, SETTLING_MS);
+    const uint32_t runner = await_runner(&f.cluster);
+    f.habits->pipeline_one_in = 1;
+    f.habits->stream_ms = STREAM_MS;
+    expect_shared_turns(&f, runner, "streamed steps share the runner's turns");
+    f.habits->reading_nodes = 1u << draw_other(s, runner);
+    expect_shared_turns(&f, runner, "streamed reads share the runner's turns");
+    availability_finish(&f.cluster);
+}
+
 /* --- Faults --- */
 
 static void delay_link(struct availability *a, uint32_t node, uint32_t ms)
@@ -372,6 +404,7 @@ static void run_faults(uint64_t seed, struct tally *tally, bool has_ledger)
     f.habits->mark_one_in = 2u << sim_random(a->sim, 3);
     f.habits->return_one_in = 32;
     f.habits->full_one_in = 4;
+    f.habits->pipeline_one_in = 2u << sim_random(a->sim, 2);
     hold_copies(&f);
     delay_origin(a, draw_other(a->sim, await_runner(a)), WAIT_MS_MAX);
     fail_turn(&f);
@@ -396,4 +429,39 @@ void scenario_forwarding_faults(uint64_t seed, struct tally *tally)
 void scenario_ledger_with_forwarding(uint64_t seed, struct tally *tally)
 {
     run_faults(seed, tally, true);
+}
+
+/* An origin would avoid its runner after each recall, so that few of its steps would meet one. Here it mostly forgets
+ * that, and sometimes avoids one without a cause, so that it changes runners within a pipeline. */
+static void serve_with_short_memory(struct availability *a, uint32_t ms)
+{
+    struct sim *s = a->sim;
+    for (uint32_t i = 0; i < ms; i++) {
+        struct node *n = sim_node(s, sim_random(s, s->options.nodes - 1));
+        FOR_EACH_PEER (n, l) {
+            const uint32_t dice = sim_random(s, 63);
+            if (dice < 16) l->origin.avoid_until_ms = dice == 0 ? UINT64_MAX : 0;
+        }
+        availability_serve(a, 1);
+    }
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        FOR_EACH_PEER (sim_node(s, i), l) l->origin.avoid_until_ms = 0;
+    }
+}
+
+void scenario_recalled_pipelines(uint64_t seed, struct tally *tally)
+{
+    struct forwarding f = { 0 };
+    start(&f, (struct sim_options){ .seed = seed, .latency_ms_max = 1 + seed % 4, .sync_ms_max = 8 }, tally);
+    struct availability *a = &f.cluster;
+    a->clients.observe = NULL;
+    f.habits->think_ms_max = 8;
+    f.habits->pipeline_one_in = 1;
+    f.habits->return_one_in = 64;
+    f.habits->recall_one_in = 1u << sim_random(a->sim, 2);
+    serve_with_short_memory(a, RECALLING_MS);
+    f.habits->recall_one_in = 0;
+    fail_turn(&f);
+    (void)await_runner(a);
+    availability_finish(a);
 }

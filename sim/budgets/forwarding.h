@@ -12,5 +12,9 @@ void scenario_forwarding_costs(uint64_t seed, struct tally *tally);
 void scenario_forwarding_faults(uint64_t seed, struct tally *tally);
 /* The same with a consumer of the ledger. */
 void scenario_ledger_with_forwarding(uint64_t seed, struct tally *tally);
+/* Streamed steps and reads share the runner's turns, and wait no longer than single steps. */
+void scenario_pipeline_costs(uint64_t seed, struct tally *tally);
+/* Origins keep recalling pipelines that have partly run, runners change and return steps, and a turn fails. */
+void scenario_recalled_pipelines(uint64_t seed, struct tally *tally);
 
 #endif

@@ -50,10 +50,11 @@ void draw_variation(struct sim *s, struct budget_step_sent *step)
     step->reverses_meters = sim_random(s, 1) == 0;
 }
 
-static struct budget_step_sent draw_request(struct budget_clients *c, enum budget_action action)
+/* For a step from draw_budgets. */
+static struct budget_step_sent draw_arguments(struct budget_clients *c, struct budget_step_sent step)
 {
     struct sim *s = c->sim;
-    struct budget_step_sent step = draw_budgets(s, action);
+    const enum budget_action action = step.action;
     step.request = ++c->requests_count;
     step.amount =
         action == BUDGET_RESERVE && c->hoards ? QUARTER * (sim_random(s, 7) == 0) : QUARTER * sim_random(s, 16);
@@ -67,6 +68,11 @@ static struct budget_step_sent draw_request(struct budget_clients *c, enum budge
     c->requests[step.request] =
         (struct client_request){ .first = step, .cost = QUARTER * sim_random(s, 24), .steps_before = c->steps_count };
     return step;
+}
+
+static struct budget_step_sent draw_request(struct budget_clients *c, enum budget_action action)
+{
+    return draw_arguments(c, draw_budgets(c->sim, action));
 }
 
 struct budget_step_sent draw_covered_charge(struct budget_clients *c)
@@ -151,13 +157,11 @@ static uint32_t draw_recent(struct sim *s, uint32_t count)
 }
 
 /* A further step of a reservation in any order, or the refund of a request. */
-static struct budget_step_sent draw_sequel(struct budget_clients *c)
+static struct budget_step_sent draw_sequel_of(struct budget_clients *c, const struct client_request *q)
 {
     static const enum budget_action actions[] = { BUDGET_SETTLE, BUDGET_SETTLE, BUDGET_SETTLE,  BUDGET_RENEW,
                                                   BUDGET_RENEW,  BUDGET_REFUND, BUDGET_RELEASE, BUDGET_RESERVE };
     struct sim *s = c->sim;
-    const struct client_request *q = &c->requests[draw_recent(s, c->requests_count)];
-    while (q > &c->requests[1] && !q->was_held && sim_random(s, 7) > 0) q--;
     struct budget_step_sent step = q->first;
     if (step.action == BUDGET_CHARGE && sim_random(s, 3) == 0) step.action = BUDGET_REFUND;
     if (step.action == BUDGET_RESERVE) step.action = actions[sim_random(s, sizeof actions / sizeof *actions - 1)];
@@ -167,6 +171,13 @@ static struct budget_step_sent draw_sequel(struct budget_clients *c)
     step.ttl_ms = step.action == BUDGET_RENEW ? 1 + sim_random(s, c->hold_ms_max) : 0;
     if (step.action != BUDGET_REFUND && q->was_held && sim_random(s, 1) == 0) step.count = 1;
     return step;
+}
+
+static struct budget_step_sent draw_sequel(struct budget_clients *c)
+{
+    const struct client_request *q = &c->requests[draw_recent(c->sim, c->requests_count)];
+    while (q > &c->requests[1] && !q->was_held && sim_random(c->sim, 7) > 0) q--;
+    return draw_sequel_of(c, q);
 }
 
 /* Of a recent top-up, in some of its budgets. */
@@ -204,4 +215,46 @@ struct budget_step_sent draw_step(struct budget_clients *c)
     struct budget_step_sent again = c->steps[draw_recent(s, c->steps_count)].sent;
     if (sim_random(s, 7) == 0) again.amount += QUARTER;
     return again;
+}
+
+/* --- Pipelines --- */
+
+/* Some costs are too high for any budget. */
+static struct budget_step_sent draw_step_on(struct budget_clients *c, enum budget_action action, uint32_t budget)
+{
+    struct sim *s = c->sim;
+    struct budget_step_sent step = draw_budgets(s, action);
+    const uint32_t shift = MODEL_BUDGETS + budget - step.budgets[sim_random(s, step.count - 1)];
+    for (uint32_t i = 0; i < step.count; i++) step.budgets[i] = (step.budgets[i] + shift) % MODEL_BUDGETS;
+    if (action == BUDGET_GET) return step;
+    step = draw_arguments(c, step);
+    if (action == BUDGET_CHARGE && occurs(s, 3)) step.amount = step.metered = DECIMAL_ONE * 1000000;
+    return c->requests[step.request].first = step;
+}
+
+/* A recent reservation that may be open, and has the budget as one of its further ones. NULL if there is none. */
+static const struct client_request *find_hold_on(const struct budget_clients *c, uint32_t budget)
+{
+    for (uint32_t i = c->requests_count; i > 0 && i + 64 > c->requests_count; i--) {
+        const struct client_request *q = &c->requests[i];
+        const bool is_further = step_named_budgets(&q->first) >> budget & 1 && q->first.budgets[0] != budget;
+        if (q->was_held && !q->may_have_ended && is_further) return q;
+    }
+    return NULL;
+}
+
+struct budget_step_sent draw_follower(struct budget_clients *c, const struct budget_step_sent *earlier)
+{
+    static const enum budget_action actions[] = { BUDGET_CHARGE,  BUDGET_CHARGE,  BUDGET_GET,  BUDGET_GET,
+                                                  BUDGET_RESERVE, BUDGET_RESERVE, BUDGET_TOPUP };
+    struct sim *s = c->sim;
+    if (earlier->count == 0 || occurs(s, 3)) return draw_step(c);
+    if (earlier->limits_count > 0 && earlier->count == 1 && occurs(s, 3)) /* it may share only a limit */
+        return draw_step_on(c, BUDGET_CHARGE, (earlier->budgets[0] + 1) % MODEL_BUDGETS);
+    const uint32_t budget = earlier->budgets[sim_random(s, earlier->count - 1)];
+    if (earlier->request > 0 && occurs(s, earlier->action == BUDGET_RESERVE ? 2 : 8))
+        return draw_sequel_of(c, &c->requests[earlier->request]);
+    const struct client_request *hold = occurs(s, 3) ? find_hold_on(c, budget) : NULL;
+    if (hold) return draw_sequel_of(c, hold);
+    return draw_step_on(c, actions[sim_random(s, sizeof actions / sizeof *actions - 1)], budget);
 }

@@ -7,6 +7,8 @@
 
 /* Any step, or the resend of one. */
 struct budget_step_sent draw_step(struct budget_clients *c);
+/* The next step of a pipeline. Mostly its result, or that of an earlier one, depends on their order. */
+struct budget_step_sent draw_follower(struct budget_clients *c, const struct budget_step_sent *earlier);
 /* Adds differences between the attempts of a step. */
 void draw_variation(struct sim *s, struct budget_step_sent *step);
 /* A charge that is valid and succeeds. */

@@ -333,6 +333,8 @@ static const struct scenario scenarios[] = {
       scenario_long_outage },
     { "SIM-90n", "... and the ids of events outside steps never stop a charge", scenario_long_outage_with_events },
     { "SIM-90o", "... and those that wait for a forgotten member never stop an event", scenario_events_after_removal },
+    { "SIM-90p", "a pipeline that is recalled and runs again keeps its order", scenario_recalled_pipelines },
+    { "SIM-90q", "streamed steps and reads share one runner's turns", scenario_pipeline_costs },
     { "SIM-90r", "a step that is resent in a long outage counts once, or is reported", scenario_resends_in_one_region },
     { "SIM-90s", "... also with two regions", scenario_resends_in_two_regions },
     { "SIM-90z", "... and when the member was forgotten meanwhile", scenario_resends_of_forgotten_members },
