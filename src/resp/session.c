@@ -536,6 +536,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     s->sample_limit = sample_limit(s->service->sample, SAMPLE_REQUESTS);
     s->may_defer = status_is_loading(s->service) | s->service->may_be_behind | (s->consistency != CONSISTENCY_LOCAL);
     s->may_defer |= command_has_undecided_keys(&s->context);
+    s->may_defer |= s->held.is_open; /* a strict command continues, and the next has to end its turn and reply */
     s->may_defer = s->may_defer || status_lacks_cluster(s->service) || command_is_paced(&s->context) ||
                    !command_try_gate(&s->context);
     s->needs_slow_path = s->times_all || s->is_monitored || !s->context.is_unrestricted;

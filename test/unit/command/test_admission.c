@@ -686,6 +686,38 @@ static void test_a_command_in_slices_stops_after_a_failed_turn(void **state)
     world_release(&w);
 }
 
+/* A node without peers leaves the gate open during its turns. */
+static void test_the_command_after_a_strict_one_in_slices_has_its_own_reply(void **state)
+{
+    (void)state;
+    static struct world w;
+    static const char *const sliced[] = { "QUIPU.BUDGET LIST\r\n", "QUIPU.BUDGET DELETE a\r\n" };
+    static const struct {
+        const char *command, *reply;
+    } next[] = { { "QUIPU.BUDGET GET b\r\n", "-" UNCONFIRMED_TEXT "\r\n" }, { "INCR k\r\n", ":11\r\n" } };
+    for (uint32_t i = 0; i < 4; i++) {
+        world_init(&w);
+        for (uint32_t key = 0; key < 20000; key++) {
+            char set[32];
+            snprintf(set, sizeof set, "HSET h%u f 1\r\n", key);
+            run_resp(&w, set);
+        }
+        open_connection(&w, RESP);
+        buffer_text(&w.in, sliced[i / 2]);
+        buffer_text(&w.in, next[i % 2].command);
+        for (feed(&w); w.in.len > 0; feed(&w)) {
+            w.strict.ended = w.strict.turns.begun;
+            if (w.strict.turns.waiters > 0) begin_turn(&w);
+        }
+        assert_true(w.strict.turns.begun > 1);
+        fail_turn(&w);
+        assert_true(starts_with(&w.out, "-" UNCONFIRMED_TEXT "\r\n"));
+        const struct bytes second = bytes_after(buffer_view(&w.out), strlen("-" UNCONFIRMED_TEXT "\r\n"));
+        assert_true(bytes_equal(second, bytes_of_text(next[i % 2].reply)));
+        world_release(&w);
+    }
+}
+
 static void test_a_client_that_disconnects_leaves_no_turn_open(void **state)
 {
     (void)state;
@@ -869,6 +901,7 @@ int main(void)
         cmocka_unit_test(test_a_wakeup_that_comes_too_early_is_requested_again),
         cmocka_unit_test(test_an_unconfirmed_turn_replaces_only_the_replies_of_its_commands),
         cmocka_unit_test(test_a_command_in_slices_stops_after_a_failed_turn),
+        cmocka_unit_test(test_the_command_after_a_strict_one_in_slices_has_its_own_reply),
         cmocka_unit_test(test_a_client_that_disconnects_leaves_no_turn_open),
         cmocka_unit_test(test_an_unconfirmed_turn_is_reported_for_each_command_over_http),
         cmocka_unit_test(test_an_http_client_that_disconnects_leaves_no_turn_open),
