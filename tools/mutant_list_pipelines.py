@@ -10,7 +10,9 @@ RUNNER = "src/node/strict/runner.c"
 # name, rule, file, old text, new text
 ORDER = tuple(Mutant(*fields, scenario="SIM-90p") for fields in (
     ("follower_ignores_marks", "a follower that meets a mark is returned", "src/command/budget/spending.c",
-     "marks_forbid(r->context, call))", "marks_forbid(r->context, call) && false)"),
+     "marks_forbid(s->run->context, s->call))", "marks_forbid(s->run->context, s->call) && false)"),
+    ("granted_follower_ignores_marks", "... also a charge or a reservation that would be granted",
+     "src/command/budget/spending.c", "    check_marks(s);\n    return granted;", "    return granted;"),
     ("refusal_leaves_no_mark", "a refused step marks its budgets", MARKS, "state != BUDGET_IS_REFUSED && ", ""),
     ("limited_leaves_no_mark", "... and so does one that a limit refuses", MARKS, " && state != BUDGET_IS_LIMITED", ""),
     ("read_leaves_no_mark", "... and a read", MARKS,
@@ -23,9 +25,9 @@ ORDER = tuple(Mutant(*fields, scenario="SIM-90p") for fields in (
      "    if (budget_step_has_id(call->step)) step_marks_add(call->marks, id_mark(c, call));\n", ""),
     ("marks_skip_unnamed_budgets", "marks also apply to the budgets of a hold that a step leaves out",
      "src/command/budget/spending.c",
-     "    begin(&s, &names);\n    if (call->marks && marks_forbid(r->context, call))",
-     "    const bool is_forbidden = call->marks && marks_forbid(r->context, call);\n    begin(&s, &names);\n"
-     "    if (is_forbidden)"),
+     "    if (s->call->marks && marks_forbid(s->run->context, s->call))",
+     "    struct budget_call named = *s->call;\n    if (budget_step_follows_hold(named.step)) named.count = 1;\n"
+     "    if (named.marks && marks_forbid(s->run->context, &named))"),
     ("marks_end_with_turn", "a mark lasts until its step has ended on the origin", RUNNER,
      "        buffer_release(&l->runner.results);\n",
      "        buffer_release(&l->runner.results);\n        buffer_release(&l->runner.marks);\n"),

@@ -24,11 +24,11 @@ WITHOUT_RECORD = ("read", "refused", "limited")
 MUTATIONS = {"no_marks": 47, "reads_leave_no_mark": 47, "refusals_leave_no_mark": 113, "limited_leaves_no_mark": 48,
              "no_id_marks": 70, "marks_first_budget": 113, "keeps_oldest_mark": 285, "prunes_marks_after_turn": 47,
              "prunes_one_mark_more": 1235, "ignores_unnamed_budgets": 1116, "ignores_further_budgets": 442,
-             "ignores_limits": 8163, "follows_marked_step": 57, "follows_failed_step": 176, "follows_declined_step": 17,
-             "follows_failed_turn": 25, "follows_unsent_step": 84, "follows_recalled_step": 9,
-             "follows_on_another_link": 22, "names_predecessor": 9, "ended_is_answered": 0, "passes_local_step": 16,
+             "ignores_limits": 1724, "follows_marked_step": 57, "follows_failed_step": 176, "follows_declined_step": 17,
+             "follows_failed_turn": 98, "follows_unsent_step": 84, "follows_recalled_step": 1,
+             "follows_on_another_link": 64, "names_predecessor": 9, "ended_is_answered": 0, "passes_local_step": 16,
              "lost_result_without_recall": 1363, "runs_again_in_any_order": 0, "noreplicas_for_followers": 12,
-             "unconfirmed_reads": 1, "expects_order_of_all_keys": 686, "expects_available_of_replays": 11}
+             "unconfirmed_reads": 7, "expects_order_of_all_keys": 686, "expects_available_of_replays": 11}
 
 
 class Step(NamedTuple):
@@ -297,7 +297,8 @@ class World:
         ignored = {"ignores_unnamed_budgets": data.unnamed_budgets(step), "ignores_limits": {LIMIT},
                    "ignores_further_budgets": set(step.budgets[1:])}
         marked: list[str | int] = [*(keys - ignored.get(self.mutation, set())), step.id]
-        return step.kind != "read" and any(link.marks.get(key, 0) >= request.pipeline for key in marked)
+        is_harmless = step.kind in ("read", "charge", "reserve") and data.run(step)[0] is data
+        return not is_harmless and any(link.marks.get(key, 0) >= request.pipeline for key in marked)
 
     def mark(self, link: Link, request: Request, reply: Reply) -> None:
         step = request.step

@@ -202,6 +202,15 @@ def test_no_step_sees_a_later_one_of_its_pipeline(cluster):
 
 
 @needs_route
+def test_repeated_refusals_are_all_forwarded(cluster):
+    (runner, origin), single = start_forwarding(cluster), start_single(cluster)
+    commands = steps(f"get @; charge @ one 5; charge @ one 5; reserve @ two 5 {HOUR}; charge @ three 5; get @")
+    offer(runner)
+    with forwarding(origin, len(commands)):
+        assert_same(connect(origin), connect(single), commands)
+
+
+@needs_route
 def test_other_commands_and_errors_keep_their_place(cluster):
     (runner, origin), single = start_forwarding(cluster), start_single(cluster)
     texts = [f"topup @ pay 10; charge @ fee 3; {text}; charge @ late 2; get @" for text in INTERRUPTIONS]
@@ -307,6 +316,11 @@ def test_a_forbidden_step_does_not_run(cluster):
             first, *middle, last = run(client, steps(f"topup @ pay 5; {text}; charge @ late 2", name), send)
             assert (first, middle[len(middle) // 2][:7], last) == (CREDITED, b"-NOPERM", CHARGED), text
         assert (owner.balance(name), owner.balance("team")) == ((2, 0, 3), (0, 0, 50))
+    # Only the origin knows the user's role.
+    client.ask("AUTH", *reader)
+    wait_forwarding(origin, runner)
+    assert run(client, steps("get team; charge team fee 1; get team"))[1].startswith(b"-NOPERM")
+    assert owner.balance("team") == (0, 0, 50)
 
 
 @needs_route

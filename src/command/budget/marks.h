@@ -7,7 +7,8 @@
  *
  *  (1) A step without a record marks its budgets and limits.
  *  (2) Every step marks its id, because the reply to a replay depends on the later steps of the same request.
- *  (3) A follower that writes does not run if one of its budgets or limits, or its id, is marked. */
+ *  (3) A follower must not take effect if one of its budgets or limits, or its id, is marked. It may still be refused,
+ *      so a customer who keeps retrying without credit sends no steps back to the origin. */
 #ifndef QUIPU_COMMAND_BUDGET_MARKS_H
 #define QUIPU_COMMAND_BUDGET_MARKS_H
 

@@ -129,12 +129,20 @@ static bool check_max_holds(struct spending *s)
     return true;
 }
 
+/* Rule (3) of marks.h. */
+static void check_marks(struct spending *s)
+{
+    if (s->call->marks && marks_forbid(s->run->context, s->call)) (void)run_note(s->run, ERR_LOCKED);
+}
+
 /* Returns `granted`, or the refusal. That for credit comes first, since the others tell the client to wait. */
 static enum budget_state decide(struct spending *s, enum budget_state granted)
 {
     if (!check_available(s)) return BUDGET_IS_REFUSED;
     if (s->call->batch.is_rejected) return BUDGET_IS_LIMITED;
-    return check_max_holds(s) ? granted : BUDGET_IS_BUSY;
+    if (!check_max_holds(s)) return BUDGET_IS_BUSY;
+    check_marks(s);
+    return granted;
 }
 
 /* --- Holds and costs --- */
@@ -440,7 +448,7 @@ enum err spending_run(struct budget_run *r)
     s.credit = (struct credit){ 0 };
     s.affected = 0;
     begin(&s, &names);
-    if (call->marks && marks_forbid(r->context, call)) (void)run_note(r, ERR_LOCKED);
+    if (action != BUDGET_CHARGE && action != BUDGET_RESERVE) check_marks(&s); /* those two do it in `decide` */
     if (action != BUDGET_REFUND && action != BUDGET_REVOKE) check_record(&s);
     for (uint32_t i = 0; i < call->count; i++) {
         balance_open(&s.balances[i], r, call->budgets[i].name);
