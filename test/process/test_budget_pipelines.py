@@ -319,7 +319,7 @@ def test_a_forbidden_step_does_not_run(cluster):
     # Only the origin knows the user's role.
     client.ask("AUTH", *reader)
     wait_forwarding(origin, runner)
-    assert run(client, steps("get team; charge team fee 1; get team"))[1].startswith(b"-NOPERM")
+    assert run(client, steps("get other; charge team fee 1; get other"))[1].startswith(b"-NOPERM")
     assert owner.balance("team") == (0, 0, 50)
 
 
