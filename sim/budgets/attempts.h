@@ -7,7 +7,7 @@
  *  (3) It has seen what its client had written at a lower level.
  *
  * A connection's attempts must take effect, and be answered, as if they ran once in the order sent. So for each run
- * that has left a record or whose reply the client got:
+ * that has changed a budget or whose reply the client got:
  *
  *  (4) It precedes all such runs of its connection's later attempts.
  *  (5) If it repeats a copy that had left no record, that holds for the attempts with which it shares a budget or a

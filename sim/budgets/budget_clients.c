@@ -678,6 +678,15 @@ static enum repetition repetition_of(const struct budget_clients *c, uint32_t nu
                                                                                      : REPEATS_COPY_WITHOUT_RECORD;
 }
 
+/* After the model has applied the step. The replay of a charge changes nothing, nor does a reservation that has ended.
+ */
+static bool has_changed_budgets(const struct budget_clients *c, const struct logged_step *step)
+{
+    if (step->sent.action == BUDGET_CHARGE) return c->model.changed_budgets != 0;
+    if (step->sent.action != BUDGET_RESERVE) return has_left_record(step->reply);
+    return bytes_starts_with(bytes_of_text(step->reply), budget_state_name(BUDGET_IS_HELD));
+}
+
 static void check_step(struct budget_clients *c, uint32_t number)
 {
     struct sim *s = c->sim;
@@ -687,13 +696,13 @@ static void check_step(struct budget_clients *c, uint32_t number)
                     c->link);
     if (step->is_linked) c->link = number;
     attempts_check_run(&c->attempts, s, &step->run);
-    if (step->run.is_acknowledged || has_left_record(step->reply))
-        attempts_check_order(&c->attempts, s, &step->run, repetition_of(c, number),
-                             budget_model_budgets_of(&c->model, &step->sent));
+    const uint32_t budgets = budget_model_budgets_of(&c->model, &step->sent);
     const uint32_t periods = c->model.budgets[0].credit.past_count;
     if (c->consumer) expected_rows_begin_step(&c->expected_rows, &c->model, step->mode, step->now_ms);
     budget_model_check(&c->model, s, step->run.node, &step->sent, step->now_ms, step->reply);
     if (c->consumer) expected_rows_end_step(&c->expected_rows, &c->model, &step->sent);
+    if (step->run.is_acknowledged || has_changed_budgets(c, step))
+        attempts_check_order(&c->attempts, s, &step->run, repetition_of(c, number), budgets);
     s->tally->checks[CHECK_BUDGET_UNKNOWN] += !step->run.is_acknowledged;
     s->tally->checks[CHECK_BUDGET_PERIOD] += c->model.budgets[0].credit.past_count > periods;
 }
