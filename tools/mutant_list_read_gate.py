@@ -9,7 +9,7 @@ TURNS = "src/node/strict/turns.c"
 WRITES = "src/node/strict/writes.c"
 
 # scenario, name, rule, file, old text, new text
-READ_GATE_MUTANTS = tuple(Mutant(*fields, scenario=scenario) for scenario, *fields in (
+READ_GATE_MUTANTS = tuple(Mutant(*fields[1:], scenario=fields[0]) for fields in (
     # --- No read shows an undecided write
 
     ("SIM-43i", "read_ignores_proposal", "a read of a key that the turn has written waits", ADMISSION,
