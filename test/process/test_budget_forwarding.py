@@ -345,6 +345,6 @@ def test_steps_stay_in_their_shard(cluster):
             with fails("^CROSSSLOT"):
                 api.charge(name, "x", 0, meters=[meter(foreign.key())])
         for kind in INTERFACES:
-            with forwarding(origin, 3):
+            with forwarding(origin, 4):  # three steps and the read
                 assert prepare(kind(origin), name + kind.__name__).balance(name + kind.__name__) == (10, 5, 85)
         assert runner.metric(SERVED) == origin.metric(FORWARDED)
