@@ -314,7 +314,8 @@ bool consumer_conclude(struct consumer *c, uint32_t nodes)
 void consumer_expect_balance(const struct consumer *c, uint32_t budget, decimal balance)
 {
     const struct stored_row *latest = row_store_latest(&c->store, budget);
-    if ((latest ? latest->balance : 0) == balance) return;
+    const bool exists = c->exporters[0].page.budgets >> budget & 1;
+    if ((latest && exists ? latest->balance : 0) == balance) return;
     if (latest) row_store_print(&c->store, latest);
     oracle_fail(c->sim, 0, "LEDGER_BALANCE", "the last row of budget %u does not have its balance of %s", budget,
                 word_of_amount(balance).text);

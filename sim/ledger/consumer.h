@@ -63,7 +63,8 @@ bool consumer_lists_all(const struct consumer *c);
  * exports until no row waits on them, adds the due rows to the store, and checks its chains. It then rests until
  * consumer_resume. False: the ledger is off, and cannot be enabled before all members have been met. */
 bool consumer_conclude(struct consumer *c, uint32_t nodes);
-/* After that, ends the run unless the budget's last row has this balance. */
+/* After that, ends the run unless the budget's last row has this balance. As the exporter does, it counts a budget
+ * that the cluster no longer has as deleted. */
 void consumer_expect_balance(const struct consumer *c, uint32_t budget, decimal balance);
 /* After that, requires that the running nodes soon keep at most this many of the rows in memory. */
 void consumer_expect_freed(const struct consumer *c, uint32_t kept_max);

@@ -131,6 +131,7 @@ static void add_due_rows(void *context, const struct due_budget *budget)
 {
     const struct page_reader *reader = context;
     expect(reader->session, !budget->error, budget->error);
+    reader->page->budgets |= UINT64_C(1) << budget_number(budget->name);
     for (struct reader rows = reader_of(budget->rows); reader_left(&rows) > 0;) {
         struct ledger_row row;
         expect(reader->session, ledger_row_decode(reader_string(&rows, SIZE_MAX), &row), "a due row is malformed");
@@ -154,6 +155,7 @@ bool ledger_call_read_due(struct sim_session *session, enum consistency level, s
     enum err err = ERR_PARTIAL;
     page->count = 0;
     page->time_ms = (int64_t)keyspace_clock_ms(k);
+    page->budgets = 0;
     while (err == ERR_PARTIAL)
         err = due_scan(&session->context, level, &scan, add_due_rows, &(struct page_reader){ session, page });
     expect(session, was_dirty || !keyspace_is_dirty(k), "reading the due rows has written");

@@ -14,6 +14,7 @@ struct row_page {
     struct row_key *keys; /* of rows that are not due */
     uint32_t count, rows_cap, keys_cap;
     int64_t time_ms;
+    uint64_t budgets; /* after a read of the due rows: a bit for each budget that the cluster has */
 };
 
 /* The settings as the consumer has last written them. */

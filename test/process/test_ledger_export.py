@@ -484,9 +484,16 @@ def test_a_change_below_strict_keeps_the_time_at_which_it_was_seen(node, databas
     assert brief(database.rows("provisional"), "change", "balance") == [(-4, 6)]
 
 
+def delete_while_disabled(node):
+    output_at(node, "ledger", "disable")
+    RespBudgets(node).delete("acme")
+    output_at(node, "ledger", "enable")
+
+
 @pytest.mark.parametrize("change, found", [
     (lambda node: HttpBudgets(node).settle("acme", "job", 3, consistency="exact"), ("unlisted", -3)),
-    (lambda node: node.redis().flushdb(), ("delete", -10))], ids=["lower_level", "flushdb"])
+    (lambda node: node.redis().flushdb(), ("delete", -10)),
+    (delete_while_disabled, ("delete", -10))], ids=["lower_level", "flushdb", "disabled"])
 def test_a_change_stays_in_the_period_in_which_it_was_seen(cluster, clock, database, change, found):
     node, = start_enabled(cluster, environment=clock.environment)
     RespBudgets(node).topup("acme", "pay", 10)
