@@ -3,6 +3,7 @@
 
 #include "cluster/member_status.h"
 #include "journal/segment.h"
+#include "node/peers/bootstrap.h"
 #include "node/strict/reconfiguration.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
@@ -232,11 +233,13 @@ static void stop(struct run *r, uint32_t node)
     }
 }
 
-/* A paused node would decide later, by what it reaches then. */
+/* A paused node would decide later, by what it reaches then. One that does not know its cluster would found a region
+ * without the forgotten peer, which the manual allows only if that peer will not run. */
 static bool would_override_vote(struct run *r, uint32_t node, uint32_t dead)
 {
     const struct machine *m = machine_of(r, node);
-    return m->paused || reconfiguration_needs_override(m->node, member_name_hash(machine_of(r, dead)->name));
+    if (m->paused || !bootstrap_knows_cluster(m->node)) return true;
+    return reconfiguration_needs_override(m->node, member_name_hash(machine_of(r, dead)->name));
 }
 
 static bool inject_lifecycle(struct run *r, enum fault fault)
