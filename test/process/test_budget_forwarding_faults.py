@@ -268,7 +268,7 @@ def test_wait_counts_no_disk_that_lacks_the_step(cluster, durability, stuck, is_
     wait_forwarding(origin, runner)
     assert api.charge("a", "first", 0) == "charged" and api.send("WAITAOF", 1, 2, 0) == [1, 2]
     with machines[stuck].stuck("stuck-sync"):
-        if is_resent:  # a pipeline is not forwarded
+        if is_resent:  # a step before a PING is not forwarded
             first = connect(runner if machines[stuck].node is other else other)
             assert b"credited" in first.ask_all([("QUIPU.BUDGET", "TOPUP", "a", "pay", 1), ("PING",)])[0]
         with forwarding(origin, 1):

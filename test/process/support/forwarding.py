@@ -4,6 +4,8 @@ import contextlib
 import functools
 import itertools
 
+import redis
+
 from cluster import wait_mesh
 from support.budget_steps import STEPS, Counts, Step
 from support.budgets import DAY, FLAGS, Resending, RespBudgets
@@ -50,7 +52,7 @@ def start_three(cluster, *flags, **options):
 
 
 def offer(runner, budget="warm-up"):
-    """A node offers after it has run a step itself, which it always does in a pipeline."""
+    """A node offers after it has run a step itself, which it always does if a PING follows."""
     with contextlib.closing(connect(runner)) as client:
         if runner.login:
             client.ask("AUTH", *runner.login)
@@ -75,10 +77,17 @@ def wait_forwarding(origin, runner, budget="warm-up"):
 def forwarding(origin, answered, recalled=0):
     """A runner answers that many steps, and the origin takes back the `recalled` ones."""
     before = origin.metric(FORWARDED), origin.metric(RECALLED)
-    yield
-    found = origin.metric(FORWARDED) - before[0], origin.metric(RECALLED) - before[1]
-    if found != (answered, recalled):
-        raise OtherRoute(f"(forwarded, recalled) is {found}, not {(answered, recalled)}")
+
+    def check_route():
+        found = origin.metric(FORWARDED) - before[0], origin.metric(RECALLED) - before[1]
+        if found != (answered, recalled):
+            raise OtherRoute(f"(forwarded, recalled) is {found}, not {(answered, recalled)}")
+    try:
+        yield
+    except redis.TimeoutError:  # an origin that runs a step itself waits for its own disk, which may be stuck
+        check_route()
+        raise
+    check_route()
 
 
 def wait_blocked(node, count):
