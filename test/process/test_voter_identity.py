@@ -63,6 +63,9 @@ def start_funded(cluster, count, *flags):
 
 
 def forget_all(nodes, former):
+    """After a power cut, the first node may know a former member only from its peers."""
+    eventually(lambda: all(node.members().keys() <= nodes[0].members().keys() for node in nodes), 20,
+               "the first node knows all members")
     for member in former:
         if nodes[0].members().get(member.id, {"state": "left"})["state"] != "left":
             forget(nodes[0], member)
