@@ -27,7 +27,7 @@ ADMISSION_MUTANTS = tuple(Mutant(*fields, scenario="SIM-43p") for fields in (
     ("request_skips_catch_up", "a request that uses values waits until the node has caught up", ADMISSION,
      "if (needs_catch_up(c, r)) return", "if (needs_catch_up(c, r) && r->writes) return"),
     ("request_skips_gate", "other levels wait while a turn's writes are undecided", ADMISSION,
-     "    if (verdict == ADMIT_RUN) verdict = await_gate_or_pass(c, r);\n", ""),
+     "== ADMIT_RUN) verdict = await_gate_or_pass(c, r);", "== ADMIT_RUN && false) verdict = await_gate_or_pass(c, r);"),
     ("exact_request_skips_gate", "... also a client that holds the region lock", ADMISSION,
      "!command_holds_strict_turn(c) && waits_await_gate(c)", "c->waits.hold == HOLD_NONE && waits_await_gate(c)"),
 ))
