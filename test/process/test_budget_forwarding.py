@@ -16,9 +16,8 @@ from support.budget_steps import counts, prepare
 from support.budgets import (DAY, HOUR, MINUTE, PROTOCOLS, Failure, HttpBudgets, Resending, RespBudgets, fails, limit,
                              meter, metered, start, used, wait_equal)
 from support.budgets import clock  # noqa: F401 (fixture)
-from support.cli import run_quipu
 from support.forwarding import (ALL_STEPS, FORWARDED, SERVED, OtherRoute, by_name, forwarding, needs_route, offer,
-                                start_three, start_voters, wait_blocked, wait_forwarding)
+                                start_three, start_voters, start_with_users, wait_blocked, wait_forwarding)
 from support.levels import PATIENT, ask, connect, wait_strict
 from support.voters import EAST, WEST, new_nodes, start_together
 
@@ -140,15 +139,8 @@ def test_replies_equal_those_of_a_single_node(cluster, clock):  # noqa: F811
 
 @needs_route
 def test_the_runner_applies_the_prefixes_of_the_origins_user(cluster):
-    users = cluster.folder / "users"
-    admin, narrow, wide, reader = [(name, run_quipu("create-token", users, name, *rights).stdout.strip())
-                                   for name, *rights in [("root", "admin"), ("narrow", "writer", "a:"),
-                                                         ("wide", "writer", "a:,team:"), ("reader", "reader")]]
-    runner, origin = nodes = by_name(new_nodes(cluster, 2, *PATIENT, "--users-file", users))
-    for node in nodes:
-        node.login = admin
-        node.http = node.new_http()
-    start_voters(nodes)
+    (runner, origin), (admin, narrow, wide, reader) = start_with_users(
+        cluster, ("narrow", "writer", "a:"), ("wide", "writer", "a:,team:"), ("reader", "reader"))
     owner = RespBudgets(runner)
     for spent, kind in enumerate(INTERFACES):
         id = kind.__name__

@@ -17,9 +17,8 @@ from raw_resp import Raw, encode
 from releases import release
 from sharding import start_shards
 from support.budgets import FLAGS, HOUR, PROTOCOLS, Resending, RespBudgets, start
-from support.cli import run_quipu
 from support.forwarding import (FORWARDED, RECALLED, SERVED, OtherRoute, by_name, forwarding, needs_route, offer,
-                                start_three, start_voters, wait_blocked, wait_forwarding)
+                                start_three, start_voters, start_with_users, wait_blocked, wait_forwarding)
 from support.hosts import cut_inbound, start_hosts  # noqa: F401 (fixture)
 from support.levels import PATIENT, ask, connect
 from support.limit_clients import YEAR
@@ -293,14 +292,8 @@ def test_pipelines_over_tls(cluster):
 
 @needs_route
 def test_a_forbidden_step_does_not_run(cluster):
-    users = cluster.folder / "users"
-    admin, narrow, reader = [(name, run_quipu("create-token", users, name, *rights).stdout.strip())
-                             for name, *rights in [("root", "admin"), ("narrow", "writer", "a"), ("reader", "reader")]]
-    runner, origin = nodes = by_name(new_nodes(cluster, 2, *PATIENT, "--users-file", users))
-    for node in nodes:
-        node.login = admin
-        node.http = node.new_http()
-    start_voters(nodes)
+    (runner, origin), (admin, narrow, reader) = start_with_users(cluster, ("narrow", "writer", "a"),
+                                                                 ("reader", "reader"))
     owner = RespBudgets(runner)
     owner.topup("team", "pay", 50)
     cases = [(narrow, "topup team gift 1"), (narrow, "get team"), (narrow, "charge @ fee 1 BUDGET team"),

@@ -9,8 +9,9 @@ import redis
 from cluster import wait_mesh
 from support.budget_steps import STEPS, Counts, Step
 from support.budgets import DAY, FLAGS, Resending, RespBudgets
-from support.levels import connect, wait_strict
-from support.voters import list_each_other, start_together, wait_voters
+from support.cli import run_quipu
+from support.levels import PATIENT, connect, wait_strict
+from support.voters import list_each_other, new_nodes, start_together, wait_voters
 from waiting import eventually
 
 FORWARDED, RECALLED, SERVED = (f"quipu_steps_{name}_total" for name in ("forwarded", "recalled", "served"))
@@ -49,6 +50,19 @@ def start_voters(nodes):
 
 def start_three(cluster, *flags, **options):
     return start_voters(by_name(list_each_other([cluster.new(*FLAGS, *flags, **options) for _ in range(3)])))
+
+
+def start_with_users(cluster, *users):
+    """Two nodes, and the logins of an admin and of these users. Each user is a name followed by its rights."""
+    path = cluster.folder / "users"
+    logins = [(name, run_quipu("create-token", path, name, *rights).stdout.strip())
+              for name, *rights in [("root", "admin"), *users]]
+    nodes = by_name(new_nodes(cluster, 2, *PATIENT, "--users-file", path))
+    for node in nodes:
+        node.login = logins[0]
+        node.http = node.new_http()
+    start_voters(nodes)
+    return nodes, logins
 
 
 def offer(runner, budget="warm-up"):
