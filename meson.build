@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 project('quipu', 'c',
-  version: '0.9.0',
+  version: '1.0.0',
   license: 'Apache-2.0',
   meson_version: '>= 1.0',
   default_options: ['c_std=gnu17', 'warning_level=2', 'buildtype=debugoptimized', 'b_lto=true'])

@@ -27,7 +27,7 @@ static struct mock_link *meet_peer(struct mock_env *w)
     struct mock_link *l;
     struct buffer options = { 0 };
     struct hello hello = peer_hello("peer:1", 2);
-    options_put(&options, OPTIONS_REQUIRED | OPTION_STEP_LOGS);
+    options_put(&options, OPTIONS_REQUIRED);
     REQUIRE(mock_accept(w, &l) == ERR_OK && mock_send_hello(w, l, &hello) == ERR_OK);
     REQUIRE(mock_send_buffer(w, l, FRAME_RANGE_REQUEST, &options) == ERR_OK);
     REQUIRE(mock_send(w, l, FRAME_DIGEST, bytes_of("\1", 1)) == ERR_OK);

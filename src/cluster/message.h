@@ -108,14 +108,16 @@ bool range_item_next(struct reader *items, struct range_item *ret_item);
 #define OPTION_FORWARD 131072u              /* it takes FRAME_FORWARD */
 #define OPTION_STEP_LOGS 262144u            /* it reads format version 7 */
 #define OPTION_PIPELINES 524288u            /* it runs forwarded reads and followers (node/forward_gate.h) */
+#define OPTION_READS_FORMAT_8 (1u << 20)    /* see node/peers/format.h */
+#define OPTION_USES_FORMAT_8 (1u << 21)     /* ... and what it sends next may be in that version */
 #define OPTION_ALIAS_PROBE (1u << 24)       /* it understands a HELLO with is_probe */
 #define OPTION_BOOTSTRAPPING (1u << 25)     /* it does not know its cluster (node/peers/bootstrap.h) */
 #define OPTION_UNANSWERED (1u << 26)        /* ... and one of its configured peers has not answered */
 #define OPTION_PEER_LOADING (1u << 27)      /* ... or is loading its data directory */
 #define OPTION_CLOCK_PROVISIONAL (1u << 28) /* it has just restarted (node/peers/timekeeper.h) */
-/* Every release since 0.8.0 sends these bits in every state, and a peer without them is refused. The unnamed ones
+/* Every release since 0.9.0 sends these bits in every state, and a peer without them is refused. The unnamed ones
  * have no other meaning. */
-#define OPTIONS_REQUIRED (256u | 512u | 8192u | OPTION_CLOCK | OPTION_FORWARD)
+#define OPTIONS_REQUIRED (256u | 512u | 8192u | OPTION_CLOCK | OPTION_FORWARD | OPTION_STEP_LOGS)
 
 /* UNSYNCED: the sender's appends up to `synced` are on its disk, and the items will be with `append`. The first item is
  * the end of the next block, and the others are what that block may depend on. */

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 keyspace_sources = files(
   'feed.c',
+  'format_gate.c',
   'gate.c',
 )
 subdir('algebra')

@@ -19,7 +19,7 @@
 #include "keyspace/proposal.h"
 #include "keyspace/section.h"
 #include "node/context.h"
-#include "node/ids/step_sync.h"
+#include "node/peers/format.h"
 #include "node/replication/frame_cache.h"
 
 #define HISTORY_EACH_BYTES (8u << 10) /* over a sector, so losing one cannot erase an incarnation's start */
@@ -160,7 +160,6 @@ static void history_record(struct node *n, const struct commit *c, bool is_first
 static void collect_records(struct node *n, const struct commit *c, struct record_list *records)
 {
     if (staging_take_request(n, RECORD_VECTOR)) records_add(n, records, records_horizons(n));
-    step_sync_choose_format(n);
     const bool has_identity = staging_take_request(n, RECORD_IDENTITY) || c->number == 1;
     const bool has_members = staging_take_request(n, RECORD_MEMBERS);
     if (has_identity || has_members) members_record(n, has_identity, records);
@@ -267,6 +266,7 @@ struct commit *commit_prepare(struct node *n, enum commit_demand demand)
     n->commits.began_ms = n->now_ms;
     node_fail(n, commit_take(n, next));
     gate_open(keyspace_commit_gate(n->keyspace));
+    if (format_choose(n)) sync_send_options_to_all(n);
     next->may_defer_sync = !is_own && next->batch.count == 0 && next->number > node_urgent_append(n);
     next->is_chosen = is_chosen;
     if (is_chosen) swap_proposal(n, next);

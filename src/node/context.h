@@ -27,7 +27,7 @@
 /* clang-format off */
 #define NODE_PARTS(X) \
     X(commit_queue) X(staging) X(snapshots) X(recovery) X(boot_marker) X(rotation) X(salvage) /* the journal */ \
-    X(disk_health) /* ... and its disk */ \
+    X(format) X(disk_health) /* ... its format version and its disk */ \
     X(link_table) X(tunnels) X(roster) X(merge_guard) X(admin_requests) X(queries) X(readiness) /* peers */ \
     X(bootstrap) X(bootstrap_review) /* whether it knows its cluster */ \
     X(timekeeper) /* the clock */ \

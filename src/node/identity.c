@@ -7,7 +7,6 @@
 #include "node/context.h"
 #include "node/gc/discards.h"
 #include "node/ids/removal_sync.h"
-#include "node/ids/step_sync.h"
 #include "node/journal.h"
 #include "node/peers/bootstrap.h"
 #include "node/peers/format.h"
@@ -50,7 +49,7 @@ static enum err recover_identity(struct node *n, struct bytes record)
     keyspace_set_own(n->keyspace, n->own);
     n->recovery->has_identity = true;
     n->recovery->has_older_format = version < FORMAT_BASE;
-    if (version >= FORMAT_7) step_sync_recover_format(n);
+    format_recover(n, version);
     return salvage_note_own(n, n->own);
 }
 

@@ -23,6 +23,7 @@
 #include "node/peers/alias_probe.h"
 #include "node/peers/bootstrap.h"
 #include "node/peers/bootstrap_review.h"
+#include "node/peers/format.h"
 #include "node/peers/query.h"
 #include "node/peers/removal.h"
 #include "node/peers/roster.h"
@@ -347,9 +348,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     if (timed) removal_step(n);
     if (timed) rotation_step(n);
     timekeeper_step(n, timed, catch_up_state(n) == CATCH_UP_BLOCKING);
-    if (timekeeper_take_new_options(n)) {
-        FOR_EACH_PEER (n, l) sync_send_options(n, l);
-    }
+    if (timekeeper_take_new_options(n)) sync_send_options_to_all(n);
     if (timed) snapshots_tick(n);
     n->wake.gc |= timed;
     turns_conclude(n);
@@ -365,7 +364,8 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     electorate_step(n, timed);
     announcer_step(n, timed);
     reconfiguration_step(n, timed);
-    step_sync_step(n, timed);
+    format_step(n, timed);
+    step_sync_step(n);
     origin_step(n);
     voter_step(n);
     demand = turns_seal(n, demand);

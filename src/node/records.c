@@ -4,7 +4,6 @@
 #include "node/boot_marker.h"
 #include "node/context.h"
 #include "node/ids/removal_sync.h"
-#include "node/ids/step_sync.h"
 #include "node/peers/bootstrap.h"
 #include "node/peers/format.h"
 #include "node/peers/region.h"
@@ -66,7 +65,7 @@ struct record records_acceptor(struct node *n)
 
 static void write_identity(const struct node *n, struct buffer *out)
 {
-    buffer_u8(out, (uint8_t)(step_sync_has_format(n) ? FORMAT_7 : acceptor_format(n)));
+    buffer_u8(out, (uint8_t)greater(format_in_use(n), acceptor_format(n)));
     buffer_id(out, replicas_id(n->replicas, n->own));
     buffer_string(out, bytes_of_text(n->cluster));
 }

@@ -14,15 +14,14 @@ import pytest
 from certificates import Authority, Visitor
 from cluster import Cluster, wait_digests, wait_mesh
 from raw_resp import Raw, encode
-from releases import release
 from sharding import start_shards
 from support.budgets import FLAGS, HOUR, PROTOCOLS, Resending, RespBudgets, start
 from support.forwarding import (FORWARDED, RECALLED, SERVED, OtherRoute, by_name, forwarding, needs_route, offer,
-                                start_three, start_voters, start_with_users, wait_blocked, wait_forwarding)
+                                start_three, start_with_users, wait_blocked, wait_forwarding)
 from support.hosts import cut_inbound, start_hosts  # noqa: F401 (fixture)
 from support.levels import PATIENT, ask, connect
 from support.limit_clients import YEAR
-from support.voters import new_nodes, wait_voters
+from support.voters import wait_voters
 from test_partition import network  # noqa: F401 (fixture)
 from waiting import eventually, pass_time
 
@@ -475,22 +474,3 @@ def test_a_pipeline_that_both_nodes_run_gets_the_replies_of_a_single_run(start_h
         wait_mesh([runner, other, origin], 30)
         return runner.metric(SERVED) - served > 2 * len(clients)
     assert any(attempt(f"both{number}") for number in range(8)), "the fault never met a forwarded pipeline"
-
-
-@pytest.mark.parametrize("old_at", range(3), ids=["runner", "other", "origin"])
-@needs_route
-def test_a_node_of_release_0_8_gets_only_single_steps(cluster, old_at):
-    runner, _, origin = nodes = by_name(new_nodes(cluster, 3, *PATIENT))
-    nodes[old_at].program = release("0.8.0")
-    start_voters(nodes)
-    client = connect(origin)
-    for number in range(6):
-        wait_forwarding(origin, runner)
-        before = origin.metric(FORWARDED)
-        check_round(run(client, round_of("a", number), SENDERS[number % 3]), number)
-        if number == 0 and origin.metric(FORWARDED) - before != (4 if old_at == 1 else 0):
-            raise OtherRoute
-        with forwarding(origin, old_at == 1):
-            assert spent(origin, "a") == 2 * number + 2
-    wait_digests(nodes)
-    assert not any(node.log_lines("malformed|unknown (frame|message)") for node in nodes)

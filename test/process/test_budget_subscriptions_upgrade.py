@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Restarts, changes at the renewal and purchased credit beside release 0.8.0, and in the data that it wrote."""
+"""Budget steps are forwarded to and from the previous release, and the balances of release 0.8.0 stay the same."""
 import pytest
 
 from cluster import QUIPU
-from releases import release
+from releases import previous_release, release
 from support.budget_steps import prepare
-from support.budget_stories import lines, run_line
-from support.budgets import DAY, FLAGS, PROTOCOLS, HttpBudgets, Resending, RespBudgets
+from support.budget_stories import run_line
+from support.budgets import DAY, FLAGS, PROTOCOLS, HttpBudgets
 from support.budgets import clock  # noqa: F401 (fixture)
 from support.forwarding import ALL_STEPS, by_name, forwarding, needs_route, offer, start_voters, wait_forwarding
 from support.levels import PATIENT, wait_strict
@@ -17,7 +17,7 @@ def start_mixed(cluster, wall_clock, old_at):
     """Of the three nodes, the first runs the steps that the last forwards."""
     nodes = by_name(list_each_other([cluster.new(*FLAGS, *PATIENT, environment=wall_clock.environment)
                                      for _ in range(3)]))
-    nodes[old_at].program = release("0.8.0")
+    nodes[old_at].program = previous_release()
     return start_voters(nodes)
 
 
@@ -38,50 +38,6 @@ def test_steps_are_forwarded_between_the_releases(cluster, clock, old_at):  # no
                 assert step.send(api, step.name) == step.state
         for step in ALL_STEPS:
             assert api.balance(step.name) == reference.balance(step.name) == reference.balance(f"{step.name} here")
-
-
-@needs_route
-def test_an_old_node_does_not_run_a_refund_without_its_destination(cluster, clock):  # noqa: F811
-    old, _, origin = start_mixed(cluster, clock, 0)
-    for kind in PROTOCOLS:
-        api, name = kind(origin), kind.__name__
-        api.topup(name, "pay", 100)
-        api.charge(name, "early", 70)
-        api.set(name, 100, "month")
-        api.charge(name, "late", 80)
-        wait_forwarding(origin, old)
-        assert api.refund(name, "back", 70, to="topups") == "refunded"
-        assert api.fields(name, "purchased", "allowance_left") == (100, 20)
-        assert kind(old).fields(name, "available", "allowance_left") == (120, 20)
-
-
-def test_an_old_node_reads_and_renews_the_new_plans(cluster, clock):  # noqa: F811
-    nodes = start_mixed(cluster, clock, 0)
-    old, new = (Resending(RespBudgets(node)) for node in nodes[:2])
-    for line in lines("""
-            new set 50 month
-            old charge trial 50
-            new set 500 month restart start=01-15 as_of=01-15
-            old charge x 200 -> 300 period_end=02-15
-            new set 500 month restart start=01-15 as_of=01-15 -> 300
-            at 01-31T10:00
-            new set 600 month restart start=01-31 as_of=01-31
-            new set 900 month start=renewal
-            old charge y 100 -> 500 next_allowance=900 period_end=02-28
-            at 02-28T10:00
-            old charge z 100 -> 800 period_end=03-31
-            new set 500 month restart start=01-15 as_of=01-15 -> 800
-            new set 900 month restart start=02-28 as_of=02-28 -> 800 period_end=03-31
-            new set 0 month restart start=03-31 as_of=02-28
-            at 03-29T00:00
-            old info -> 800 next_allowance=0
-            at 04-01T00:00
-            old settle late 0 -> 0 allowance=0
-            new info -> 0 allowance=0""", clock):
-        who, text = line.split(None, 1)
-        if who != "at":
-            run_line({"old": old, "new": new}[who], "a", text)
-    assert not any(node.log_lines("broken(?! pipe)|divergent|malformed|cannot read") for node in nodes)
 
 
 OLD_BUDGETS = {

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Requests on budgets continue through a rolling upgrade from release 0.8.0, and on the data of earlier releases, whose
+"""Requests on budgets continue through a rolling upgrade from release 0.9.0, and on the data of earlier releases, whose
 nodes are upgraded all at once."""
 import itertools
 import time
@@ -59,12 +59,12 @@ class Books:
 
 
 @pytest.mark.parametrize("standing", [0, 70], ids=["few holds", "cached sum"])
-@pytest.mark.parametrize("earlier, count", [("0.6.0", 1), ("0.7.0", 3), ("0.8.0", 3)])
+@pytest.mark.parametrize("earlier, count", [("0.6.0", 1), ("0.7.0", 3), ("0.8.0", 3), ("0.9.0", 3)])
 def test_requests_continue_on_any_node_during_and_after_an_upgrade(cluster, standing, earlier, count):
     nodes = start_earlier(cluster, release(earlier), count, *TOLERANT, "--peer-timeout-ms", 3000)
     books, today = Books(), time.strftime("%Y-%m-%d", time.gmtime())
     books.begin(Resending(RespBudgets(wait_strict(nodes)[0])), standing + 4)
-    stages = [[node] for node in nodes] if earlier == "0.8.0" else [nodes]
+    stages = [[node] for node in nodes] if earlier == "0.9.0" else [nodes]
     for upgraded in [], *stages:
         for node in upgraded:
             node.stop()

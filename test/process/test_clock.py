@@ -8,7 +8,7 @@ import pytest
 import redis
 
 from cluster import Cluster, wait_counts, wait_digests
-from releases import release
+from releases import previous_release
 from support.budgets import DAY, FLAGS, HOUR, MINUTE, Clock, HttpBudgets, fails, start
 from support.budgets import clock  # noqa: F401 (fixture)
 from support.cli import output_at
@@ -184,10 +184,10 @@ def test_a_brief_jump_does_not_end_later_holds(cluster):
 
 
 @pytest.mark.parametrize("ahead", [3600, -3600])
-def test_a_node_takes_the_time_from_peers_of_release_0_8(cluster, ahead):
+def test_a_node_takes_the_time_from_peers_of_the_previous_release(cluster, ahead):
     nodes, _ = new_region(cluster, 3, ahead)
     for node in nodes[1:]:
-        node.program = release("0.8.0")
+        node.program = previous_release()
     wait_voters(start_together(nodes))
     eventually(lambda: [clock_of(node) for node in nodes] == ["off", "ok", "ok"], 10)
     apis = [HttpBudgets(node) for node in nodes]
@@ -198,9 +198,9 @@ def test_a_node_takes_the_time_from_peers_of_release_0_8(cluster, ahead):
         check_right_time(node)
 
 
-def test_a_peer_of_release_0_8_notices_its_wrong_clock(cluster):
+def test_a_peer_of_the_previous_release_notices_its_wrong_clock(cluster):
     nodes, setting = new_region(cluster, 3)
-    nodes[0].program = release("0.8.0")
+    nodes[0].program = previous_release()
     wait_voters(start_together(nodes))
     setting.set_error(3600)
     eventually(lambda: [clock_of(node) for node in nodes] == ["off", "ok", "ok"], 10)

@@ -6,7 +6,7 @@ import shutil
 import pytest
 import redis
 
-from cluster import QUIPU, wait_digests, wait_mesh
+from cluster import wait_digests, wait_mesh
 from support.budget_stories import crash
 from support.budgets import FLAGS, HttpBudgets, Resending, RespBudgets, fails, run_many, start
 from support.cli import output_at, run_quipu
@@ -14,7 +14,6 @@ from support.forwarding import by_name, forwarding, needs_route, start_three, st
 from support.ledger_consumer import Consumer, acknowledge, brief, due, enable, read
 from support.levels import PATIENT, wait_strict
 from support.voters import EAST, WEST, list_each_other, start_together, wait_voters
-from test_budget_packing_upgrade import restart, start_old_regions
 
 RESERVED = b"\xf5\xf5quipu:"
 
@@ -94,19 +93,6 @@ def test_a_failover_forks_the_chain_and_the_return_merges_it(cluster):
     assert brief(rows) == ["unlisted -5 = 94", "charge -1 = 93", "charge -1 = 92"]
     assert (rows[0]["parent_chain"], rows[0]["detail"]) == (fork["chain"], {"merged": f"{unreplicated['chain']}:2"})
     assert len({row["chain"] for row in rows}) == 1
-
-
-def test_enabling_needs_every_member_upgraded(cluster):
-    east, west = start_old_regions(cluster, 1)
-    client(east).topup("a", "pay", 100)
-    restart(east, QUIPU)
-    answer = east.http("PUT", "/v1/ledger", {"enabled": True})
-    assert answer.status == 409 and "0.8.0" in answer.json["detail"]
-    assert acknowledge(east, []).status == 200 and "consumer" not in read(east)
-    restart(west, QUIPU)
-    enable(east)
-    client(east).charge("a", "x", 1)
-    assert brief(Consumer().drain(east)) == ["unlisted 100 = 100", "charge -1 = 99"]
 
 
 @needs_route

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rate limits count the legacy buckets that release 0.7.0 has stored, or that a peer of release 0.8.0 writes."""
-import itertools
+"""Rate limits count the legacy buckets that release 0.7.0 has stored."""
 import re
 
 import pytest
@@ -11,7 +10,7 @@ from support.cli import output_at, run_quipu
 from support.levels import wait_exact
 from support.limit_clients import YEAR, OverResp, admitted, counted
 from support.recordings import START_S, Clock
-from support.voters import list_each_other, start_together, wait_state
+from support.voters import list_each_other, start_together
 from waiting import eventually
 
 # A busy machine must not look like a failure, after which `exact` promises less.
@@ -51,30 +50,6 @@ def test_counts_survive_an_upgrade_of_all_nodes_at_once(cluster, old, end):
         eventually(lambda: [counted(node, name) for name in ("part", "full")] == [6, 10], 20)
     assert [admitted(OverResp(node)(name, 10) for node in nodes * 4) for name in ("part", "full", "new")] == [4, 0, 10]
     assert has_legacy_bucket(nodes[0], "part") and not has_legacy_bucket(nodes[0], "new")
-
-
-def test_a_downgraded_node_shares_a_limit_while_it_writes_legacy_buckets(cluster):
-    """Release 0.8.0 writes them on its first run in a data directory, until it has met all members."""
-    downgraded, current, down = nodes = start_three_on(cluster, QUIPU)
-    down.kill()
-    downgraded.stop()
-    downgraded.program = release("0.8.0")
-    downgraded.start().wait_ready(30)
-    wait_state([downgraded, current], [down], "down")
-    wait_mesh([downgraded, current])
-    assert OverResp(current)("own", 1).allowed and not has_legacy_bucket(current, "own")
-    assert admitted(OverResp(node)("shared", 10) for node in [downgraded, current] * 6) == 10
-    assert has_legacy_bucket(current, "shared")
-    down.start()
-    wait_mesh(nodes, 30)
-    for node in nodes:
-        eventually(lambda: counted(node, "shared") == 10, 20)
-    names = map(str, itertools.count())
-
-    def writes_new_buckets():
-        name = next(names)
-        return OverResp(downgraded)(name, 1).allowed and not has_legacy_bucket(downgraded, name)
-    eventually(writes_new_buckets, 20)
 
 
 @pytest.mark.parametrize("source", ["directory", "backup"])

@@ -14,7 +14,7 @@ from support.voters import check_budget, check_refusing, fund, wait_voters
 from test_versions import assert_earlier_refuses, run_on, start_earlier
 from waiting import always, eventually
 
-REFUSAL = "releases before 0.8.0 cannot join this cluster; upgrade the older node"
+REFUSAL = "releases before 0.9.0 cannot join this cluster; upgrade the older node"
 VERSIONS = list(dict(listed_versions()))
 
 
@@ -24,7 +24,7 @@ def new_old_node(cluster, version, *flags, **options):
     return node
 
 
-@pytest.mark.parametrize("version", VERSIONS[:VERSIONS.index("0.8.0")])
+@pytest.mark.parametrize("version", VERSIONS[:VERSIONS.index("0.9.0")])
 def test_older_releases_are_refused_but_their_directories_open(cluster, version):
     new = cluster.new(*Cluster.QUICK).start()
     old = new_old_node(cluster, version, peers=[new])
@@ -41,7 +41,7 @@ def test_older_releases_are_refused_but_their_directories_open(cluster, version)
 
 @pytest.mark.parametrize("flags", [(), ("--reclaim", "off")], ids=["default", "fewest_options"])
 @pytest.mark.parametrize("dialler", ["old", "new"])
-@pytest.mark.parametrize("version", ["0.6.0", "0.7.0"])
+@pytest.mark.parametrize("version", ["0.6.0", "0.8.0"])
 def test_a_refused_member_stays_down_and_both_nodes_report_the_reason(cluster, version, dialler, flags):
     new, old = cluster.new(*Cluster.QUICK).start(), new_old_node(cluster, version, *flags).start()
     new.increment(1)
@@ -84,7 +84,7 @@ def test_a_strict_region_without_voters_continues_on_its_directories(cluster, en
     wait_voters(nodes)
 
 
-@pytest.mark.parametrize("version", ["0.6.0", "0.7.0"])
+@pytest.mark.parametrize("version", ["0.6.0", "0.8.0"])
 def test_a_node_that_is_upgraded_too_far_refuses_strict_until_the_others_follow(cluster, version):
     first, *others = nodes = wait_strict(start_earlier(cluster, release(version), 3, *STRICT, *TOLERANT))
     first.stop()

@@ -376,14 +376,6 @@ def ask_without_memory(cluster: Cluster, contract: Contract) -> None:
     assert http("PUT", "/v1/budgets/b", ALLOWANCE).status == ask_to_import(http, "") == 507
 
 
-def ask_without_knowing_a_members_release(cluster: Cluster, contract: Contract) -> None:
-    node, absent = cluster.start(2, *Cluster.QUICK)
-    absent.kill()
-    node.stop()
-    http = Http(node.start().host, node.port, 30, contract)
-    eventually(lambda: http("PUT", "/v1/ledger?consistency=local", {"enabled": True}).status == 409, 15)
-
-
 def test_every_promise_is_kept(cluster, contract):
     """Each route is asked until it has given each answer that the document names."""
     node = cluster.new().start()
@@ -394,7 +386,6 @@ def test_every_promise_is_kept(cluster, contract):
     ask_while_leaving(node, http, other)
     ask_without_room(cluster, contract)
     ask_without_memory(cluster, contract)
-    ask_without_knowing_a_members_release(cluster, contract)
     leaver = cluster.start(2, *Cluster.QUICK)[1]
     leaver.may_be_dead = True
     assert Http(leaver.host, leaver.port, 30, contract).post("/v1/cluster/leave").status == 204

@@ -10,7 +10,7 @@ import pytest
 
 from cluster import QUIPU, wait_digests
 from power import PoweredNode
-from releases import release
+from releases import previous_release, release
 from support.budgets import DAY, HttpBudgets, RespBudgets
 from support.cli import run_at
 from support.counting import Counting
@@ -130,7 +130,7 @@ def test_a_node_that_returns_with_the_former_name_votes_in_the_renamed_region(cl
 def test_a_region_is_named_during_the_upgrade(cluster):
     nodes = new_nodes(cluster, 3)
     for node in nodes:
-        node.program = release("0.8.0")
+        node.program = previous_release()
     fund(wait_voters(start_together(nodes))[0])
     for node in nodes:
         node.program = QUIPU
@@ -139,7 +139,7 @@ def test_a_region_is_named_during_the_upgrade(cluster):
     check_survives_a_failure(nodes)
 
 
-def test_a_region_is_renamed_beside_one_of_release_0_8(cluster):
+def test_a_region_is_renamed_beside_one_of_the_previous_release(cluster):
     nodes = new_nodes(cluster, 5)
     renamed, old = nodes[:3], nodes[3:]
     for node in nodes:  # later releases do not found an unnamed region beside a named one
@@ -148,7 +148,7 @@ def test_a_region_is_renamed_beside_one_of_release_0_8(cluster):
     start_together(nodes)
     for node in wait_voters(renamed) + wait_voters(old):
         node.stop()
-        node.program = release("0.8.0") if node in old else QUIPU
+        node.program = previous_release() if node in old else QUIPU
     start_together(nodes)
     fund(wait_voters(renamed)[0])
     with Counting(wait_voters(old), key="west"):

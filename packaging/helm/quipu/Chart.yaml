@@ -1,8 +1,8 @@
 apiVersion: v2
 name: quipu
 description: A distributed counter server that speaks the Redis protocol and HTTP
-version: 0.9.0
-appVersion: 0.9.0
+version: 1.0.0
+appVersion: 1.0.0
 kubeVersion: ">=1.25.0-0"
 annotations:
   licenses: Apache-2.0

@@ -2,8 +2,9 @@
 /* ended_step: what a budget remembers of the step that ended a request, and its two encodings
  * (docs/internals/BUDGETS.md). Private to this folder.
  *
- * A step is normally packed into a block (keyspace/hash/ended.h). It gets a hash field of its own, as text, while a
- * member runs release 0.8.0, or if it fits into no block. The decoders return false for malformed input. */
+ * A step is normally packed into a block (keyspace/hash/ended.h). It gets a hash field of its own, as text, if it
+ * fits into no block, and earlier releases stored all steps in that way. The decoders return false for malformed input.
+ */
 #ifndef QUIPU_COMMAND_BUDGET_ENDED_STEP_H
 #define QUIPU_COMMAND_BUDGET_ENDED_STEP_H
 

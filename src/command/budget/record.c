@@ -300,7 +300,7 @@ static uint32_t choose_ended_key(const struct record *q, int64_t retention)
     int64_t longest_ms = 0;
     for (uint32_t i = 0; i < ENDED_KEYS; i++) {
         const int64_t left_ms = (int64_t)q->ended[i].expires_ms - q->run->now_ms;
-        const int64_t records = q->ended[i].value * (q->run->packs ? RECORDS_PER_BLOCK : 1);
+        const int64_t records = q->ended[i].value * RECORDS_PER_BLOCK;
         if (left_ms <= longest_ms || (left_ms > 2 * retention && records >= DISTANT_RECORDS_MAX)) continue;
         longest = i;
         longest_ms = left_ms;
@@ -336,7 +336,7 @@ static void write_ended(struct record *q, const struct ended_step *ended)
     const int64_t retention = retention_ms(q) + margin_ms(q), open_ms = retention / (ENDED_KEYS - 1) + 1;
     const uint32_t index = choose_ended_key(q, retention);
     const struct key key = run_key(r, q->budget, PART_ENDED + index);
-    if (!r->packs || !write_packed(q, key, ended)) {
+    if (!write_packed(q, key, ended)) {
         uint8_t field[ENDED_FIELD_BYTES];
         ended_step_print(ended, run_text(r));
         run_write_field(r, key, ended_field(q, ended->step, field), 0);

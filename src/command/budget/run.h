@@ -42,7 +42,6 @@ struct budget_run {
     int64_t now_ms;
     bool writes;
     bool has_all_locks, needs_all_locks;
-    bool packs;         /* keyspace_may_pack_steps, at the start of the section */
     bool has_written;   /* a field or a member, since the last balance was opened */
     struct buffer text; /* the value that is being written; see run_text */
     struct key_room room;
@@ -61,7 +60,7 @@ struct step_ids {
 /* Whether the step may be refused because the node has no room for ids. */
 static inline bool run_needs_id_memory(const struct budget_run *r)
 {
-    return r->call->level != CONSISTENCY_STRICT || !r->packs;
+    return r->call->level != CONSISTENCY_STRICT;
 }
 
 /* Opens the section. Fails with ERR_LOCKED if it has to wait for the call's keys. */

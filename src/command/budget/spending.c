@@ -209,7 +209,7 @@ static void prepare_cost_ids(struct spending *s)
     s->step = (struct budget_step_ref){ s->call->level == CONSISTENCY_STRICT, s->record.id,
                                         bytes_of(memmove(s->spent.bytes, spent.ptr, spent.len), spent.len), key.hash };
     s->ids.skips_known &= !keyspace_awaits_id(k, key.hash, s->step.spent, s->ids.request);
-    if (!r->packs || r->err != ERR_OK) return;
+    if (r->err != ERR_OK) return;
     keyspace_use_packed_steps(k);
     if (s->step.is_strict && keyspace_submit_step_to_audit(k)) s->step.is_strict = false;
     s->ids.step = &s->step;

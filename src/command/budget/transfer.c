@@ -6,7 +6,7 @@
 /* The byte before each text. Release 0.8.0 accepts any value, but not a result that is longer than its own. */
 enum text_presence { TEXT_MISSING, TEXT_PRESENT, TEXT_PRESENT_REPORT_REPLAY };
 
-/* The flags before the user's prefixes. Release 0.8.0 knows only the first. */
+/* The flags before the user's prefixes. */
 enum { USER_HAS_ALL_NAMES = 1, USER_IS_NAMED = 2 };
 
 /* Lists the call's texts in the order in which they are sent, and returns their number. */
@@ -49,7 +49,7 @@ void transfer_write_step(const struct command_context *c, struct budget_call *ca
                                               : TEXT_PRESENT);
         if (texts[i]->ptr) buffer_string(out, *texts[i]);
     }
-    const bool is_named = c->user->name && keyspace_may_pack_steps(c->service->keyspace);
+    const bool is_named = c->user->name != NULL;
     buffer_u8(out, (c->user->has_all_names ? USER_HAS_ALL_NAMES : 0) | (is_named ? USER_IS_NAMED : 0));
     if (is_named) buffer_string(out, bytes_of_text(c->user->name));
     for (uint32_t i = 0; i < c->user->prefixes_count; i++) buffer_string(out, c->user->prefixes[i]);

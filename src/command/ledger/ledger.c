@@ -33,11 +33,10 @@ static enum err begin_section(struct command_context *c)
 enum err ledger_configure(struct command_context *c, bool is_enabled, const enum ledger_when_full *when_full)
 {
     struct keyspace *k = c->service->keyspace;
-    if (is_enabled && !keyspace_may_pack_steps(k)) return ERR_STALE;
     enum err err = begin_section(c);
     if (err != ERR_OK) return err;
     struct ledger_settings s = ledger_settings_read(c);
-    if (is_enabled) keyspace_use_packed_steps(k); /* from now on, the cluster refuses release 0.8.0 */
+    if (is_enabled) keyspace_use_packed_steps(k); /* the ledger's keys need format version 7 too */
     if (is_enabled && !s.is_enabled) s.enabled_ms = (int64_t)keyspace_clock_ms(k);
     if (s.since_ms == 0) s.since_ms = s.enabled_ms;
     if (when_full) s.when_full = *when_full;
@@ -60,7 +59,7 @@ static bool has_name(const struct ledger_consumer *consumer, struct bytes name)
     return bytes_equal(bytes_of(consumer->name, consumer->len), name);
 }
 
-/* A ledger that was never enabled stores nothing, since a member of release 0.8.0 would show its keys. */
+/* A ledger that was never enabled stores nothing, since its keys need format version 7. */
 static enum err claim(struct command_context *c, const struct ledger_ack *ack)
 {
     struct ledger_consumer stored = ledger_consumer_read(c);

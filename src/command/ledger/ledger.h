@@ -32,7 +32,7 @@ static inline uint64_t ledger_oldest_age_ms(const struct ledger_status *status)
                                                                        : 0;
 }
 
-/* when_full may be NULL, which keeps it. ERR_STALE: a member may run release 0.8.0. Also the errors of a write. */
+/* when_full may be NULL, which keeps it. Returns the errors of a write. */
 MUST_USE enum err ledger_configure(struct command_context *c, bool is_enabled, const enum ledger_when_full *when_full);
 
 /* Visits the oldest waiting rows, up to LEDGER_PAGE_ROWS_MAX. ERR_DENIED, ERR_NOMEM. */

@@ -182,11 +182,7 @@ static void configure(struct exchange *x, struct key_body *b)
     }
     if (!read_flag(b, "enabled", &is_enabled) || !read_when_full(b, &when_full)) return;
     const enum err err = ledger_configure(x->context, is_enabled, when_full < WHEN_FULL_COUNT ? &when_full : NULL);
-    if (err == ERR_STALE)
-        answer_fail(x->answer, FAULT_CONFLICT,
-                    "a member may still run release 0.8.0, which has no ledger; upgrade and start all members first");
-    else if (exchange_succeeded(x, err))
-        answer_page(x, 0);
+    if (exchange_succeeded(x, err)) answer_page(x, 0);
 }
 
 void ledger_put(struct exchange *x)

@@ -27,11 +27,6 @@ bool keyspace_awaits_id(struct keyspace *k, uint64_t hash, struct bytes name, st
     return ref > 0 && !keyspace_has_id(k, hash, name, id);
 }
 
-bool keyspace_may_pack_steps(const struct keyspace *k)
-{
-    return k->receipts->steps.is_used || k->receipts->steps.is_supported;
-}
-
 void keyspace_use_packed_steps(struct keyspace *k)
 {
     step_state_use(&k->receipts->steps);

@@ -37,9 +37,7 @@ struct budget_step_ref {
     struct bytes spent;   /* the stored name of the first budget's NAME:spent */
     uint64_t spent_hash;
 };
-/* Whether steps may use a budget_step_ref and packed records, which release 0.8.0 cannot read. A step that is about to
- * write either calls keyspace_use_packed_steps first. */
-bool keyspace_may_pack_steps(const struct keyspace *k);
+/* Call before a step writes a budget_step_ref or a packed record, which need format version 7. */
 void keyspace_use_packed_steps(struct keyspace *k);
 /* Call before a strict step counts a cost. True if rule (7) of step_log.h leaves the step to the audit. A node without
  * room for such receipts marks the time as unverified instead. */

@@ -52,8 +52,7 @@ struct record_ref {
 
 /* What the store keeps for all step logs. The fields that are not atomic need its lock. */
 struct step_state {
-    atomic_bool is_supported;  /* every member reads step logs and packed records */
-    atomic_bool is_used;       /* some member has written them, so no member of an earlier release may join */
+    atomic_bool is_used;       /* some member has written step logs or packed records */
     atomic_bool needs_append;  /* the unverified range has changed, and must not wait for the next write */
     _Atomic(uint64_t) version; /* of the state that is reported; 0 until is_used is set */
     uint64_t own_region;

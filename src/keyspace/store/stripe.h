@@ -12,6 +12,7 @@
 
 #include "base/lock.h"
 #include "keyspace/feed.h"
+#include "keyspace/format_gate.h"
 #include "keyspace/keyspace.h"
 #include "keyspace/section.h"
 #include "keyspace/store/before_image.h"
@@ -100,6 +101,7 @@ struct keyspace {
     _Atomic(int64_t) clock_lead_us, wall_ahead_s;
     atomic_bool ignores_wall, ttls_refused;
     atomic_bool has_collections, is_catching_up;
+    struct format_gate format;
     struct unsynced_keys unsynced; /* changes only under `exact` and `strict` */
     uint8_t padding[LINE_BYTES];
     /* These change with every commit, unlike the members above. */

@@ -3,6 +3,7 @@ node_sources += files(
   'alias_probe.c',
   'bootstrap.c',
   'bootstrap_review.c',
+  'format.c',
   'heartbeat.c',
   'initial_sync.c',
   'link_monitor.c',

@@ -16,7 +16,6 @@
 #include "node/context.h"
 #include "node/gc/horizon.h"
 #include "node/gc/reconcile.h"
-#include "node/ids/step_sync.h"
 #include "node/peers/alias_probe.h"
 #include "node/peers/format.h"
 #include "node/peers/heartbeat.h"
@@ -108,7 +107,7 @@ static const char *hello_objection(const struct node *n, const struct hello *hel
     if (hello->version != PROTOCOL_VERSION) return "incompatible peer protocol version";
     if (hello->features & ~(uint64_t)FEATURES_FORMAT_3)
         return "it requires features that this version lacks; upgrade this node";
-    if (is_old_release(n, hello)) return step_sync_refusal(n);
+    if (is_old_release(n, hello)) return format_refusal(n);
     if (hello->incarnation_id == n->incarnation_id && same_name) return objection_self;
     if (same_name) return objection_name;
     if (id128_equal(&hello->replica, replicas_id(n->replicas, n->own))) return objection_copy;

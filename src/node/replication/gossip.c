@@ -11,7 +11,6 @@
 #include "node/context.h"
 #include "node/gc/gc.h"
 #include "node/gc/horizon.h"
-#include "node/ids/step_sync.h"
 #include "node/peers/format.h"
 #include "node/peers/relay.h"
 #include "node/replication/divergence.h"
@@ -252,11 +251,9 @@ static void greet(struct node *n, struct peer_link *l)
 
 static void take_options(struct node *n, struct peer_link *l, uint64_t options)
 {
-    n->members.members[l->member].reads_step_logs = options & OPTION_STEP_LOGS;
-    /* A HELLO does not reveal the release. */
-    if ((options & OPTIONS_REQUIRED) != OPTIONS_REQUIRED || step_sync_refuses(n, options)) {
+    if (!format_take_options(n, l, options)) { /* a HELLO does not reveal the release */
         n->members.members[l->member].old_incarnation_id = l->incarnation_id;
-        link_close_refused(n, l, link_name(n, l), step_sync_refusal(n));
+        link_close_refused(n, l, link_name(n, l), format_refusal(n));
         return;
     }
     const bool ends_probation = l->options & ~options & OPTION_PROBATION;

@@ -5,6 +5,7 @@
 #include "keyspace/replica.h"
 #include "node/context.h"
 #include "node/peers/bootstrap.h"
+#include "node/peers/format.h"
 #include "node/staging.h"
 
 #define REQUEST_AGAIN_MS 250u
@@ -86,13 +87,18 @@ void sync_send_options(struct node *n, struct peer_link *l)
 {
     const bool is_on_probation = l->stage == LINK_ESTABLISHED && !link_is_present(n, l);
     struct buffer body = { 0 };
-    options_put(&body, OPTIONS_REQUIRED | OPTION_CLOCK | OPTION_FORWARD | OPTION_STEP_LOGS | OPTION_PIPELINES |
-                           OPTION_ALIAS_PROBE | bootstrap_options(n) | timekeeper_options(n) |
+    options_put(&body, OPTIONS_REQUIRED | OPTION_PIPELINES | OPTION_ALIAS_PROBE | format_options(n) |
+                           bootstrap_options(n) | timekeeper_options(n) |
                            (n->config.gc_enabled ? OPTION_GC | OPTION_STRICT | OPTION_PAXOS | OPTION_VOTERS : 0) |
                            (n->leave != LEAVE_NONE ? OPTION_LEAVING : OPTION_UNSYNCED) |
                            (n->config.is_diskless ? OPTION_DISKLESS : 0) |
                            (sharing_is_enabled(n) ? OPTION_SCRIPTS : 0) | (is_on_probation ? OPTION_PROBATION : 0));
     node_send_body(n, l, FRAME_RANGE_REQUEST, &body);
+}
+
+void sync_send_options_to_all(struct node *n)
+{
+    FOR_EACH_PEER (n, l) sync_send_options(n, l);
 }
 
 void sync_send_digest(struct node *n, struct peer_link *l, uint32_t only)

@@ -77,6 +77,7 @@ void sync_release_all(struct node *n);
 struct peer_link *sync_best_source(struct node *n, uint32_t replica, uint64_t above);
 /* Tells the peer which OPTION_* apply. */
 void sync_send_options(struct node *n, struct peer_link *l);
+void sync_send_options_to_all(struct node *n);
 /* Sends the versions that changed since the last digest: of one replica, or of all if `only` is REPLICA_NONE. */
 void sync_send_digest(struct node *n, struct peer_link *l, uint32_t only);
 void sync_send_range_request(struct node *n, struct peer_link *l, uint32_t replica, uint64_t from,

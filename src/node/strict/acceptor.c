@@ -25,7 +25,8 @@ void acceptor_journal(struct node *n)
     a->is_journaled = true;
     if (a->is_used && !a->has_format_6) {
         staging_request(n, RECORD_IDENTITY);
-        if (!n->has_new_id && n->started) node_notice(n, NOTICE_FORMAT_UPGRADED, n->name, FORMAT_6, "");
+        if (!n->has_new_id && n->started && format_in_use(n) < FORMAT_6)
+            node_notice(n, NOTICE_FORMAT_UPGRADED, n->name, FORMAT_6, "");
     }
     a->has_format_6 = a->is_used;
     staging_request(n, a->is_used ? RECORD_ACCEPTOR : RECORD_MEMBERS);

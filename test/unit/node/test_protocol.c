@@ -152,7 +152,7 @@ static void test_refused_peer_gets_the_reason(void **state)
     expect_refusal(&hello, "it requires features that this version lacks; upgrade this node", false);
     hello = peer_hello("bad:1", 3);
     hello.reads_scoped = false;
-    expect_refusal(&hello, "releases before 0.8.0 cannot join this cluster; upgrade the older node", false);
+    expect_refusal(&hello, "releases before 0.9.0 cannot join this cluster; upgrade the older node", false);
     hello = peer_hello(NODE_UNDER_TEST, 3);
     expect_refusal(&hello, "another process uses the same node ID; give each node its own --node-id", true);
 }
@@ -171,7 +171,7 @@ static struct mock_link *connect_with_options(struct peer_fixture *s, uint64_t o
     return l;
 }
 
-static void test_peers_before_release_0_8_are_refused(void **state)
+static void test_peers_before_release_0_9_are_refused(void **state)
 {
     (void)state;
     const uint64_t options[] = {
@@ -179,6 +179,7 @@ static void test_peers_before_release_0_8_are_refused(void **state)
         OPTION_GC | OPTION_SCRIPTS | 256 | 512 | OPTION_STRICT,                      /* 0.5.0 */
         OPTION_GC | 256 | 512 | 8192 | OPTION_STRICT | OPTION_PAXOS,                 /* 0.6.0 */
         OPTION_GC | 256 | 512 | 8192 | OPTION_STRICT | OPTION_PAXOS | OPTION_VOTERS, /* 0.7.0 */
+        OPTION_GC | 256 | 512 | 8192 | OPTION_CLOCK | OPTION_FORWARD,                /* 0.8.0 */
         256 | 512 | 8192 | OPTION_UNSYNCED, /* 0.6.0 and 0.7.0 with --reclaim off */
     };
     for (size_t i = 0; i < sizeof options / sizeof *options; i++) {
@@ -217,11 +218,11 @@ static void test_an_old_release_is_refused_in_the_handshake_until_it_restarts(vo
 }
 
 /* It sends the fewest options while it leaves with --reclaim off. */
-static void test_a_peer_of_release_0_8_is_accepted(void **state)
+static void test_a_peer_of_release_0_9_is_accepted(void **state)
 {
     (void)state;
     struct peer_fixture *s = peer_fixture_new();
-    assert_false(is_closed(connect_with_options(s, OPTION_LEAVING | 256 | 512 | 8192 | 65536 | 131072)));
+    assert_false(is_closed(connect_with_options(s, OPTION_LEAVING | 256 | 512 | 8192 | 65536 | 131072 | 262144)));
     assert_int_equal(s->w.notices[NOTICE_LINK_REFUSED], 0);
     peer_fixture_free(s);
 }
@@ -503,9 +504,9 @@ int main(void)
         cmocka_unit_test(test_flipped_bit_closes_only_its_link),
         cmocka_unit_test(test_a_second_hello_ends_the_link),
         cmocka_unit_test(test_refused_peer_gets_the_reason),
-        cmocka_unit_test(test_peers_before_release_0_8_are_refused),
+        cmocka_unit_test(test_peers_before_release_0_9_are_refused),
         cmocka_unit_test(test_an_old_release_is_refused_in_the_handshake_until_it_restarts),
-        cmocka_unit_test(test_a_peer_of_release_0_8_is_accepted),
+        cmocka_unit_test(test_a_peer_of_release_0_9_is_accepted),
         cmocka_unit_test(test_longer_hello_of_a_later_version_is_refused_cleanly),
         cmocka_unit_test(test_a_link_to_itself_is_answered_and_closed),
         cmocka_unit_test(test_invalid_digest_closes_the_link),
