@@ -15,7 +15,6 @@ x-node: &node
 
 x-settings: &settings
   PEERS: quipu1,quipu2,quipu3
-  QUIPU_CONSISTENCY: exact
   QUIPU_INSECURE: "true"
 
 services:

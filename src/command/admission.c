@@ -140,6 +140,17 @@ static enum request_verdict await_level(struct command_context *c, enum consiste
     return c->waits.hold == HOLD_NONE ? ADMIT_NO_REPLICAS : ADMIT_RUN;
 }
 
+bool command_needs_turn(const struct command_context *c, enum consistency level)
+{
+    const struct client_waits *w = &c->waits;
+    const struct wait_queue *q = c->service->waits;
+    if (level == CONSISTENCY_STRICT) return true;
+    if (w->input_bytes >= BULK_INPUT_BYTES && !w->has_paid && q && atomic_load(&q->options.admission.bulk->is_paced))
+        return true;
+    if (level == CONSISTENCY_LOCAL || !may_wait_for_peers(c)) return false;
+    return level != CONSISTENCY_EXACT || w->hold != HOLD_FEED || w->held != WAIT_LOCK;
+}
+
 static enum request_verdict await_gate(struct command_context *c)
 {
     return c->service->waits && !command_holds_strict_turn(c) && waits_await_gate(c) ? ADMIT_WAIT : ADMIT_RUN;

@@ -87,11 +87,15 @@ static inline bool command_try_gate(struct command_context *c)
     return !c->service->waits || waits_try_gate(c);
 }
 
-/* Rule (6): whether this feed's writes need admission, at any level. */
-static inline bool command_is_paced(const struct command_context *c)
+/* False if the client's further requests in this feed need no admission on account of their level or of rule (6): it
+ * has taken the region lock and passed the bulk gate, or it needs neither. */
+bool command_needs_turn(const struct command_context *c, enum consistency level);
+
+/* The level of the basic API and of meters' events, which is `local` unless the node's settings or the client name one.
+ * `level` is that of the client's other requests. */
+static inline enum consistency command_counting_level(const struct command_context *c, enum consistency level)
 {
-    return c->waits.input_bytes >= BULK_INPUT_BYTES && c->service->waits &&
-           atomic_load(&c->service->waits->options.admission.bulk->is_paced);
+    return c->has_chosen_level || c->service->is_consistency_set ? level : CONSISTENCY_LOCAL;
 }
 
 enum reply_verdict {

@@ -158,6 +158,7 @@ struct service {
     struct shard_table *shard_table;     /* NULL: there is no --shards-file */
     enum own_slots own_slots;            /* as of this feed */
     enum consistency consistency;        /* --consistency */
+    bool is_consistency_set;             /* it was given, and is not just the default */
     enum input_state input;              /* of the session that is being fed */
     uint64_t input_delay_ms;             /* upper bound on the delay, with INPUT_DELAYED */
     bool may_be_behind;                  /* as of this feed: the node is catching up, or the input is late */

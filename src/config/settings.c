@@ -51,6 +51,7 @@ static void settings_complete(struct settings *s, const struct raw_settings *raw
     }
     memcpy(s->cluster_id, s->cluster, sizeof s->cluster_id);
     if (s->data_dir_none) s->durability_sync = false;
+    s->is_consistency_set = raw->items[ROW_CONSISTENCY].source != SOURCE_DEFAULT;
     if (!raw->items[ROW_WORKERS].value) {
         unsigned cores = cpus_available();
         s->workers = cores < WORKERS_MAX ? cores : WORKERS_MAX;

@@ -45,6 +45,7 @@ struct settings {
     bool data_dir_none;                /* forces durability_sync to false */
     bool durability_sync;
     enum consistency consistency;
+    bool is_consistency_set;   /* --consistency was given */
     char region[REGION_BYTES]; /* empty: none was named */
     uint32_t barrier_timeout_ms;
     uint32_t workers;

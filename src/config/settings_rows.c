@@ -235,9 +235,10 @@ const struct row settings_rows[ROW_COUNT] = {
     [ROW_DURABILITY] = { "--durability", "QUIPU_DURABILITY", "WHEN", "sync", "sync, async",
                          "acknowledged writes survive power loss (sync), or only process crashes (async, faster)",
                          .parse = parse_durability },
-    [ROW_CONSISTENCY] = { "--consistency", "QUIPU_CONSISTENCY", "LEVEL", "local", "local, fresh, exact, strict",
+    [ROW_CONSISTENCY] = { "--consistency", "QUIPU_CONSISTENCY", "LEVEL", "exact", "local, fresh, exact, strict",
                           "commands use this node's view (local), first wait for the peers' acknowledged writes "
-                          "(fresh), run in one order across the region (exact), or also need its majority (strict)",
+                          "(fresh), run in one order across the region (exact), or also need its majority (strict); "
+                          "unless it is set, /increment, /count and meters' events use local",
                           CHOICE(consistency) },
     [ROW_REGION] = { "--region", "QUIPU_REGION", "NAME", NULL, "1 to 63 printable ASCII characters without spaces",
                      "commands wait only for nodes of the same region; a node warns if one is over 20 ms away "

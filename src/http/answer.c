@@ -252,8 +252,8 @@ static void origin_write(const struct answer *a, struct buffer *out)
 static bool is_typical(const struct answer *a, const struct answer_frame *frame)
 {
     const bool is_plain = a->status == 200 && a->media == media_json && !a->is_endless && !a->allow && !a->retry_after;
-    return is_plain && !a->page && !a->consistency && a->origin.len == 0 && !frame->close && !frame->old_version &&
-           !frame->without_body && !a->ignored_key && a->limit_fields.len == 0;
+    return is_plain && !a->page && a->origin.len == 0 && !frame->close && !frame->old_version && !frame->without_body &&
+           !a->ignored_key && a->limit_fields.len == 0;
 }
 
 /* no-cache makes browsers revalidate each time, so that after an upgrade no old page talks to a new node. */
@@ -273,6 +273,10 @@ void answer_write(const struct answer *a, const struct answer_frame *frame, stru
     if (is_typical(a, frame)) {
         buffer_bytes(out, bytes_of(frame->date->typical_head, frame->date->typical_head_len));
         buffer_decimal(out, (int64_t)a->body.len);
+        if (a->consistency) {
+            buffer_text(out, "\r\nQuipu-Consistency: ");
+            buffer_text(out, a->consistency);
+        }
         buffer_text(out, "\r\n\r\n");
         buffer_bytes(out, buffer_view(&a->body));
         return;

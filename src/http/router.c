@@ -19,6 +19,7 @@ struct route {
     bool derives_keys;      /* the name in the path is not itself the key, so the handler authorizes it */
     bool is_observer;       /* its keys do not count as requests in the sample */
     bool has_own_level;     /* the default is `strict` for an admin's request, and otherwise `local` */
+    bool only_counts;       /* its level is command_counting_level */
     bool get_writes;        /* for proxies that can only send GET */
     bool has_db;            /* takes ?db= */
     bool repeats;           /* query parameters may repeat */
@@ -50,8 +51,9 @@ static void probe_root(struct exchange *x)
 
 static const struct route routes[] = {
     { "/increment", STYLE_BASIC, .post = basic_increment, .parses_first = true, .needs_body = true, .has_acks = true,
-      .write_right = RIGHT_WRITE },
-    { "/count", STYLE_BASIC, .get = basic_count, .parses_first = true, .needs_data = true, .read_right = RIGHT_READ },
+      .only_counts = true, .write_right = RIGHT_WRITE },
+    { "/count", STYLE_BASIC, .get = basic_count, .parses_first = true, .needs_data = true, .only_counts = true,
+      .read_right = RIGHT_READ },
     { "/v1/counters/{}/increment", STYLE_PROBLEM, .post = route_increment, UPDATE_ROUTE },
     { "/v1/counters/{}", STYLE_PROBLEM, .get = route_get, .put = route_set, .delete = route_delete, KEY_ROUTE },
     { "/v1/increments", STYLE_PROBLEM, .post = route_increments, .needs_body = true, UPDATE_ROUTE },
@@ -81,8 +83,8 @@ static const struct route routes[] = {
     { "/v1/keys/{}", STYLE_PROBLEM, .get = route_key_get, .query = "limit, cursor, order", .put = route_key_set,
       .delete = route_key_delete, KEY_ROUTE },
     { "/v1/keys", STYLE_PROBLEM, .get = route_list_keys, .query = "prefix, types, limit, cursor", READ_ROUTE },
-    { "/v1/meters/{}/record", STYLE_PROBLEM, .post = route_record, UPDATE_ROUTE },
-    { "/v1/records", STYLE_PROBLEM, .post = route_records, .needs_body = true, UPDATE_ROUTE },
+    { "/v1/meters/{}/record", STYLE_PROBLEM, .post = route_record, .only_counts = true, UPDATE_ROUTE },
+    { "/v1/records", STYLE_PROBLEM, .post = route_records, .needs_body = true, .only_counts = true, UPDATE_ROUTE },
     { "/v1/meters/{}", STYLE_PROBLEM, .get = route_meter_get, .query = "from, to, step, tz, round",
       .delete = route_meter_delete, KEY_ROUTE },
     { "/v1/meters", STYLE_PROBLEM, .get = route_list_meters,
@@ -368,6 +370,7 @@ handler *router_find(struct exchange *x)
     x->level = uses_counters(route) ? x->service->consistency : CONSISTENCY_LOCAL;
     if (route->has_own_level) x->level = x->is_admin ? CONSISTENCY_STRICT : CONSISTENCY_LOCAL;
     if (r->query.len > 0 && uses_counters(route) && !select_consistency(x)) return NULL;
+    if (route->only_counts) x->level = command_counting_level(x->context, x->level);
     /* A stream has no single reply to confirm, and a backup has to be possible without a majority. */
     if (x->level == CONSISTENCY_STRICT && (handle == watch_get || handle == backup_get)) x->level = CONSISTENCY_EXACT;
     if (r->query.len > 0 && route->has_db && !select_db(x)) return NULL;

@@ -90,6 +90,7 @@ static enum consistency level_of(const struct resp_session *s, const struct requ
 {
     if (c->handler == quipu_budget) return budget_level(q, c);
     if (c->traits & TRAIT_CHECKS_LIMIT) return limit_request_level(s, q);
+    if (c->traits & TRAIT_RECORDS_EVENT) return command_counting_level(&s->context, s->consistency);
     return c->traits & TRAIT_RUNS_QUEUE ? transaction_level(s) : s->consistency;
 }
 
@@ -117,8 +118,10 @@ enum request_verdict request_admit(struct resp_session *s, const struct request 
         profile.locks = request_locks(s, q, c);
     /* DEL works key by key, so the keyspace cannot admit it as a whole. */
     if (c->handler == keys_del && command_is_capped(&s->context)) profile.cost = request_cost(s, q);
-    s->may_defer |= profile.level != CONSISTENCY_LOCAL; /* the next command has to end this one's turn and reply */
+    s->admits_all |= profile.level == CONSISTENCY_STRICT; /* the next command has to end this one's turn and reply */
+    s->may_defer |= s->admits_all;
     const enum request_verdict verdict = command_admit(&s->context, &profile);
+    if (verdict == ADMIT_RUN && s->may_defer) consistency_update_fast_path(s);
     if (verdict == ADMIT_WAIT) {
         session_note_call(s, c);
         consistency_repeat_later(s);

@@ -11,6 +11,12 @@ static inline void consistency_set(struct resp_session *s, enum consistency leve
     s->may_defer |= level != CONSISTENCY_LOCAL;
 }
 
+/* Decides whether the next plain commands of this feed may skip admission. */
+static inline void consistency_update_fast_path(struct resp_session *s)
+{
+    s->may_defer = s->admits_all || command_needs_turn(&s->context, s->consistency) || !command_try_gate(&s->context);
+}
+
 /* These two are for a handler that has changed nothing. True: it must not reply, and runs again later. */
 bool consistency_retries(struct resp_session *s); /* the handler did not find its key */
 bool consistency_retries_fenced(struct resp_session *s);

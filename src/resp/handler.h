@@ -55,7 +55,8 @@ struct resp_session {
     const struct command *last;          /* the last command executed */
     uint64_t last_calls, errors_counted; /* its unflushed consecutive calls; errors already attributed */
     bool times_all, times_long;          /* for SLOWLOG: time all commands, or those that may take long */
-    bool may_defer;                      /* loading, catching up or a consistency level: one test on the hot path */
+    bool admits_all;                     /* in this feed, because of the node's state or of a strict command */
+    bool may_defer;                      /* admits_all or command_needs_turn: one test on the hot path */
     bool is_script_call;                 /* the running command comes from redis.call */
     bool is_monitored;                   /* a monitor existed when this input arrived */
     bool needs_slow_path;                /* for timing, a monitor, a restricted user, key locks or a limit */

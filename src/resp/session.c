@@ -534,11 +534,10 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
                     latency_is_spike(&s->service->resp->latency, UINT64_MAX);
     s->is_monitored = monitors_exist(&s->service->resp->monitors);
     s->sample_limit = sample_limit(s->service->sample, SAMPLE_REQUESTS);
-    s->may_defer = status_is_loading(s->service) | s->service->may_be_behind | (s->consistency != CONSISTENCY_LOCAL);
-    s->may_defer |= command_has_undecided_keys(&s->context);
-    s->may_defer |= s->held.is_open; /* a strict command continues, and the next has to end its turn and reply */
-    s->may_defer = s->may_defer || status_lacks_cluster(s->service) || command_is_paced(&s->context) ||
-                   !command_try_gate(&s->context);
+    s->admits_all = status_is_loading(s->service) | s->service->may_be_behind | command_has_undecided_keys(&s->context);
+    s->admits_all |= s->held.is_open; /* a strict command continues, and the next has to end its turn and reply */
+    s->admits_all |= status_lacks_cluster(s->service);
+    consistency_update_fast_path(s);
     s->needs_slow_path = s->times_all || s->is_monitored || !s->context.is_unrestricted;
     if (s->service->resp->is_cluster_mode || s->service->resp->failover.name ||
         s->service->own_slots != OWN_SLOTS_SERVED)

@@ -93,7 +93,8 @@ class Node:
     def start(self, *flags: object, within: float = 10.0, wait: bool = True) -> "Node":
         assert self.process is None or not self.process.alive, f"{self.id} runs already"
         words = [*self.prefix, self.program, "serve", *self.flags, *flags]
-        self.process = Process(words, self.log, clean_environment(self.environment), self.cluster.folder)
+        level = {"QUIPU_CONSISTENCY": self.cluster.level} if self.cluster.level else {}
+        self.process = Process(words, self.log, clean_environment({**level, **self.environment}), self.cluster.folder)
         self.may_be_dead = False
         self.http.close()
         self.http.contract = self.contract
@@ -250,6 +251,7 @@ class Cluster:
     """Nodes of one test. `quick` settings notice and reconnect faster, for tests whose promise is not the default."""
 
     QUICK = ("--heartbeat-ms", 100, "--peer-timeout-ms", 600, "--backoff-min-ms", 50, "--backoff-max-ms", 400)
+    level: Optional[str] = None  # of the nodes whose flags name none; None: the program's default. See local_level.txt
 
     def __init__(self, folder: Path):
         self.folder = folder

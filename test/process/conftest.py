@@ -6,6 +6,7 @@ import random
 import shutil
 import signal
 import subprocess
+from pathlib import Path
 
 import pytest
 
@@ -20,6 +21,7 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 signal.signal(signal.SIGHUP, signal.SIG_DFL)
 
 FAILED = pytest.StashKey[bool]()
+LOCAL_LEVEL_FILES = Path(__file__).with_name("local_level.txt").read_text().splitlines()
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -57,6 +59,12 @@ def remove_shared_files(request, tmp_path_factory):
 def fixed_seed(request):
     """The `random` module gives a test the same numbers in every run. QUIPU_TEST_SEED selects other ones."""
     random.seed(f"{request.node.name} {os.environ.get('QUIPU_TEST_SEED', '')}")
+
+
+@pytest.fixture(scope="module", autouse=True)
+def level_of_the_file(request):
+    """Nodes run at the program's default consistency level, except in the files that local_level.txt lists."""
+    Cluster.level = "local" if request.path.name in LOCAL_LEVEL_FILES else None
 
 
 @pytest.fixture

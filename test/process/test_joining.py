@@ -1,21 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """What clients and operators see when a node joins: the initial sync, the merge guard, `join` and `status`."""
-import select
 import socket
 import subprocess
-import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from cluster import QUIPU, clean_environment, free_port, wait_counts
 from raw_resp import Raw
+from support.joining import COUNTERS, LAST, half_filled, hidden_node, valve  # noqa: F401 (fixture)
 from waiting import eventually
-
-COUNTERS = 20000
-LAST = "last"
-PATIENT = ("--peer-timeout-ms", 60000)
 
 
 def quipu(node, *words):
@@ -23,66 +17,7 @@ def quipu(node, *words):
                           env=clean_environment(), timeout=30, check=False)
 
 
-class Valve:
-    """A proxy to a node that passes the first 40 kB of each connection's replies, and the rest once it is opened.
-
-    The 40 kB take two seconds, because a node applies part of a commit only if its transfer is slow or large."""
-
-    def __init__(self, port):
-        self.port, self.is_open, self.ends = port, False, False
-        self.listener = socket.create_server(("127.0.0.1", 0))
-        self.id = f"127.0.0.1:{self.listener.getsockname()[1]}"
-        self.thread = threading.Thread(target=self.run)
-        self.thread.start()
-
-    def run(self):
-        while not self.ends:
-            if select.select([self.listener], [], [], 0.01)[0]:
-                with self.listener.accept()[0] as near, socket.create_connection(("127.0.0.1", self.port)) as far:
-                    self.forward(near, far)
-        self.listener.close()
-
-    def forward(self, near, far):
-        passed, began = 0, time.monotonic()
-        while not self.ends:
-            allowed = min(40000, 20000 * (time.monotonic() - began))
-            for source in select.select([near, far] if self.is_open or passed < allowed else [near], [], [], 0.01)[0]:
-                try:
-                    data = source.recv(4096)
-                    (far if source is near else near).sendall(data)
-                except ConnectionError:
-                    return
-                if not data:
-                    return
-                passed += len(data) if source is far else 0
-
-
-def hidden_node(cluster, *flags, **options):
-    """A node that cannot be reached at its advertised address."""
-    node = cluster.new(*flags, **options)
-    node.flags += ["--node-id", f"127.0.0.1:{free_port()}", "--listen", f"127.0.0.1:{node.port}"]
-    return node
-
-
-@pytest.fixture
-def valve(cluster):
-    source = hidden_node(cluster, *PATIENT).start()
-    source.redis().mset({f"counter:{i}": 100 for i in range(COUNTERS)})
-    source.increment(100, LAST)
-    source.redis(db=1).hincrby("usage", "calls", 100)
-    made = Valve(source.port)
-    yield made
-    made.ends = True
-    made.thread.join()
-
-
-def half_filled(cluster, valve, *flags):
-    node = hidden_node(cluster, *PATIENT, *flags, peers=[valve]).start()
-    eventually(lambda: 0 < node.metric("quipu_initial_sync_ratio") < 1, 10)
-    return node
-
-
-def test_new_node_takes_only_increments_until_it_has_all_data(cluster, valve):
+def test_new_node_takes_only_increments_until_it_has_all_data(cluster, valve):  # noqa: F811
     node = half_filled(cluster, valve)
     raw, http, path = Raw(node.host, node.port), node.http, f"/v1/counters/{LAST}"
     for command in ("GET last", "MGET last", "SET last 5", "SETEX last 9 5", "DEL last", "INCREX last UBOUND 100",
@@ -117,7 +52,7 @@ def test_new_node_takes_only_increments_until_it_has_all_data(cluster, valve):
     eventually(lambda: node.log_lines("initial sync finished"))
 
 
-def test_new_node_counts_in_hashes_and_databases_that_the_cluster_uses(cluster, valve):
+def test_new_node_counts_in_hashes_and_databases_that_the_cluster_uses(cluster, valve):  # noqa: F811
     node = half_filled(cluster, valve)
     client = node.redis(db=1)
     assert client.incr("hits") == client.hincrby("usage", "calls") == client.expire("usage", 900) == 1
@@ -126,7 +61,7 @@ def test_new_node_counts_in_hashes_and_databases_that_the_cluster_uses(cluster, 
     assert client.hget("usage", "calls") == b"101" and client.ttl("usage") > 0
 
 
-def test_serve_setting_shows_incomplete_values(cluster, valve):
+def test_serve_setting_shows_incomplete_values(cluster, valve):  # noqa: F811
     assert half_filled(cluster, valve, "--initial-sync", "serve").redis().get(LAST) is None
 
 

@@ -19,7 +19,7 @@ from power import PoweredNode
 from programs import compile_go_redis, compile_hiredis, needs
 from releases import release
 from test_ids import incr
-from test_joining import half_filled, valve  # noqa: F401 (a fixture)
+from support.joining import half_filled, valve  # noqa: F401 (a fixture)
 from test_startup import recovering
 from test_users import hash_of
 from waiting import eventually

@@ -76,7 +76,6 @@ tls:
 
 # Flags of `quipu serve` without the dashes, as in `id-window-ms: 1h`; see docs/reference/settings.md.
 settings:
-  consistency: exact
   log-format: json
   backoff-max-ms: 5s  # a restarted pod has a new address
 

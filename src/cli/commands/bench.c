@@ -98,8 +98,9 @@ static bool run_load(struct bench *b, struct load_result *ret_result)
 static bool ask_value(struct bench *b, const struct endpoint *node, bool counts, int64_t *ret_value)
 {
     bool missing = false;
-    char path[64];
-    snprintf(path, sizeof path, LAG_PATH "%s", b->load.tag, counts ? "/increment" : "");
+    char path[96];
+    /* At a higher level, the read would fetch the write instead of waiting for it to replicate. */
+    snprintf(path, sizeof path, LAG_PATH "%s?consistency=local", b->load.tag, counts ? "/increment" : "");
     const struct question q = {
         .node = node, .method = counts ? "POST" : "GET", .path = path, .missing = counts ? NULL : &missing
     };

@@ -119,6 +119,7 @@ static void world_init(struct world *w)
     w->ops.waker_new = waker_new;
     service->ops = &w->ops;
     service->site = &site;
+    service->is_consistency_set = true;
     for (size_t i = 0; i < 3; i++) service->meter_retention_ms[i] = UINT64_C(1) << 40;
     run_resp(w, "SET k 10\r\nQUIPU.RECORD m 5\r\n");
     wait_queue_init(&w->waits, &(struct wait_queue_options){
@@ -243,6 +244,18 @@ static void end_barrier(struct world *w)
 static void exact(struct world *w)
 {
     w->f.service.consistency = CONSISTENCY_EXACT;
+}
+
+static void exact_by_default(struct world *w)
+{
+    exact(w);
+    w->f.service.is_consistency_set = false;
+}
+
+static void exact_alone(struct world *w)
+{
+    exact_by_default(w);
+    w->reads.is_alone = true;
 }
 
 static void exact_loading(struct world *w)
@@ -498,6 +511,8 @@ static const struct row rows[] = {
     { "read barrier", fresh, { WRITES, &reading, &pipeline }, .before = { end_barrier } },
     { "region lock", exact, { WRITES, &reading, &pipeline }, .before = { grant_lock } },
     { "region lock spares", exact, .requests = { &ping } },
+    { "default level", exact_by_default, { &increment, VALUE_USERS, &pipeline }, .before = { grant_lock } },
+    { "a lone node takes no lock", exact_alone, .requests = { WRITES, &reading, &pipeline } },
     { "redirect before lock", exact_in_other_shard, { WRITES, &reading }, .error = { "-MOVED", "HTTP/1.1 307" } },
     { "strict", strict, { WRITES, &reading }, { begin_turn }, .after = confirm_turn },
     { "strict refused", strict, { WRITES, &reading }, { refuse_turn }, .error = { "-NOREPLICAS", "HTTP/1.1 503" } },
@@ -634,6 +649,75 @@ static void test_a_wakeup_that_comes_too_early_is_requested_again(void **state)
     assert_false(wait_queue_claim_wakeup(&w.waits));
     (void)turn_begin(&w.lock.turns);
     assert_true(wait_queue_claim_wakeup(&w.waits));
+    world_release(&w);
+}
+
+static bool waits_for_lock(bool is_set, enum protocol protocol, const char *request)
+{
+    static struct world w;
+    world_init(&w);
+    (is_set ? exact : exact_by_default)(&w);
+    open_connection(&w, protocol);
+    buffer_text(&w.in, request);
+    feed(&w);
+    const bool waits = w.result.wait;
+    if (waits) grant_lock(&w);
+    assert_true(w.in.len == 0 && (protocol == RESP ? !starts_with(&w.out, "-") : starts_with(&w.out, "HTTP/1.1 200")));
+    world_release(&w);
+    return waits;
+}
+
+#define EVENT "{\"amount\":1}"
+
+static void test_the_basic_api_and_events_are_local_unless_a_level_is_set(void **state)
+{
+    (void)state;
+    static const struct {
+        enum protocol protocol;
+        const char *plain, *chosen;
+    } cases[] = {
+        { HTTP, POST("/increment", 2, "{}"), POST("/increment?consistency=exact", 2, "{}") },
+        { HTTP, GET("/count"), GET("/count?consistency=exact") },
+        { HTTP, POST("/v1/meters/m/record", 12, EVENT), POST("/v1/meters/m/record?consistency=exact", 12, EVENT) },
+        { HTTP, POST("/v1/records", 25, "[{\"name\":\"m\",\"amount\":1}]"),
+          POST("/v1/records?consistency=exact", 25, "[{\"name\":\"m\",\"amount\":1}]") },
+        { HTTP, POST("/v1/redis", 22, "[\"QUIPU.RECORD\",\"m\",1]"),
+          POST("/v1/redis?consistency=exact", 22, "[\"QUIPU.RECORD\",\"m\",1]") },
+        { RESP, "QUIPU.RECORD m 1\r\n", "QUIPU.CONSISTENCY exact\r\nQUIPU.RECORD m 1\r\n" },
+        { RESP, "QUIPU.CONSISTENCY exact\r\nRESET\r\nQUIPU.RECORD m 1\r\n", "QUIPU.RECORD m 1\r\nINCR k\r\n" },
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        assert_false(waits_for_lock(false, cases[i].protocol, cases[i].plain));
+        assert_true(waits_for_lock(false, cases[i].protocol, cases[i].chosen));
+        assert_true(waits_for_lock(true, cases[i].protocol, cases[i].plain));
+    }
+}
+
+static void test_only_a_request_that_has_something_to_wait_for_needs_a_turn(void **state)
+{
+    (void)state;
+    static struct world w;
+    world_init(&w);
+    struct command_context *c = &w.rival;
+    for (enum consistency level = 0; level < CONSISTENCY_COUNT; level++) {
+        w.reads.is_alone = true;
+        assert_int_equal(command_needs_turn(c, level), level == CONSISTENCY_STRICT);
+        w.reads.is_alone = false;
+        assert_int_equal(command_needs_turn(c, level), level != CONSISTENCY_LOCAL);
+    }
+    w.lock.valid_until_ms = UINT64_MAX;
+    w.lock.is_open = w.bulk.is_paced = true;
+    w.bulk.allowance = 1;
+    command_note_input(c, BULK_INPUT_BYTES);
+    struct request_profile request = { .level = CONSISTENCY_EXACT, .use = USES_ALL_VALUES };
+    assert_int_equal(command_admit(c, &request), ADMIT_RUN);
+    assert_true(command_needs_turn(c, CONSISTENCY_EXACT)); /* a read does not pass the bulk gate */
+    request.writes = true;
+    assert_int_equal(command_admit(c, &request), ADMIT_RUN);
+    assert_false(command_needs_turn(c, CONSISTENCY_EXACT));
+    command_end_feed(c, false);
+    command_note_input(c, 1);
+    assert_true(command_needs_turn(c, CONSISTENCY_EXACT));
     world_release(&w);
 }
 
@@ -899,6 +983,8 @@ int main(void)
         cmocka_unit_test(test_all_protocols_are_admitted_alike),
         cmocka_unit_test(test_a_write_in_parts_is_refused_whole_under_a_memory_cap),
         cmocka_unit_test(test_a_wakeup_that_comes_too_early_is_requested_again),
+        cmocka_unit_test(test_the_basic_api_and_events_are_local_unless_a_level_is_set),
+        cmocka_unit_test(test_only_a_request_that_has_something_to_wait_for_needs_a_turn),
         cmocka_unit_test(test_an_unconfirmed_turn_replaces_only_the_replies_of_its_commands),
         cmocka_unit_test(test_a_command_in_slices_stops_after_a_failed_turn),
         cmocka_unit_test(test_the_command_after_a_strict_one_in_slices_has_its_own_reply),
