@@ -4,6 +4,7 @@
 #define QUIPU_COMMAND_MEMORY_H
 
 #include "command/counter.h"
+#include "node/meters.h"
 
 /* Whether the process has a cap on its memory. */
 static inline bool command_is_capped(const struct command_context *c)
@@ -21,6 +22,17 @@ static inline bool command_was_refused_by_cap(void)
 static inline bool command_has_memory_limit(const struct command_context *c)
 {
     return command_is_capped(c) || keyspace_bytes_limit(c->service->keyspace) > 0;
+}
+
+/* Whether new keys are refused, also inside an atomic section. */
+static inline bool command_memory_is_full(const struct command_context *c)
+{
+    return keyspace_is_full(c->service->keyspace);
+}
+
+static inline bool command_reserve_is_exhausted(const struct command_context *c)
+{
+    return meter_reserve_state(c->service->keyspace, 0) == RESERVE_EXHAUSTED;
 }
 
 static inline bool command_can_store(const struct command_context *c, uint64_t stored_bytes)

@@ -6,6 +6,7 @@
 #include "command/write_group.h"
 #include "resp/claims.h"
 #include "resp/locking.h"
+#include "resp/script/growth.h"
 
 #define SKETCH_BYTES_MAX (16u << 10)
 #define FILTER_BITS_PER_ITEM 16u
@@ -153,8 +154,8 @@ struct write_cost request_cost(struct resp_session *s, const struct request *q)
     return estimate_cost(s, list_one, q);
 }
 
-bool script_is_admitted(struct resp_session *s, const struct request *script, const struct request *first_write,
-                        bool ignores_limit, struct script_budget *ret_budget)
+bool script_is_admitted(struct resp_session *s, const struct request *script, enum script_growth growth,
+                        const struct request *first_write, bool ignores_limit, struct script_budget *ret_budget)
 {
     *ret_budget = (struct script_budget){ 0 };
     if (!command_has_memory_limit(&s->context)) return true;
@@ -162,7 +163,7 @@ bool script_is_admitted(struct resp_session *s, const struct request *script, co
     struct write_cost cost = cost_of_script(script, first_write);
     const bool stores_arguments = !command_can_store(&s->context, cost.stored) &&
                                   !(first_write->command->categories & CATEGORY_HYPERLOGLOG) &&
-                                  request_would_create(s, first_write);
+                                  script_would_create(s, script, growth, first_write);
     if (!stores_arguments) cost.stored = first.stored;
     if (ignores_limit) cost.stored = 0;
     if (first.working > cost.working) cost.working = first.working;

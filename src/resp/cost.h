@@ -5,6 +5,7 @@
 #define QUIPU_RESP_COST_H
 
 #include "resp/handler.h"
+#include "resp/script/analysis.h"
 
 struct estimate;
 /* Calls estimate_add for each request, with the database selected that it will use. It may be called twice. */
@@ -21,8 +22,8 @@ struct script_budget {
     int64_t bytes;         /* working memory reserved and not used yet; negative: used and not reserved yet */
     uint64_t excess_bytes; /* reserved beyond the estimate at its first write */
 };
-bool script_is_admitted(struct resp_session *s, const struct request *script, const struct request *first_write,
-                        bool ignores_limit, struct script_budget *ret_budget);
+bool script_is_admitted(struct resp_session *s, const struct request *script, enum script_growth growth,
+                        const struct request *first_write, bool ignores_limit, struct script_budget *ret_budget);
 bool script_write_is_admitted(struct resp_session *s, const struct request *q, struct script_budget *budget);
 
 #endif

@@ -12,6 +12,7 @@
 #include "resp/cost.h"
 #include "resp/diagnostics/monitor.h"
 #include "resp/locking.h"
+#include "resp/script/growth.h"
 
 #define CREATOR_DISTANCE_MAX 16u /* a longer search would make large transactions quadratic */
 #define SHORT_REPLY_BYTES_MAX 256u
@@ -357,6 +358,19 @@ static bool may_miss_ttl_key(struct resp_session *s)
     return misses;
 }
 
+/* After a rename, a write to a key that exists now may create it again, beside the renamed one. */
+static bool exceeds_memory_limit(struct resp_session *s, const struct request *q, bool follows_rename)
+{
+    if (q->command->traits & TRAIT_RUNS_SCRIPT) return queued_script_exceeds_limit(s, q);
+    return (follows_rename && q->command->flags & COMMAND_DENYOOM) || request_would_create(s, q);
+}
+
+static bool renames_key(const struct command *c)
+{
+    return c->flags & COMMAND_WRITE && !(c->flags & COMMAND_DENYOOM) && c->categories & CATEGORY_KEYSPACE &&
+           c->key_last == 2;
+}
+
 /* Returns the error that would refuse some of the commands, and so leave the transaction half applied. */
 static enum err preflight(void *context, struct write_limits limits)
 {
@@ -364,12 +378,14 @@ static enum err preflight(void *context, struct write_limits limits)
     const struct transaction *t = s->transaction;
     const uint32_t db = s->context.db;
     enum err err = ERR_OK;
+    bool follows_rename = false;
     for (uint32_t i = 0; i < t->queued_count && err == ERR_OK; i++) {
         const struct request q = queued_request(t, i);
         if (limits.refuses_ttls && sets_ttl(&q))
             err = ERR_SKEWED;
-        else if (limits.refuses_new_keys && request_would_create(s, &q))
+        else if (limits.refuses_new_keys && exceeds_memory_limit(s, &q, follows_rename))
             err = ERR_NOMEM;
+        follows_rename |= renames_key(q.command);
         follow_select(s, &q);
     }
     s->context.db = db;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "resp/script/analysis.h"
 
+#include "resp/commands/counter.h"
 #include "resp/table.h"
 
 #include <ctype.h>
@@ -101,10 +102,14 @@ static struct bytes unquote(struct bytes token)
 struct analyzer {
     struct bytes aliases[ALIASES_MAX];
     uint32_t aliases_count;
+    bool has_indirect_calls;   /* redis.call is used as a value, as in `local call = redis.call` */
+    bool names_adding_command; /* in a string outside a direct call */
     struct script_analysis result;
 };
 
-static const struct script_analysis anything = { .is_confined = false, .may_set_ttl = true };
+static const struct script_analysis anything = { .is_confined = false,
+                                                 .may_set_ttl = true,
+                                                 .growth = GROWTH_UNBOUNDED };
 
 static bool is_alias(const struct analyzer *a, struct bytes token)
 {
@@ -153,18 +158,37 @@ static bool take_key_arguments(const struct analyzer *a, struct lexer *l, const 
     return true;
 }
 
+static bool adds_data(const struct command *c)
+{
+    return c && c->flags & COMMAND_DENYOOM;
+}
+
+/* The lexer is after the command's key arguments. */
+static bool adds_bounded_data(const struct command *c, struct lexer l)
+{
+    if (c->categories & CATEGORY_STRING) return c->handler != text_append;
+    return c->categories & CATEGORY_HASH && take(&l, ",") && unquote(next(&l)).len > 0 && is_argument_end(&l);
+}
+
 /* After the name `redis`. */
 static void check_api_use(struct analyzer *a, struct lexer *l)
 {
     const bool is_field = take(l, ".");
     if (is_field && !take(l, "call") && !take(l, "pcall")) return;
-    const struct command *c = is_field && take(l, "(") ? command_find(unquote(next(l))) : NULL;
+    if (!is_field || !take(l, "(")) {
+        a->has_indirect_calls = a->result.may_set_ttl = true;
+        a->result.is_confined = false;
+        return;
+    }
+    const struct command *c = command_find(unquote(next(l)));
     if (!c || !is_argument_end(l)) {
         a->result = anything;
         return;
     }
     if (c->traits & (TRAIT_SETS_TTL | TRAIT_TTL_OPTION)) a->result.may_set_ttl = true;
     if (!take_key_arguments(a, l, c)) a->result.is_confined = false;
+    if (adds_data(c) && a->result.growth != GROWTH_UNBOUNDED)
+        a->result.growth = adds_bounded_data(c, *l) ? GROWTH_BOUNDED : GROWTH_UNBOUNDED;
 }
 
 struct script_analysis script_analyze(struct bytes source)
@@ -182,6 +206,9 @@ struct script_analysis script_analyze(struct bytes source)
         if (is(token, "_G") || is(token, "loadstring")) return anything;
         if (is(token, "KEYS") || is_alias(&a, token)) a.result.is_confined = false;
         if (is(token, "redis")) check_api_use(&a, &l);
+        if (unquote(token).len > 0 && adds_data(command_find(unquote(token)))) a.names_adding_command = true;
     }
+    const bool may_add = a.result.growth != GROWTH_NONE || (a.has_indirect_calls && a.names_adding_command);
+    if (may_add && !a.result.is_confined) a.result.growth = GROWTH_UNBOUNDED;
     return a.result;
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* analysis: infers from a script's tokens, before it runs, which keys it can touch and whether it can set a TTL.
+/* analysis: infers from a script's tokens, before it runs, which keys it can touch, whether it can set a TTL, and how
+ * much data it can add.
  *
  * Writes cannot be rolled back. Two scripts that had both written and then needed each other's keys could neither wait
  * nor restart, so a script must take all its locks first. It is confined to its declared keys if:
@@ -14,8 +15,15 @@
 
 #include "base/bytes.h"
 
+enum script_growth {
+    GROWTH_NONE,      /* it only reads, removes or moves data, or changes TTLs */
+    GROWTH_BOUNDED,   /* it can write counters, strings and literal hash fields under its declared keys */
+    GROWTH_UNBOUNDED, /* each run can add data, even if all its declared keys exist */
+};
+
 struct script_analysis {
     bool is_confined, may_set_ttl;
+    enum script_growth growth;
 };
 
 /* The result is meaningful for source that compiles. Allocates nothing. */

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The checks between redis.call and a command's handler. */
 #include "command/atomic.h"
+#include "command/audit.h"
+#include "command/memory.h"
 #include "command/undecided.h"
 #include "resp/admission.h"
 #include "resp/call.h"
@@ -8,45 +10,49 @@
 #include "resp/commands/login.h"
 #include "resp/commands/scan.h"
 #include "resp/locking.h"
+#include "resp/script/growth.h"
 #include "resp/script/run.h"
 #include "resp/transaction.h"
-
-struct first_write {
-    const struct script_run *run;
-    const struct request *request;
-};
 
 /* Refusing a later write would leave the script half done, such as a counter without its TTL. So the first write is
  * checked against everything that the script may do afterwards. */
 static enum err preflight(void *context, struct write_limits limits)
 {
-    const struct first_write *write = context;
-    const struct script_run *run = write->run;
-    if (limits.refuses_ttls && run->analysis.may_set_ttl) return ERR_SKEWED;
-    if (!limits.refuses_new_keys || run->shebang.allow_oom) return ERR_OK;
-    if (!(write->request->command->flags & COMMAND_DENYOOM)) return ERR_OK;
-    const bool creates =
-        request_would_create(run->session, write->request) || request_would_create(run->session, run->request);
-    return creates ? ERR_NOMEM : ERR_OK;
+    const struct script_run *run = context;
+    return limits.refuses_ttls && run->analysis.may_set_ttl ? ERR_SKEWED : ERR_OK;
+}
+
+/* The decision waits for the first write that can change something. A transaction was admitted as a whole. */
+static enum err admit_memory(struct script_run *run, const struct request *q)
+{
+    struct resp_session *s = run->session;
+    const enum script_growth growth = run->analysis.growth;
+    const bool is_limited = !run->shebang.allow_oom && !transaction_is_running(s);
+    if (is_limited && write_has_no_effect(s, q)) return ERR_OK;
+    if (is_limited && command_memory_is_full(&s->context) && script_exceeds_limit(s, run->request, growth, q)) {
+        command_audit_refusal(&s->context, ERR_NOMEM);
+        return ERR_NOMEM;
+    }
+    run->has_memory = script_is_admitted(s, run->request, growth, q, !is_limited, &run->budget);
+    return run->has_memory ? ERR_OK : ERR_NOMEM;
 }
 
 /* False after an error reply, or if the script has been killed. */
 static bool begin_writes(struct script_run *run, const struct request *q)
 {
     struct resp_session *s = run->session;
-    struct first_write write = { run, q };
-    enum err err = run->was_fenced ? ERR_FENCED : command_atomic_begin_writes(&s->context, preflight, &write);
-    const bool ignores_limit = run->shebang.allow_oom || transaction_is_running(s);
-    if (err == ERR_OK && !script_is_admitted(s, run->request, q, ignores_limit, &run->budget)) err = ERR_NOMEM;
+    enum err err = run->was_fenced ? ERR_FENCED : command_atomic_begin_writes(&s->context, preflight, run);
+    if (err == ERR_OK) err = admit_memory(run, q);
     run->was_fenced = err == ERR_FENCED;
-    run->has_written = succeeded(s, err) && vm_begin_writes();
+    if (!succeeded(s, err)) return false;
+    if (!run->has_written) run->has_written = vm_begin_writes();
     return run->has_written;
 }
 
 /* False after an error reply, or if the script has been killed. */
 static bool admit_write(struct script_run *run, const struct request *q)
 {
-    const bool is_first = !run->has_written;
+    const bool is_first = !run->has_written || !run->has_memory;
     if (is_first && !begin_writes(run, q)) return false;
     if (script_write_is_admitted(run->session, q, &run->budget)) return true;
     reply_errorf(&run->session->reply, CAP_REFUSAL_TEXT "%s", is_first ? "" : "; the script's writes so far remain");

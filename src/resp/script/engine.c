@@ -148,6 +148,8 @@ static bool begin_run(struct script_run *run, const struct compiled *script)
     run->shebang = script->shebang;
     run->analysis = script->analysis;
     run->version = 2;
+    run->has_memory = false;
+    run->budget = (struct script_budget){ 0 };
     run->is_read_only = script->shebang.no_writes || run->request->command->flags & COMMAND_READONLY;
     vm_defer_aborts();
     random_init(&run->random, random_u64(s->service->random));

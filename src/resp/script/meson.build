@@ -6,6 +6,7 @@ resp_sources += files(
   'convert.c',
   'dispatch.c',
   'engine.c',
+  'growth.c',
   'guards.c',
   'missing.c',
   'sandbox.c',

@@ -16,9 +16,10 @@ struct script_run {
     struct shebang shebang;
     struct script_analysis analysis;
     struct random random;
-    struct script_budget budget; /* once it has written */
+    struct script_budget budget; /* zero until has_memory */
     uint8_t version;             /* of RESP, for the replies that the script sees */
     bool is_read_only, has_written;
+    bool has_memory;       /* the memory limit has admitted the rest of the script (growth.h) */
     bool is_error_counted; /* the script ended with a command's error */
     bool was_fenced;       /* its first write was refused during a replica ID change */
     bool is_blocked;       /* before its first write, for the page of a scan. It is aborted, and runs again later */

@@ -57,6 +57,30 @@ static void test_analysis_confines_only_provably_safe_scripts(void **state)
     }
 }
 
+static void test_analysis_tells_how_much_a_script_can_add(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *source;
+        enum script_growth growth;
+    } cases[] = {
+        { "redis.call('del', unpack(KEYS)) redis.call('expire', ARGV[1], 1)", GROWTH_NONE },
+        { "if redis.call('type', KEYS[1]).ok == 'set' then redis.call('spop', KEYS[1]) end", GROWTH_NONE },
+        { "local call = redis.call call('DEL', KEYS[1])", GROWTH_NONE },
+        { "redis.call('del', KEYS[1]) redis.call('incr', KEYS[2])", GROWTH_BOUNDED },
+        { "redis.call('hset', KEYS[1], 'tokens', 1)", GROWTH_BOUNDED },
+        { "redis.call('hset', KEYS[1], 'at' .. ARGV[1], 1)", GROWTH_UNBOUNDED },
+        { "redis.call('zadd', KEYS[1], 1, ARGV[1]) redis.call('incr', KEYS[2])", GROWTH_UNBOUNDED },
+        { "redis.call('append', KEYS[1], 'a')", GROWTH_UNBOUNDED },
+        { "redis.call('incr', ARGV[1])", GROWTH_UNBOUNDED },
+        { "redis.call(ARGV[1], KEYS[1])", GROWTH_UNBOUNDED },
+        { "local call = redis.call call('INCR', KEYS[1])", GROWTH_UNBOUNDED },
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        if (script_analyze(bytes_of_text(cases[i].source)).growth != cases[i].growth) fail_msg("%s", cases[i].source);
+    }
+}
+
 static void test_script_is_refused_before_its_first_write(void **state)
 {
     (void)state;
@@ -165,6 +189,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_analysis_confines_only_provably_safe_scripts),
+        cmocka_unit_test(test_analysis_tells_how_much_a_script_can_add),
         cmocka_unit_test(test_script_is_refused_before_its_first_write),
         cmocka_unit_test(test_prefixes_and_roles_apply_to_each_call),
         cmocka_unit_test(test_locking_is_on_only_while_sections_run),
