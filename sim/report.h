@@ -146,6 +146,7 @@
     X(MEMORY_BOUNDED, "10: memory for peers is bounded")                                                               \
     X(MEMORY_LEVELS_OFF, "10: short-lived keys take bounded memory while a fault persists")                            \
     X(NOTHING_LEFT, "10: deleting all keys frees all counters")                                                        \
+    X(SAVED, "SAVE replaces every journal segment that preceded it")                                                   \
     X(CONTROL_CONSTANT, "10: idle control traffic is constant")                                                        \
     X(CONVERGED, "liveness: healed nodes agree in bounded time")                                                       \
     X(MEMBERS_TRUE, "... also on membership and replication lag")                                                      \

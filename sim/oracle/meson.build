@@ -15,5 +15,6 @@ sim_sources += files(
   'oracle_reset.c',
   'oracle_quiescent.c',
   'oracle_revival.c',
+  'oracle_save.c',
   'registry.c',
 )

@@ -5,6 +5,7 @@
 #include "journal/segment.h"
 #include "node/peers/bootstrap.h"
 #include "node/strict/reconfiguration.h"
+#include "sim/oracle/oracle_save.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 
@@ -452,6 +453,12 @@ static bool inject(struct run *r, enum fault fault)
     return false;
 }
 
+/* In one run of eight, a client sends SAVE to some node just before each fault. */
+static void save_before_fault(struct run *r)
+{
+    if (r->sim->options.seed % 8 == 7) oracle_save_request(r->sim, run_draw(r, nodes_of(r)));
+}
+
 void fault_inject(struct run *r, uint32_t what, uint32_t node)
 {
     if (r->faults_stopped) return;
@@ -472,6 +479,7 @@ void fault_inject(struct run *r, uint32_t what, uint32_t node)
     } else {
         enum fault fault = (enum fault)what;
         sim_trace(r->sim, node, fault_name(fault), 0, 0);
+        save_before_fault(r);
         if ((!r->hooks.permits || r->hooks.permits(r, fault)) && inject(r, fault)) r->sim->tally->faults[fault]++;
         plan_next(r, fault);
     }

@@ -6,6 +6,7 @@
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "sim/oracle/oracle_revival.h"
+#include "sim/oracle/oracle_save.h"
 #include "sim/world/costs.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/steps.h"
@@ -127,6 +128,8 @@ static void record_admin_reply(struct sim *s, uint32_t node, const struct action
     const uint64_t ticket = a->as.admin_reply.ticket;
     if (ticket >= QUERY_TICKET_FIRST) {
         oracle_query_ended(s, node, a);
+    } else if (ticket >= SAVE_TICKET_FIRST) {
+        oracle_save_ended(s, node, ticket, a->as.admin_reply.result);
     } else if (ticket == CONFIRMATION_TICKET) {
         m->confirmation.has_ended = true;
         m->confirmation.result = a->as.admin_reply.result;

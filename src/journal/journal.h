@@ -151,5 +151,6 @@ uint64_t snapshot_unsynced_bytes(const struct snapshot *s);
 MUST_USE enum err snapshot_sync(struct snapshot *s);
 bool snapshot_remove_next(struct snapshot *s); /* removes one replaced file; false: do not call again */
 bool snapshot_next_replaced(const struct snapshot *s, char ret_name[STORAGE_NAME_MAX]); /* false: none is left */
+bool journal_has_replaced_files(const struct journal *j); /* after snapshot_free: a removal has failed */
 
 #endif

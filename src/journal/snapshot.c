@@ -74,6 +74,11 @@ static enum err remove_replaced(struct journal *j)
     return err;
 }
 
+bool journal_has_replaced_files(const struct journal *j)
+{
+    return j->snapshot_replaced > 0 || j->segments[0].number < j->snapshot;
+}
+
 enum err snapshot_begin(const struct snapshot_options *options, struct snapshot **ret_snapshot)
 {
     struct journal *j = options->journal;

@@ -14,7 +14,8 @@ enum admin_request_kind {
     ADMIN_FLUSH_SCRIPTS,        /* the peers empty their script caches */
     ADMIN_QUERY,                /* ask the peers a question (peers/query.h) */
     ADMIN_QUERY_ONE,            /* the same, if only one member can answer */
-    ADMIN_CONFIRM, /* this node holds all that was recorded before a time, in decimal ms (meters/confirmation.h) */
+    ADMIN_CONFIRM,  /* this node holds all that was recorded before a time, in decimal ms (meters/confirmation.h) */
+    ADMIN_SNAPSHOT, /* done once a snapshot has replaced the files with all earlier writes (snapshots.h) */
 };
 
 #define QUERY_BYTES_MAX (64u << 10)       /* of a question, and of an answer about busy keys */
@@ -37,6 +38,7 @@ typedef bool query_responder(void *context, struct bytes question, struct buffer
     X(UNREACHABLE, "a member is unreachable; restore it, or remove it with quipu forget")                              \
     X(UNCONFIRMED, "not every member has confirmed in time that this node holds its data")                             \
     X(STOPPING, "the node is shutting down")                                                                           \
+    X(SNAPSHOT_FAILED, "the snapshot failed, or an old file could not be removed; see the node's log")                 \
     X(FULL, "cannot record the change: no space left on the disk")
 
 #define X(name, text) ADMIN_RESULT_##name,

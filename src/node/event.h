@@ -19,7 +19,7 @@ enum event_kind {
     EVENT_SYNCED,        /* ... and on disk */
     EVENT_JOURNAL,       /* whether the journal is full, and its sizes; also after each write */
     EVENT_ROTATED,       /* the segment asked for by ACTION_ROTATE begins with the next append */
-    EVENT_SNAPSHOT,      /* the requested snapshot has succeeded or failed */
+    EVENT_SNAPSHOT,      /* the requested snapshot has ended. ERR_PARTIAL: it is valid, but replaced files remain */
     EVENT_LINK_UP,       /* a dialled link has connected, or one was accepted and its greeting consumed */
     EVENT_LINK_BYTES,    /* bytes were received */
     EVENT_LINK_SENT,     /* `sent` queued bytes have left this process */

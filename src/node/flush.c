@@ -368,5 +368,6 @@ void flush_snapshot_end(struct flusher *f, enum err result)
 {
     snapshot_free(f->snapshot);
     f->snapshot = NULL;
+    if (result == ERR_OK && journal_has_replaced_files(f->options.journal)) result = ERR_PARTIAL;
     report_outcome(f, (struct event){ .kind = EVENT_SNAPSHOT, .as.snapshot = { result } });
 }

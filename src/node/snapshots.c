@@ -2,13 +2,23 @@
 #include "node/snapshots.h"
 
 #include "base/force.h"
+#include "keyspace/gc/collect.h"
 #include "node/commit.h"
 #include "node/context.h"
 #include "node/records.h"
 
 enum snapshot_stage { SNAPSHOT_NONE, SNAPSHOT_ROTATING, SNAPSHOT_WAITING, SNAPSHOT_RUNNING };
 
+struct snapshot_request {
+    uint64_t ticket;
+    uint64_t append; /* takes the last write that preceded it */
+};
+
 struct snapshots {
+    struct snapshot_request *requests; /* oldest first */
+    uint32_t requests_count, requests_cap;
+    uint32_t covered;           /* rule (1): this many requests precede the latest rotation */
+    uint64_t began_ms, rest_ms; /* rule (2): when the latest scan began, and when the pause after it ends */
     enum snapshot_stage stage;
     uint64_t after;   /* append that must be synced before the walk begins */
     uint64_t segment; /* the boundary of the running or failed snapshot; 0: none */
@@ -35,6 +45,34 @@ void snapshots_begin_if_ready(struct node *n)
     a->as.append.records = records;
     records_identity(n, records, &a->as.append.count, true);
     s->stage = SNAPSHOT_RUNNING;
+    s->began_ms = n->now_ms;
+}
+
+static void answer_oldest(struct node *n, uint32_t count, enum admin_result result)
+{
+    struct snapshots *s = n->snapshots;
+    if (count == 0) return;
+    for (uint32_t i = 0; i < count; i++) node_admin_reply(n, s->requests[i].ticket, result);
+    s->requests_count -= count;
+    memmove(s->requests, s->requests + count, s->requests_count * sizeof *s->requests);
+    s->covered = 0;
+}
+
+/* The requests whose writes would precede a rotation now. */
+static uint32_t count_committed_requests(const struct node *n)
+{
+    const struct snapshots *s = n->snapshots;
+    uint32_t count = 0;
+    while (count < s->requests_count &&
+           (s->requests[count].append <= n->commits.appended || !keyspace_is_dirty(n->keyspace)))
+        count++;
+    return count;
+}
+
+static bool is_request_due(const struct node *n)
+{
+    if (count_committed_requests(n) == 0) return false;
+    return n->now_ms >= n->snapshots->rest_ms || !keyspace_has_garbage(n->keyspace);
 }
 
 /* A rotation uses up a segment, so a failed snapshot's boundary is reused: everything before it is still in the
@@ -43,16 +81,20 @@ static void snapshot_seek(struct node *n)
 {
     struct snapshots *s = n->snapshots;
     uint64_t limit = n->config.snapshot_bytes;
-    if (s->stage != SNAPSHOT_NONE || n->stopping || n->reassignments_due || n->now_ms < s->retry_ms) return;
+    if (s->stage != SNAPSHOT_NONE || n->stopping) return;
+    if (n->journal_full && s->segment == 0) answer_oldest(n, s->requests_count, ADMIN_RESULT_FULL);
+    const bool is_requested = is_request_due(n);
+    if (n->reassignments_due || (n->now_ms < s->retry_ms && !is_requested)) return;
     if (commit_holds_reassignment(n)) return; /* its record must precede a snapshot with its result */
     if (limit < 2 * s->latest_bytes) limit = 2 * s->latest_bytes;
-    const bool is_due = s->journal_bytes >= limit || s->is_repair_due || s->segment != 0;
+    const bool is_due = s->journal_bytes >= limit || s->is_repair_due || s->segment != 0 || is_requested;
     if (!is_due && !FORCE(SNAPSHOT_NOW)) return;
     if (s->segment != 0) {
         s->stage = SNAPSHOT_WAITING;
         snapshots_begin_if_ready(n);
     } else if (!n->journal_full && node_act(n, ACTION_ROTATE)) {
         s->stage = SNAPSHOT_ROTATING;
+        s->covered = count_committed_requests(n);
     }
 }
 
@@ -65,7 +107,24 @@ void snapshots_journal_size(struct node *n, uint64_t bytes, uint64_t snapshot_by
 
 void snapshots_tick(struct node *n)
 {
-    if (n->snapshots->segment != 0) snapshot_seek(n);
+    if (n->snapshots->segment != 0 || n->snapshots->requests_count > 0) snapshot_seek(n);
+}
+
+void snapshots_request(struct node *n, uint64_t ticket)
+{
+    struct snapshots *s = n->snapshots;
+    struct snapshot_request *requests =
+        node_grow(n, s->requests, s->requests_count, &s->requests_cap, sizeof *requests);
+    if (!requests) return;
+    s->requests = requests;
+    requests[s->requests_count++] =
+        (struct snapshot_request){ ticket, n->commits.appended + keyspace_is_dirty(n->keyspace) };
+    snapshot_seek(n);
+}
+
+void snapshots_cancel_requests(struct node *n)
+{
+    answer_oldest(n, n->snapshots->requests_count, ADMIN_RESULT_STOPPING);
 }
 
 void snapshots_rotated(struct node *n, uint64_t segment)
@@ -82,18 +141,26 @@ void snapshots_rotated(struct node *n, uint64_t segment)
 
 void snapshots_ended(struct node *n, enum err result)
 {
-    REQUIRE(n->snapshots->stage != SNAPSHOT_NONE);
-    n->snapshots->stage = SNAPSHOT_NONE;
-    n->snapshots->is_boundary_void = false;
-    if (result == ERR_OK) {
-        n->snapshots->segment = 0;
-        n->snapshots->is_repair_due = false;
+    struct snapshots *s = n->snapshots;
+    REQUIRE(s->stage != SNAPSHOT_NONE);
+    if (s->stage == SNAPSHOT_RUNNING) s->rest_ms = n->now_ms + (n->now_ms - s->began_ms);
+    s->stage = SNAPSHOT_NONE;
+    s->is_boundary_void = false;
+    if (result == ERR_OK || result == ERR_PARTIAL) {
+        s->segment = 0;
+        s->is_repair_due = false;
         stats_add(n->stats, STAT_snapshots, 1);
+    }
+    if (result == ERR_OK) {
+        answer_oldest(n, s->covered, ADMIN_RESULT_DONE);
+        if (s->requests_count > 0) snapshot_seek(n);
         return;
     }
-    n->snapshots->retry_ms = n->now_ms + 10000;
+    answer_oldest(n, s->requests_count, result == ERR_FULL ? ADMIN_RESULT_FULL : ADMIN_RESULT_SNAPSHOT_FAILED);
+    s->retry_ms = n->now_ms + 10000;
     stats_add(n->stats, STAT_snapshot_failures, 1);
-    node_notice(n, NOTICE_SNAPSHOT_FAILED, n->name, 0, err_text(result));
+    node_notice(n, NOTICE_SNAPSHOT_FAILED, n->name, 0,
+                result == ERR_PARTIAL ? "a replaced file could not be removed" : err_text(result));
 }
 
 void snapshots_request_repair(struct node *n)
@@ -103,7 +170,7 @@ void snapshots_request_repair(struct node *n)
 
 bool snapshots_is_awaited(const struct node *n)
 {
-    return n->reassignments_due || n->snapshots->is_repair_due;
+    return n->reassignments_due || n->snapshots->is_repair_due || n->snapshots->requests_count > 0;
 }
 
 bool snapshots_is_running(const struct node *n)
@@ -126,9 +193,18 @@ void snapshots_drop_boundary(struct node *n)
 
 static const char *snapshots_check(const struct node *n)
 {
+    if (n->snapshots->covered > n->snapshots->requests_count) return "snapshots.h (1): only requests are covered";
+    if (n->stopping && n->snapshots->requests_count > 0) return "snapshots.h (3): a stop fails all requests";
     const bool is_early =
         n->snapshots->stage == SNAPSHOT_RUNNING && commits_finished(&n->commits) < n->snapshots->after;
     return is_early ? "a snapshot starts after its sync and merge" : NULL;
 }
 
-const struct node_part snapshots_part = { .size = sizeof(struct snapshots), .check = snapshots_check };
+static void release(struct node *n)
+{
+    mem_free(n->snapshots->requests);
+}
+
+const struct node_part snapshots_part = { .size = sizeof(struct snapshots),
+                                          .release = release,
+                                          .check = snapshots_check };

@@ -1,6 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* snapshots: decides when the journal is compacted. The node rotates the journal, waits until all before that boundary
- * is synced and merged, and then has the snapshot written (flush.h). Private to src/node. */
+ * is synced and merged, and then has the snapshot written (flush.h). Private to src/node.
+ *
+ *  (1) A request (ADMIN_SNAPSHOT) succeeds only with a snapshot whose boundary follows every write that preceded the
+ *      request, and only if the replaced files are gone. Requests that arrive during a snapshot share the next one.
+ *  (2) No tombstone is collected during a snapshot. So while there are any, a requested snapshot waits for as long as
+ *      the previous one took.
+ *  (3) A full disk, a failed snapshot or a stop fails all requests. */
 #ifndef QUIPU_NODE_SNAPSHOTS_H
 #define QUIPU_NODE_SNAPSHOTS_H
 
@@ -16,7 +22,9 @@ void snapshots_ended(struct node *n, enum err result);
 void snapshots_begin_if_ready(struct node *n);
 /* Retries a failed snapshot, even if nothing is written any more. */
 void snapshots_tick(struct node *n);
-/* Whether a reassignment or a repair of the journal waits for one. */
+void snapshots_request(struct node *n, uint64_t ticket);
+void snapshots_cancel_requests(struct node *n); /* the node is stopping */
+/* Whether a client, a reassignment or a repair of the journal waits for one. */
 bool snapshots_is_awaited(const struct node *n);
 void snapshots_request_repair(struct node *n);
 bool snapshots_is_running(const struct node *n);

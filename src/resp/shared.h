@@ -13,6 +13,12 @@
 #include "resp/script/engine.h"
 #include "resp/topology/failover.h"
 
+struct background_saves {
+    atomic_uint running;
+    atomic_uint_fast64_t failed_before; /* the last one failed, unless STAT_snapshots has reached this */
+    atomic_uint_fast64_t reported_s;    /* the latest reply to LASTSAVE */
+};
+
 struct resp_shared {
     const struct access *access; /* NULL: there are no users; does not change while there are sessions */
     struct subscriber_counts *subscriber_counts;
@@ -22,6 +28,7 @@ struct resp_shared {
     struct latency latency;
     struct monitors monitors;
     struct failover failover;
+    struct background_saves saves;
     bool is_cluster_mode, has_slot_map; /* constant while there are sessions */
     struct resp_stats stats;
     atomic_uint_fast64_t stats_since[STAT_COUNT], expired_since; /* at the last CONFIG RESETSTAT */

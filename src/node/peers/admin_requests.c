@@ -18,6 +18,7 @@
 #include "node/peers/query.h"
 #include "node/peers/roster.h"
 #include "node/rotation.h"
+#include "node/snapshots.h"
 #include "node/strict/electorate.h"
 #include "node/strict/reconfiguration.h"
 #include "node/strict/vote_quorum.h"
@@ -53,6 +54,7 @@ static void begin_stop(struct node *n)
     if (n->stopping) return;
     if (n->leave == LEAVE_WANTED) n->leave = LEAVE_NONE;
     n->stopping = true;
+    snapshots_cancel_requests(n);
     n->admin_requests->retire_by_ms = 0;
     boot_marker_remove(n);
     n->admin_requests->stop_by_ms = n->now_ms + STOP_WITHIN_MS;
@@ -298,6 +300,8 @@ void admin_requests_take(struct node *n, const struct event *event)
         query_request(n, event);
     } else if (request.kind == ADMIN_CONFIRM) {
         confirmation_take(n, event);
+    } else if (request.kind == ADMIN_SNAPSHOT) {
+        snapshots_request(n, request.ticket);
     } else if (request.kind != ADMIN_LEAVE) {
         sharing_request(n, event);
     } else if (n->leave == LEAVE_NONE && ends_majority(n)) {

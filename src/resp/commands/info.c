@@ -3,6 +3,7 @@
 #include "command/shard_table.h"
 #include "node/view.h"
 #include "resp/call.h"
+#include "resp/commands/saving.h"
 #include "resp/handler.h"
 #include "resp/pubsub/subscriber_counts.h"
 #include "resp/topology/role.h"
@@ -96,13 +97,14 @@ static void put_persistence(struct buffer *out, const struct sources *from)
 {
     const struct service_info *info = &from->info;
     bool full = keyspace_writes_refused(from->session->service->keyspace) == ERR_FULL;
+    const enum background_save save = background_save_state(from->session->service);
     put_number(out, "loading", status_is_loading(from->session->service));
     put_number(out, "async_loading", 0);
     put_number(out, "rdb_changes_since_last_save", 0);
-    put_number(out, "rdb_bgsave_in_progress", 0);
-    /* The same as LASTSAVE. Monitoring alerts use these two fields. */
+    put_number(out, "rdb_bgsave_in_progress", save == BACKGROUND_SAVE_RUNNING);
+    /* Monitoring alerts use these two fields. The journal is always up to date. */
     put_number(out, "rdb_last_save_time", info->data_dir_none ? 0 : session_now_us(from->session) / 1000000);
-    put_text(out, "rdb_last_bgsave_status", full ? "err" : "ok");
+    put_text(out, "rdb_last_bgsave_status", full || save == BACKGROUND_SAVE_FAILED ? "err" : "ok");
     put_number(out, "aof_enabled", !info->data_dir_none);
     put_number(out, "aof_rewrite_in_progress", 0);
     put_text(out, "aof_last_write_status", full ? "err" : "ok");

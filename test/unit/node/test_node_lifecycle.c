@@ -177,6 +177,67 @@ static void test_no_snapshot_starts_if_the_journal_is_small_or_the_disk_full(voi
     mock_end(&w);
 }
 
+static uint32_t count_after_save(struct mock_env *w, enum action_kind kind)
+{
+    const struct event save = { .kind = EVENT_ADMIN_REQUEST, .as.admin.kind = ADMIN_SNAPSHOT };
+    return count_actions(w, save, kind, &(uint64_t){ 0 });
+}
+
+/* Ends the running snapshot, and expects a single reply. */
+static void expect_saved(struct mock_env *w, enum err outcome, enum admin_result result)
+{
+    struct actions actions = { 0 };
+    uint32_t replies = 0;
+    const struct event ended = {
+        .now_ms = w->now_ms, .wall_ms = 1700000000000u, .kind = EVENT_SNAPSHOT, .as.snapshot.result = outcome
+    };
+    assert_ok(node_step(w->node, &ended, &actions));
+    for (const struct action *a = actions.items; a < actions.items + actions.count; a++) {
+        if (a->kind != ACTION_ADMIN_REPLY) continue;
+        assert_int_equal(a->as.admin_reply.result, result);
+        replies++;
+    }
+    actions_release(&actions);
+    assert_int_equal(replies, 1);
+}
+
+static void begin_snapshot(struct mock_env *w, uint64_t segment)
+{
+    const struct event rotated = { .kind = EVENT_ROTATED, .as.rotated.segment = segment };
+    assert_int_equal(count_actions(w, rotated, ACTION_SNAPSHOT, &segment), 1);
+}
+
+static void test_save_during_a_snapshot_waits_for_the_next(void **state)
+{
+    (void)state;
+    struct mock_env w = { .now_ms = 0 };
+    assert_ok(mock_start(&w, NODE_UNDER_TEST, NULL, 1));
+    assert_int_equal(count_after_save(&w, ACTION_ROTATE), 1);
+    assert_int_equal(count_after_save(&w, ACTION_ROTATE), 0);
+    assert_true(node_awaits_snapshot(w.node));
+    begin_snapshot(&w, 7);
+    expect_saved(&w, ERR_OK, ADMIN_RESULT_DONE);
+    assert_true(node_awaits_snapshot(w.node));
+    assert_int_equal(count_actions(&w, (struct event){ .kind = EVENT_STOP }, ACTION_ADMIN_REPLY, &(uint64_t){ 0 }), 1);
+    mock_end(&w);
+}
+
+static void test_save_reports_a_full_disk_and_files_that_remain(void **state)
+{
+    (void)state;
+    struct mock_env w = { .now_ms = 0 };
+    uint64_t segment = 0;
+    assert_ok(mock_start(&w, NODE_UNDER_TEST, NULL, 1));
+    assert_int_equal(count_actions(&w, journal_event(0, 0, true), ACTION_ROTATE, &segment), 0);
+    assert_int_equal(count_after_save(&w, ACTION_ADMIN_REPLY), 1);
+    assert_int_equal(count_actions(&w, journal_event(0, 0, false), ACTION_ROTATE, &segment), 0);
+    assert_int_equal(count_after_save(&w, ACTION_ROTATE), 1);
+    begin_snapshot(&w, 7);
+    expect_saved(&w, ERR_PARTIAL, ADMIN_RESULT_SNAPSHOT_FAILED);
+    assert_int_equal(count_after_save(&w, ACTION_ROTATE), 1); /* at once, and at a new boundary */
+    mock_end(&w);
+}
+
 /* --- Peers --- */
 
 /* Runs one step with a stalled disk: appends and notices are recorded, and nothing completes. */
@@ -626,6 +687,8 @@ int main(void)
         cmocka_unit_test(test_renamed_node_does_not_list_itself_as_a_peer),
         cmocka_unit_test(test_failed_snapshot_is_retried_at_the_same_segment),
         cmocka_unit_test(test_no_snapshot_starts_if_the_journal_is_small_or_the_disk_full),
+        cmocka_unit_test(test_save_during_a_snapshot_waits_for_the_next),
+        cmocka_unit_test(test_save_reports_a_full_disk_and_files_that_remain),
         cmocka_unit_test(test_failure_detection_pauses_under_backpressure),
         cmocka_unit_test(test_links_pause_for_a_full_commit_but_not_for_a_stalled_disk),
         cmocka_unit_test(test_progress_on_a_long_frame_counts_as_liveness),
