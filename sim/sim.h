@@ -59,7 +59,14 @@ struct sim_options {
     bool commands;         /* clients also use sim_change; oracle_reset.h checks the values */
     bool drains_only;      /* ... but only for drains, which return all that they clear */
     uint32_t skew_ms;      /* ... and set TTLs, with up to this much clock skew [0: no TTLs] */
+    bool corrects_skew;    /* ... which the nodes measure; otherwise it stays, as it does on slow links */
 };
+
+/* Whether the nodes leave skews under 2 s uncorrected, so that the rules of expiry meet them in full. */
+static inline bool sim_keeps_skew(const struct sim_options *options)
+{
+    return options->skew_ms > 1 && !options->corrects_skew;
+}
 
 /* Creates the nodes n0:1, n1:1 ... without starting them. */
 struct sim *sim_new(const struct sim_options *options);

@@ -10,7 +10,7 @@ TIME_MUTANTS = tuple(Mutant(*fields, scenario="SIM-14b") for fields in (
     ("time_follows_jump", "a jump is held back", KEEPER, "t->followed_ms >= CLOCK_JUMP_HOLD_MS",
      "t->followed_ms >= 1000"),
     ("time_worker_follows_jump", "... also before the node thread has seen it", CLOCK,
-     "return has_jumped || ", "return (has_jumped && wall_us == 0) || "),
+     "return has_jumped ?", "return has_jumped && wall_us == 0 ?"),
     ("time_never_follows", "... until it has lasted", KEEPER,
      "n->now_ms - t->followed_ms >= CLOCK_JUMP_HOLD_MS", "n->failed"),
     ("time_holds_correction", "... unless it returns to the previous time", KEEPER,
@@ -20,11 +20,11 @@ TIME_MUTANTS = tuple(Mutant(*fields, scenario="SIM-14b") for fields in (
     ("time_trusts_new_peer", "... but not to the clock of a peer that has started during the jump", KEEPER,
      "l->clock.is_witness && agree(", "l->clock.is_known && agree("),
     ("time_never_steps_back", "a large correction moves the time back", KEEPER,
-     "t->lead_ms - lead_ms > (t->is_confirmed ? CLOCK_SPREAD_MS : CLOCK_TOLERANCE_MS)", "n->failed"),
+     "t->lead_ms - lead_ms > (t->is_confirmed ? CLOCK_SPREAD_MS : precision_ms(n))", "n->failed"),
     ("time_tolerates_a_minute", "a clock that is 2 s from the median is not used", KEEPER,
      "/ 2 : CLOCK_TOLERANCE_MS;", "/ 2 : CLOCK_ERROR_MS_MAX;"),
     ("time_earliest_wins", "the latest confirmed time decides between two medians", KEEPER,
-     "l->clock.lead_ms > latest_ms", "l->clock.lead_ms < latest_ms"),
+     "c->lead_ms_min > latest_ms", "c->lead_ms_min < latest_ms"),
     ("time_confirms_itself", "only a majority confirms a time", KEEPER,
      "t->is_confirmed || has_majority(n)", "!n->failed || has_majority(n)"),
     ("time_drops_correction", "a node that is cut off keeps its correction", KEEPER,
@@ -62,8 +62,34 @@ TIME_MUTANTS += tuple(Mutant(*fields, scenario="SIM-14c") for fields in (
 ))
 
 TIME_MUTANTS += tuple(Mutant(*fields, scenario="SIM-91") for fields in (
-    ("time_keeps_boot_error", "a small correction moves an unconfirmed time back", KEEPER,
-     "CLOCK_SPREAD_MS : CLOCK_TOLERANCE_MS", "CLOCK_SPREAD_MS : CLOCK_SPREAD_MS + 1"),
     ("time_limits_without_time", "a node that does not know the time answers no rate limit", "src/command/limit.c",
      "!s->context->has_atomic_writes", "batch->count == 0"),
+))
+
+TIME_MUTANTS += tuple(Mutant(*fields, scenario="SIM-14e") for fields in (
+    ("time_keeps_boot_error", "a small correction moves an unconfirmed time back", KEEPER,
+     "CLOCK_SPREAD_MS : precision_ms(n)", "CLOCK_SPREAD_MS : CLOCK_TOLERANCE_MS"),
+    ("time_keeps_small_skew", "a clock that is under 2 s from the median is corrected too", KEEPER,
+     "margin_ms = precision_ms(n) /", "margin_ms = CLOCK_TOLERANCE_MS /"),
+    ("time_worker_follows_step", "a small step does not move the time before the node thread has seen it", KEEPER,
+     "? precision_ms(n) * 1000 : 0", "? CLOCK_TOLERANCE_MS * 1000 : 0"),
+    ("time_follows_step_alone", "... nor while the node is cut off", KEEPER,
+     "t->steady_lead_ms) ? t->lead_ms : t->steady_lead_ms;", "t->steady_lead_ms) && n->failed ? 0 : t->steady_lead_ms;"),
+    ("time_outvotes_restarted_peer", "... nor when its only peer has just restarted", KEEPER,
+     "c->is_known && !t->is_provisional &&", "c->is_known && !t->has_started &&"),
+    ("time_steps_on_failure", "the time stays between two medians that agree", KEEPER,
+     "if (agree(low_ms, high_ms)) return", "if (low_ms == high_ms) return"),
+    ("time_ignores_neighbour", "a node advances to a time that a peer has reached", KEEPER,
+     "own_ms > reached_ms ? own_ms : reached_ms", "own_ms"),
+    ("time_joins_during_pause", "a new node's time stands still with that of its peers", KEEPER,
+     "if (is_joining) join_pause", "if (is_joining && n->failed) join_pause"),
+))
+
+TIME_MUTANTS += tuple(Mutant(*fields, scenario="SIM-14f") for fields in (
+    ("time_follows_upper_bound", "only a time that a peer has certainly reached moves another", KEEPER,
+     "reached_ms = c->lead_ms_min;", "reached_ms = lead_ms_max;"),
+    ("time_serves_by_slow_report", "a node with a wrong clock waits for a fast report", KEEPER,
+     "age_ms <= CLOCK_ROUND_TRIP_MS_MAX", "age_ms <= CLOCK_ERROR_MS_MAX"),
+    ("time_awaits_fast_link", "... unless the link stays slow", KEEPER,
+     "slow_reports > SLOW_REPORTS_MAX", "slow_reports > 1000 * SLOW_REPORTS_MAX"),
 ))

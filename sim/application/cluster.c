@@ -36,6 +36,7 @@ void cluster_draw(struct run *r, uint32_t nodes, struct client *ret_client)
     options.grace_ms = run_draw(r, 3) > 0 ? 500u << run_draw(r, 4) : 0;
     const uint32_t skew_ticks = run_draw(r, 2) == 0 ? 1 : 1 + run_draw(r, 15);
     options.skew_ms = skew_ticks * TICK_MS;
+    options.corrects_skew = skew_ticks == 1; /* no fault of the network may move the time of right clocks */
     struct sim *s = r->sim = sim_new(&options);
     s->tally = r->options.tally;
     /* Adding the node's number keeps two nodes from writing in the same millisecond, which is the clocks' resolution.

@@ -406,7 +406,7 @@ static void run_round(struct limits *l)
     if (l->rollouts.changes != 0 || l->clocks.kind != JUMPS_NONE) expect_strict_service(l);
 }
 
-/* Every window is longer than the skew, since a TTL has to be (docs/LIMITATIONS.md). */
+/* Every window is longer than the skew that the nodes may leave uncorrected. */
 static void draw_key(struct limits *l, uint32_t index, uint32_t skew_ms)
 {
     static const enum consistency levels[] = { CONSISTENCY_STRICT, CONSISTENCY_EXACT, ANY_LEVEL };
@@ -441,6 +441,7 @@ void scenario_limits(uint64_t seed, struct tally *tally)
     struct sim *s = l.run.sim;
     const uint32_t skew_ms = draw(&l, 3) == 0 ? 0 : s->options.skew_ms;
     for (uint32_t node = 0; node < nodes && skew_ms == 0; node++) sim_wall_offset(s, node, 0);
+    s->options.corrects_skew |= skew_ms == 0;
     for (uint32_t node = draw(&l, 4) > 0 ? east : nodes; node < nodes; node++) {
         sim_put_in_west(s, node);
         l.west_nodes |= 1u << node;

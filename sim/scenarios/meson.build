@@ -15,6 +15,7 @@ sim_sources += files(
   'scenario_ids_forgotten.c',
   'scenario_ids_random.c',
   'scenario_partial_transfer.c',
+  'scenario_skew.c',
   'scenario_stalled_member.c',
   'scenario_standalone.c',
   'scenario_outage.c',

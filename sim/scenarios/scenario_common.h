@@ -182,6 +182,8 @@ void scenario_wild_clocks(uint64_t seed, struct tally *tally);
 void scenario_true_time(uint64_t seed, struct tally *tally);
 void scenario_corrected_clocks(uint64_t seed, struct tally *tally);
 void scenario_unnoticed_pause(uint64_t seed, struct tally *tally);
+void scenario_small_skews(uint64_t seed, struct tally *tally);
+void scenario_slow_clock_reports(uint64_t seed, struct tally *tally);
 /* Puts the node's time ahead. Its peers stop reporting their clocks on the current links, so they cannot correct it. */
 void scenario_run_ahead(struct sim *s, uint32_t node, uint32_t ms);
 void scenario_long_absence(uint64_t seed, struct tally *tally);

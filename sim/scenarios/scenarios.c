@@ -86,6 +86,8 @@ static const struct scenario scenarios[] = {
     { "SIM-14b", "nodes keep the true time through wrong clocks", scenario_true_time },
     { "SIM-14c", "... and believe a clock that has been corrected", scenario_corrected_clocks },
     { "SIM-14d", "strict holds through a pause that none of the machine's clocks notice", scenario_unnoticed_pause },
+    { "SIM-14e", "nodes whose clocks differ by under 2 s have one time", scenario_small_skews },
+    { "SIM-14f", "slow heartbeats move no node's time", scenario_slow_clock_reports },
     { "SIM-15", "a sync fails, the cache still shows the data, then the power fails", scenario_failed_sync },
     { "SIM-15b", "... or the sync of a full segment fails", scenario_failed_sync_of_full_segment },
     { "SIM-16", "a bit or a sector of the journal is corrupted: full recovery, or a new replica id",

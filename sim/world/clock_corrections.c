@@ -32,10 +32,12 @@ static void set_error(struct sim *s, uint32_t node, int64_t ms)
 
 static void expect_true_time(struct sim *s)
 {
+    const int64_t error_ms_max =
+        sim_keeps_skew(&s->options) ? CLOCK_SPREAD_MS / 2 : 2 * CLOCK_PRECISION_MS + s->options.latency_ms_max;
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         const int64_t error_ms = (int64_t)(sim_expiry_clock_ms(s, i) - sim_true_ms(s));
         s->tally->checks[CHECK_TRUE_TIME]++;
-        if (llabs(error_ms) > CLOCK_SPREAD_MS / 2)
+        if (llabs(error_ms) > error_ms_max)
             oracle_fail(s, i, "TRUE_TIME", "its clock is corrected, but its time is off by %lld ms",
                         (long long)error_ms);
     }

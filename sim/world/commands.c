@@ -21,6 +21,7 @@ void commands_allow(struct run *r, uint32_t skew_ms)
     for (uint32_t i = COMMAND_DRAIN + 1; i < COMMAND_COUNT; i++) o->drains_only &= r->command_every[i] == 0;
     o->grow_only = false;
     o->skew_ms = skew_ms;
+    o->corrects_skew = r->options.seed % 7 >= 4;
     for (uint32_t i = 0; i < o->nodes && skew_ms > 0; i++)
         sim_wall_offset(r->sim, i, (int64_t)run_draw(r, 2 * skew_ms + 1) - skew_ms);
 }

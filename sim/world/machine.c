@@ -68,6 +68,7 @@ static struct node *make_node(struct sim *s, uint32_t node)
                                     .stripes = SIM_STRIPES,
                                     .held_bytes_max = s->options.held_bytes_max,
                                     .slice_cells = s->options.slice_cells,
+                                    .clock_precision_ms = sim_keeps_skew(&s->options) ? CLOCK_TOLERANCE_MS : 0,
                                     .held_ms_max = s->options.held_ms_max,
                                     .snapshot_bytes = s->options.snapshot_bytes,
                                     .hash_seed = random_u64(&s->random),

@@ -9,6 +9,8 @@
 #include <stdlib.h>
 
 #define JUMP_MS_MIN 3000u
+#define KEPT_ERROR_MS_MAX 2000u
+#define MEASURED_ERROR_MS_MAX 520u
 #define RECOVERY_MS 20000u
 
 void wrong_clocks_init(struct wrong_clocks *w, struct run *r)
@@ -50,6 +52,8 @@ static void jump(struct wrong_clocks *w)
     const bool lasts = w->kind == JUMPS_LASTING, is_of_all = !lasts && random_below(&w->random, 2) == 0;
     const uint64_t length_ms_max = random_below(&w->random, 8) == 0 ? CLOCK_JUMP_HOLD_MS / 2 : 8000;
     struct wall_error error = { .ms = make_implausible(s, draw_jump_ms(&w->random)), .outlives_process = lasts };
+    if (lasts && !sim_keeps_skew(&s->options) && random_below(&w->random, 2) == 0)
+        error.ms = (int64_t)(1000 + random_below(&w->random, CLOCK_TOLERANCE_MS - 1000));
     error.until_ms = s->now_ms + 1 + random_below(&w->random, length_ms_max);
     if (lasts && random_below(&w->random, 3) == 0) error.until_ms = UINT32_MAX;
     if (!lasts) w->node = (uint32_t)random_below(&w->random, s->options.nodes);
@@ -105,7 +109,8 @@ void wrong_clocks_step(struct wrong_clocks *w, bool has_faults)
 
 uint32_t wrong_clocks_tolerance_ms(const struct wrong_clocks *w)
 {
-    return w->kind == JUMPS_LASTING ? TIME_ERROR_MS_MAX : 0;
+    if (w->kind != JUMPS_LASTING) return 0;
+    return sim_keeps_skew(&w->run->sim->options) ? KEPT_ERROR_MS_MAX : MEASURED_ERROR_MS_MAX;
 }
 
 bool wrong_clocks_is_cut_off(const struct wrong_clocks *w, uint32_t node, bool is_strict)

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* wrong_clocks: makes wall clocks jump by 3 s to years in a random run, and checks each node's time against true time.
+/* wrong_clocks: makes wall clocks jump by up to years in a random run, and checks each node's time against true time.
  * It has its own random numbers.
  *
  *  (1) A brief jump, of one clock or of all, ends within the hold time and with its process. It has no effect at all.
  *      A single node takes a plausible jump in its first minute for a correction (clock_corrections.h), so the jumps
  *      of that minute are implausible ones.
  *  (2) A lasting jump is always that of the same node of a cluster, and outlives its process. All times are then within
- *      TIME_ERROR_MS_MAX. Its only peer stays a member, since a single node has nothing but its own clock.
+ *      the error of one measurement, or 2 s if the run keeps its skew (sim_keeps_skew). In the other runs, some jumps
+ *      ahead are too small for a warning. The node's only peer stays a member, since a single node has nothing but its
+ *      own clock.
  *  (3) Clients do not know which clock is wrong. A node that lacks the time must delay or refuse their commands.
  *  (4) A node also serves while it is cut off, and then has nothing but its own clock if it has just started, or if the
  *      hold time has passed. No guarantee covers that second fault. So, whether its clock is wrong or right, such a
@@ -15,8 +17,6 @@
 #define QUIPU_SIM_WORLD_WRONG_CLOCKS_H
 
 #include "sim/run.h"
-
-#define TIME_ERROR_MS_MAX 2000u
 
 /* Outside a random run it is zeroes, and all clocks are right. */
 struct wrong_clocks {

@@ -6,7 +6,11 @@
 
 /* --- How far clocks differ --- */
 
-/* Two clocks within this agree. The manual says 2 s, and the rest allows for the error of measuring. */
+/* A node corrects a clock that is provably further from the majority's. Less may come from rounding to milliseconds. */
+#define CLOCK_PRECISION_MS 5
+/* A starting node waits for a faster report, since the round trip bounds its error. It allows for any two regions. */
+#define CLOCK_ROUND_TRIP_MS_MAX 500
+/* Clocks within this cause no warning or dispute. The manual says 2 s, and the rest allows for measuring. */
 #define CLOCK_TOLERANCE_MS 1900
 /* The times of connected nodes differ by less, since each agrees with the median. The exception is a disputed time. */
 #define CLOCK_SPREAD_MS 4000
@@ -37,6 +41,7 @@
 /* A receipt this far in the future must not delay the expiry of the receipts after it. */
 #define CLOCK_MISDATED_MS 3600000
 
+_Static_assert(CLOCK_TOLERANCE_MS > 2 * CLOCK_ROUND_TRIP_MS_MAX, "nodes that have measured one clock agree");
 _Static_assert(CLOCK_SPREAD_MS >= 2 * CLOCK_TOLERANCE_MS, "two nodes can be on opposite sides of the median");
 _Static_assert(CLOCK_ERROR_MS_MAX > CLOCK_SPREAD_MS, "a connected node's timestamps are never taken for wrong");
 _Static_assert(CLOCK_CLIENT_AHEAD_MS_MAX > CLOCK_ERROR_MS_MAX, "a node that serves takes events with the true time");

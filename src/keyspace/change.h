@@ -150,8 +150,8 @@ bool keyspace_has_work(const struct keyspace *k);
 
 /* Sets the clock for expiry and timestamps, in Unix microseconds. */
 void keyspace_set_clock(struct keyspace *k, uint64_t now_us);
-/* The node's time is its monotonic clock plus lead_us, or the wall clock if that agrees and is not ignored. */
-void keyspace_correct_clock(struct keyspace *k, int64_t lead_us, bool ignores_wall);
+/* The node's time is its monotonic clock plus lead_us, or the wall clock if that is within wall_margin_us of it. */
+void keyspace_correct_clock(struct keyspace *k, int64_t lead_us, int64_t wall_margin_us);
 uint64_t keyspace_time_us(const struct keyspace *k, uint64_t wall_us, uint64_t monotonic_us);
 /* Moves the clock forward to that time. Any thread may call it, and each event loop does once per iteration. */
 void keyspace_tick_clock(struct keyspace *k, uint64_t wall_us, uint64_t monotonic_us);

@@ -51,6 +51,7 @@ struct node_options {
     /* Limits on a peer's blocks that wait for the rest of their commit; 0: the default. */
     uint32_t held_bytes_max, held_ms_max;
     uint32_t slice_cells; /* the unit of bulk work (bulk.h), which the simulator scales down; 0: about a millisecond */
+    uint32_t clock_precision_ms; /* for tests: smaller skews remain (peers/timekeeper.h); 0: CLOCK_PRECISION_MS */
     /* Entropy from outside. */
     uint64_t hash_seed, random_seed, incarnation_id; /* the incarnation ID must not be 0 */
     struct id128 replica;                            /* the id to take if the journal holds none */

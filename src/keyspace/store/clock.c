@@ -6,17 +6,17 @@
 #include <stdlib.h>
 
 /* Every worker reads these, so they are written only if they have changed. */
-void keyspace_correct_clock(struct keyspace *k, int64_t lead_us, bool ignores_wall)
+void keyspace_correct_clock(struct keyspace *k, int64_t lead_us, int64_t wall_margin_us)
 {
     if (atomic_load(&k->clock_lead_us) != lead_us) atomic_store(&k->clock_lead_us, lead_us);
-    if (atomic_load(&k->ignores_wall) != ignores_wall) atomic_store(&k->ignores_wall, ignores_wall);
+    if (atomic_load(&k->wall_margin_us) != wall_margin_us) atomic_store(&k->wall_margin_us, wall_margin_us);
 }
 
 uint64_t keyspace_time_us(const struct keyspace *k, uint64_t wall_us, uint64_t monotonic_us)
 {
     const uint64_t expected_us = monotonic_us + (uint64_t)atomic_load(&k->clock_lead_us);
-    const bool has_jumped = llabs((int64_t)(wall_us - expected_us)) > INT64_C(1000) * CLOCK_TOLERANCE_MS;
-    return has_jumped || atomic_load(&k->ignores_wall) ? expected_us : wall_us;
+    const bool has_jumped = llabs((int64_t)(wall_us - expected_us)) > atomic_load(&k->wall_margin_us);
+    return has_jumped ? expected_us : wall_us;
 }
 
 void keyspace_set_clock(struct keyspace *k, uint64_t now_us)

@@ -98,8 +98,8 @@ struct keyspace {
     atomic_uint own, work_count; /* work_count: see keyspace_begin_work */
     atomic_int refused;
     _Atomic(uint64_t) clock_us, strict_region, strict_electorate;
-    _Atomic(int64_t) clock_lead_us, wall_ahead_s;
-    atomic_bool ignores_wall, ttls_refused;
+    _Atomic(int64_t) clock_lead_us, wall_margin_us, wall_ahead_s;
+    atomic_bool ttls_refused;
     atomic_bool has_collections, is_catching_up;
     struct format_gate format;
     struct unsynced_keys unsynced; /* changes only under `exact` and `strict` */

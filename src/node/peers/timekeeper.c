@@ -8,13 +8,17 @@
 
 #include <stdlib.h>
 
+#define SLOW_REPORTS_MAX 10u /* rule (6): after so many, the link is slow, and no better report will come */
+
 struct timekeeper {
     int64_t wall_lead_ms, steady_lead_ms, lead_ms; /* of the wall clock, the steady clock and the time */
     int64_t previous_lead_ms;                      /* of the time, when it last differed from the wall clock */
     uint64_t followed_ms;   /* when the steady clock last followed the wall clock, or that jumped far */
     int64_t stored_lead_ms; /* rule (2) */
+    int64_t precision_ms;
     uint64_t started_ms, provisional_until_ms, steady_since_ms, paused_ms;
     bool has_started, has_stored, is_outvoted, has_new_options;
+    bool is_catching_up; /* as of the latest step */
     bool is_provisional; /* rule (2) */
     bool is_confirmed;   /* a majority has had this time */
     bool is_witness;     /* a majority has had the time of the steady clock, which has not jumped since */
@@ -27,12 +31,23 @@ static bool agree(int64_t lead_ms, int64_t other_ms)
     return llabs(lead_ms - other_ms) <= CLOCK_TOLERANCE_MS;
 }
 
+static int64_t clamp(int64_t value, int64_t min, int64_t max)
+{
+    return value < min ? min : value > max ? max : value;
+}
+
+/* Rule (7). A single node has nothing to compare its clock with, and follows every step that is not a jump. */
+static int64_t precision_ms(const struct node *n)
+{
+    return membership_has_members(&n->members) ? n->timekeeper->precision_ms : CLOCK_TOLERANCE_MS;
+}
+
 /* After a small step back from a confirmed time, the keyspace's time stands still, so that no expired key returns. */
 static void set_lead(struct node *n, int64_t lead_ms)
 {
     struct timekeeper *t = n->timekeeper;
-    keyspace_correct_clock(n->keyspace, lead_ms * 1000, lead_ms != t->wall_lead_ms);
-    if (t->lead_ms - lead_ms > (t->is_confirmed ? CLOCK_SPREAD_MS : CLOCK_TOLERANCE_MS)) {
+    keyspace_correct_clock(n->keyspace, lead_ms * 1000, lead_ms == t->wall_lead_ms ? precision_ms(n) * 1000 : 0);
+    if (t->lead_ms - lead_ms > (t->is_confirmed ? CLOCK_SPREAD_MS : precision_ms(n))) {
         keyspace_set_clock(n->keyspace, (n->now_ms + (uint64_t)lead_ms) * 1000);
         keyspace_rewind_expiry(n->keyspace);
     }
@@ -61,14 +76,16 @@ void timekeeper_advance(struct node *n, uint64_t wall_ms)
     struct timekeeper *t = n->timekeeper;
     const int64_t lead_ms = (int64_t)(wall_ms - n->now_ms);
     if (!t->has_started) start(n, lead_ms);
-    if (!agree(lead_ms, t->wall_lead_ms)) n->wake.tick_ms = 0; /* evaluate the jump in this step */
+    const bool is_step = llabs(lead_ms - t->wall_lead_ms) > precision_ms(n);
+    const bool keeps_own_clock = t->lead_ms == t->steady_lead_ms && llabs(lead_ms - t->lead_ms) <= precision_ms(n);
+    if (is_step) n->wake.tick_ms = 0; /* evaluate it now */
     if (llabs(lead_ms - t->wall_lead_ms) > CLOCK_ERROR_MS_MAX) t->followed_ms = n->now_ms;
     t->wall_lead_ms = lead_ms;
     if (agree(lead_ms, t->steady_lead_ms)) {
         t->steady_lead_ms = lead_ms;
         t->followed_ms = n->now_ms;
     }
-    set_lead(n, t->is_outvoted ? t->lead_ms : t->steady_lead_ms);
+    set_lead(n, keeps_own_clock ? t->steady_lead_ms : t->lead_ms);
     n->clock_ms = keyspace_clock_ms(n->keyspace);
 }
 
@@ -158,9 +175,19 @@ static int compare_leads(const void *a, const void *b)
     return (*(const int64_t *)a > *(const int64_t *)b) - (*(const int64_t *)a < *(const int64_t *)b);
 }
 
+struct range {
+    int64_t min_ms, max_ms;
+};
+
 struct median {
     int64_t lead_ms, rival_lead_ms; /* they differ only if the time is disputed */
+    struct range bounds;            /* rule (7): no report contradicts a time in here */
 };
+
+static struct median fixed_median(int64_t lead_ms)
+{
+    return (struct median){ lead_ms, lead_ms, { lead_ms, lead_ms } };
+}
 
 /* Rule (4), for a node without its peers' clocks. */
 static bool doubts_own_clock(const struct node *n)
@@ -174,44 +201,108 @@ static bool doubts_own_clock(const struct node *n)
 static struct median keep_time(const struct node *n)
 {
     const struct timekeeper *t = n->timekeeper;
-    if (t->is_outvoted) return (struct median){ t->lead_ms, t->lead_ms };
-    return (struct median){ t->steady_lead_ms, doubts_own_clock(n) ? t->stored_lead_ms : t->steady_lead_ms };
+    if (t->is_outvoted) return fixed_median(t->lead_ms);
+    const int64_t kept_ms = agree(t->lead_ms, t->steady_lead_ms) ? t->lead_ms : t->steady_lead_ms;
+    return (struct median){ t->steady_lead_ms,
+                            doubts_own_clock(n) ? t->stored_lead_ms : t->steady_lead_ms,
+                            { kept_ms, kept_ms } };
+}
+
+enum reading { READING_MIN, READING_ESTIMATE, READING_MAX };
+
+static int64_t read_steady_clock(const struct peer_clock *c, enum reading reading)
+{
+    if (reading == READING_ESTIMATE) return c->steady_lead_ms;
+    return c->steady_lead_ms_min + (reading == READING_MAX ? c->uncertainty_ms : 0);
+}
+
+/* Rule (2). A peer says that its clock is established only a round trip after it has met this node. */
+static bool is_established(const struct timekeeper *t, const struct peer_clock *c)
+{
+    return c->is_established || (c->is_known && !t->is_provisional && agree(c->steady_lead_ms, t->lead_ms));
+}
+
+/* Rule (3): the lower and the upper median of the steady clocks that count. */
+static struct range find_medians(struct node *n, enum reading reading)
+{
+    struct timekeeper *t = n->timekeeper;
+    const bool all_vote = !has_established_witness(n);
+    buffer_clear(&t->leads);
+    if (all_vote || !t->is_provisional) buffer_bytes(&t->leads, bytes_of(&t->steady_lead_ms, sizeof(int64_t)));
+    FOR_EACH_PEER (n, l) {
+        const int64_t lead_ms = read_steady_clock(&l->clock, reading);
+        if (all_vote ? l->clock.is_known : is_established(t, &l->clock))
+            buffer_bytes(&t->leads, bytes_of(&lead_ms, sizeof lead_ms));
+    }
+    node_fail(n, buffer_end(&t->leads));
+    if (n->failed) return (struct range){ t->lead_ms, t->lead_ms };
+    int64_t *leads = (int64_t *)(void *)t->leads.ptr;
+    const size_t count = t->leads.len / sizeof *leads;
+    REQUIRE(count > 0);
+    qsort(leads, count, sizeof *leads, compare_leads);
+    return (struct range){ leads[(count - 1) / 2], leads[count / 2] };
 }
 
 /* Rules (3) to (5). */
 static struct median find_median(struct node *n)
 {
-    struct timekeeper *t = n->timekeeper;
+    const struct timekeeper *t = n->timekeeper;
     int64_t latest_ms = t->lead_ms;
     bool is_confirmed = t->is_confirmed, has_peers = false;
-    const bool all_vote = !has_established_witness(n);
-    buffer_clear(&t->leads);
-    if (all_vote || !t->is_provisional) buffer_bytes(&t->leads, bytes_of(&t->steady_lead_ms, sizeof(int64_t)));
     FOR_EACH_PEER (n, l) {
-        if (all_vote ? l->clock.is_known : l->clock.is_established)
-            buffer_bytes(&t->leads, bytes_of(&l->clock.steady_lead_ms, sizeof(int64_t)));
-        has_peers |= l->clock.is_known;
-        if (l->clock.is_confirmed && (!is_confirmed || l->clock.lead_ms > latest_ms)) latest_ms = l->clock.lead_ms;
-        is_confirmed |= l->clock.is_confirmed;
+        const struct peer_clock *c = &l->clock;
+        has_peers |= c->is_known;
+        if (c->is_confirmed && (!is_confirmed || c->lead_ms_min > latest_ms)) latest_ms = c->lead_ms_min;
+        is_confirmed |= c->is_confirmed;
     }
-    node_fail(n, buffer_end(&t->leads));
-    int64_t *leads = (int64_t *)(void *)t->leads.ptr;
-    const size_t count = t->leads.len / sizeof *leads;
-    if (n->failed) return (struct median){ t->lead_ms, t->lead_ms };
     if (!has_peers && membership_has_members(&n->members)) return keep_time(n);
-    REQUIRE(count > 0);
-    qsort(leads, count, sizeof *leads, compare_leads);
-    const int64_t low_ms = leads[(count - 1) / 2], high_ms = leads[count / 2];
-    const int64_t nearer_ms = latest_ms - low_ms < high_ms - latest_ms ? low_ms : high_ms;
-    const bool is_disputed = !is_confirmed && !agree(low_ms, high_ms);
-    return (struct median){ nearer_ms, is_disputed ? low_ms + high_ms - nearer_ms : nearer_ms };
+    const struct range medians = find_medians(n, READING_ESTIMATE);
+    const struct range least = find_medians(n, READING_MIN), most = find_medians(n, READING_MAX);
+    const int64_t low_ms = medians.min_ms, high_ms = medians.max_ms;
+    const bool takes_low = latest_ms - low_ms < high_ms - latest_ms;
+    const int64_t nearer_ms = takes_low ? low_ms : high_ms, further_ms = takes_low ? high_ms : low_ms;
+    if (agree(low_ms, high_ms)) return (struct median){ nearer_ms, nearer_ms, { least.min_ms, most.max_ms } };
+    const struct range bounds = { takes_low ? least.min_ms : least.max_ms, takes_low ? most.min_ms : most.max_ms };
+    return (struct median){ nearer_ms, is_confirmed ? nearer_ms : further_ms, bounds };
+}
+
+/* Rule (8): the time that the node would like to have. It ignores the times that the median outvotes. */
+static int64_t find_preferred_lead(const struct node *n, int64_t median_ms)
+{
+    const struct timekeeper *t = n->timekeeper;
+    int64_t reached_ms = INT64_MIN;                               /* by some peer with a confirmed time */
+    int64_t confirmed_ms_max = INT64_MAX, any_ms_max = INT64_MAX; /* some peer has not passed it */
+    FOR_EACH_PEER (n, l) {
+        const struct peer_clock *c = &l->clock;
+        if (!c->is_known || !agree(c->lead_ms, median_ms)) continue;
+        const int64_t lead_ms_max = c->lead_ms_min + c->uncertainty_ms;
+        if (lead_ms_max < any_ms_max) any_ms_max = lead_ms_max;
+        if (c->is_confirmed && lead_ms_max < confirmed_ms_max) confirmed_ms_max = lead_ms_max;
+        if (c->is_confirmed && c->lead_ms_min > reached_ms) reached_ms = c->lead_ms_min;
+    }
+    const int64_t own_ms = agree(t->lead_ms, median_ms) ? t->lead_ms : t->steady_lead_ms;
+    const bool has_confirmed_peer = reached_ms != INT64_MIN;
+    const bool is_ahead = own_ms - precision_ms(n) > (has_confirmed_peer ? confirmed_ms_max : any_ms_max);
+    if (!t->is_confirmed && is_ahead) return has_confirmed_peer ? reached_ms : any_ms_max;
+    return own_ms > reached_ms ? own_ms : reached_ms;
+}
+
+/* Rules (7) and (8). */
+static int64_t choose_lead(const struct node *n, const struct median *median)
+{
+    const struct timekeeper *t = n->timekeeper;
+    const int64_t preferred_ms = find_preferred_lead(n, median->lead_ms);
+    const int64_t lead_ms = clamp(clamp(preferred_ms, median->bounds.min_ms, median->bounds.max_ms),
+                                  median->lead_ms - CLOCK_TOLERANCE_MS, median->lead_ms + CLOCK_TOLERANCE_MS);
+    const int64_t margin_ms = precision_ms(n) / (t->lead_ms == t->steady_lead_ms ? 1 : 2); /* against flapping */
+    return !t->is_outvoted && llabs(lead_ms - t->steady_lead_ms) <= margin_ms ? t->steady_lead_ms : lead_ms;
 }
 
 /* A single node confirms its own time only if it has data and trusts its clock, since it may soon join a cluster. */
 static bool has_majority(const struct node *n)
 {
     uint32_t agreeing = 0;
-    FOR_EACH_PEER (n, l) agreeing += l->clock.is_known && agree(l->clock.lead_ms, n->timekeeper->lead_ms);
+    FOR_EACH_PEER (n, l) agreeing += l->clock.is_measured && agree(l->clock.lead_ms, n->timekeeper->lead_ms);
     if (agreeing == 0)
         return membership_is_alone(&n->members) && keyspace_count(n->keyspace) > 0 && !doubts_own_clock(n);
     return quorum_is_majority(&n->members, agreeing);
@@ -252,13 +343,13 @@ static void choose_time(struct node *n)
     const int64_t tolerance_ms = t->is_outvoted ? CLOCK_TOLERANCE_MS / 2 : CLOCK_TOLERANCE_MS; /* against flapping */
     t->is_outvoted = llabs(t->steady_lead_ms - median.lead_ms) > tolerance_ms;
     if (t->is_outvoted) t->previous_lead_ms = median.lead_ms;
-    set_lead(n, t->is_outvoted ? median.lead_ms : t->steady_lead_ms);
+    set_lead(n, choose_lead(n, &median));
     REQUIRE(agree(t->lead_ms, median.lead_ms));
     t->is_confirmed = t->is_confirmed || has_majority(n);
     t->is_witness |= t->is_confirmed && !t->is_outvoted;
     if (median.rival_lead_ms != median.lead_ms)
         show_status(n, TIME_DISPUTED, median.lead_ms - median.rival_lead_ms);
-    else if (t->lead_ms != t->wall_lead_ms)
+    else if (t->is_outvoted || t->steady_lead_ms != t->wall_lead_ms)
         show_status(n, t->is_outvoted ? TIME_PEERS : TIME_ELAPSED, t->wall_lead_ms - t->lead_ms);
     else
         show_status(n, TIME_WALL, t->wall_lead_ms - median.lead_ms);
@@ -272,18 +363,32 @@ static bool awaits_first_report(struct node *n, bool is_catching_up)
     if (n->ready || (has_waited && !is_catching_up)) return false;
     FOR_EACH_LINK (n, l) {
         const struct contact *contact = l->dialled ? membership_contact_of(&n->members, l->id) : NULL;
-        if (l->clock.is_known) return false;
+        if (l->clock.is_measured) return false;
         is_imminent |= l->stage == LINK_ESTABLISHED || (contact && contact->backoff.failures == 0);
     }
     return is_imminent;
 }
 
+/* Rule (6): the reports so far show that the node's clock is wrong, but are too slow to show the right time. */
+static bool awaits_measurement(const struct node *n)
+{
+    const struct timekeeper *t = n->timekeeper;
+    if (t->is_confirmed || t->lead_ms == t->steady_lead_ms) return false;
+    bool has_reports = false;
+    FOR_EACH_PEER (n, l) {
+        if (l->clock.is_measured) return false;
+        has_reports |= l->clock.is_known;
+    }
+    return has_reports;
+}
+
 void timekeeper_step(struct node *n, bool timed, bool is_catching_up)
 {
     const struct view_clock *status = &n->timekeeper->status;
+    n->timekeeper->is_catching_up = is_catching_up;
     if (timed) choose_time(n);
-    const bool refuses =
-        (status->source == TIME_DISPUTED && status->is_off) || awaits_first_report(n, is_catching_up); /* rule (4) */
+    const bool refuses = (status->source == TIME_DISPUTED && status->is_off) || /* rule (4) */
+                         awaits_first_report(n, is_catching_up) || awaits_measurement(n);
     if (refuses == keyspace_ttls_refused(n->keyspace)) return;
     keyspace_refuse_ttls(n->keyspace, refuses);
     n->view_version++;
@@ -294,29 +399,60 @@ void timekeeper_step(struct node *n, bool timed, bool is_catching_up)
 struct clock_report timekeeper_report(const struct node *n)
 {
     const struct timekeeper *t = n->timekeeper;
-    return (struct clock_report){ n->now_ms + (uint64_t)t->steady_lead_ms, n->now_ms + (uint64_t)t->lead_ms,
+    return (struct clock_report){ n->now_ms + (uint64_t)t->steady_lead_ms, keyspace_clock_ms(n->keyspace),
                                   t->is_confirmed, t->is_confirmed && t->is_witness };
 }
 
-/* Rule (6). The age of a report from before a long pause may have wrapped (beat_age_us). */
+/* Rule (6). Both clocks are read in whole milliseconds, and so is the age, which widens the bounds. */
+static struct peer_clock read_report(const struct node *n, const struct peer_link *l, const struct clock_report *report,
+                                     uint64_t age_ms)
+{
+    const struct peer_clock *before = &l->clock;
+    const int64_t correction_ms = (int64_t)(report->time_ms - report->steady_ms);
+    const int64_t low_ms = (int64_t)(report->steady_ms - n->now_ms) - 1, high_ms = low_ms + (int64_t)age_ms + 3;
+    const bool holds = before->is_known && before->steady_lead_ms >= low_ms && before->steady_lead_ms <= high_ms;
+    const int64_t lead_ms =
+        holds ? before->steady_lead_ms : clamp(n->timekeeper->lead_ms - correction_ms, low_ms, high_ms);
+    const uint32_t slow_reports =
+        before->is_measured || age_ms <= CLOCK_ROUND_TRIP_MS_MAX ? 0 : before->slow_reports + 1;
+    return (struct peer_clock){ .is_known = true,
+                                .is_measured = slow_reports == 0 || slow_reports > SLOW_REPORTS_MAX,
+                                .is_confirmed = report->is_confirmed,
+                                .is_witness = report->is_witness,
+                                .is_established = !(l->options & OPTION_CLOCK_PROVISIONAL),
+                                .slow_reports = slow_reports,
+                                .steady_lead_ms = lead_ms,
+                                .lead_ms = lead_ms + correction_ms,
+                                .steady_lead_ms_min = low_ms,
+                                .lead_ms_min = low_ms + correction_ms,
+                                .uncertainty_ms = high_ms - low_ms };
+}
+
+/* Rule (9). The keyspace's time stands still from there until the node's own has caught up. */
+static void join_pause(struct node *n, const struct peer_clock *c)
+{
+    const struct timekeeper *t = n->timekeeper;
+    const int64_t ahead_ms = c->lead_ms_min - t->lead_ms;
+    if (!c->is_confirmed || ahead_ms <= precision_ms(n) || ahead_ms > CLOCK_TOLERANCE_MS) return;
+    const uint64_t then_ms = n->now_ms + (uint64_t)ahead_ms;
+    keyspace_tick_clock(n->keyspace, (then_ms + (uint64_t)t->wall_lead_ms) * 1000, then_ms * 1000);
+    n->clock_ms = keyspace_clock_ms(n->keyspace);
+}
+
+/* The age of a report from before a long pause may have wrapped (beat_age_us). */
 void timekeeper_receive(struct node *n, struct peer_link *l, const struct clock_report *report, uint64_t age_ms)
 {
     const struct timekeeper *t = n->timekeeper;
     if (t->paused_ms > 0 && n->now_ms - t->paused_ms < age_ms) return;
-    const struct peer_clock before = l->clock;
-    const int64_t correction_ms = (int64_t)(report->time_ms - report->steady_ms);
-    const int64_t low_ms = (int64_t)(report->steady_ms - n->now_ms), high_ms = low_ms + (int64_t)age_ms;
-    int64_t lead_ms = before.is_known ? before.steady_lead_ms : t->lead_ms - correction_ms;
-    lead_ms = lead_ms < low_ms ? low_ms : lead_ms > high_ms ? high_ms : lead_ms;
-    l->clock = (struct peer_clock){ .is_known = true,
-                                    .is_confirmed = report->is_confirmed,
-                                    .is_witness = report->is_witness,
-                                    .is_established = !(l->options & OPTION_CLOCK_PROVISIONAL),
-                                    .steady_lead_ms = lead_ms,
-                                    .lead_ms = lead_ms + correction_ms,
-                                    .lead_ms_min = low_ms + correction_ms };
-    if (!before.is_known || !agree(lead_ms, before.steady_lead_ms))
-        timekeeper_step(n, true, false); /* before its entries */
+    const struct peer_clock before = l->clock, *c = &l->clock;
+    l->clock = read_report(n, l, report, age_ms);
+    const bool is_joining = !t->is_confirmed;
+    const bool has_other_time =
+        llabs(clamp(t->lead_ms, c->lead_ms_min, c->lead_ms_min + c->uncertainty_ms) - t->lead_ms) > precision_ms(n);
+    const bool has_moved = llabs(c->steady_lead_ms - before.steady_lead_ms) > precision_ms(n);
+    if (!before.is_measured || has_other_time || has_moved)
+        timekeeper_step(n, true, t->is_catching_up); /* before its entries */
+    if (is_joining) join_pause(n, c);
 }
 
 int64_t timekeeper_peer_ms(const struct node *n, const struct peer_link *l)
@@ -345,7 +481,7 @@ bool timekeeper_is_agreed(const struct node *n)
     if (t->is_confirmed) return true;
     bool has_peers = false;
     FOR_EACH_PEER (n, l) {
-        if (l->clock.is_known) return true;
+        if (l->clock.is_measured) return true;
         has_peers = true;
     }
     return !has_peers;
@@ -361,9 +497,14 @@ uint64_t timekeeper_steady_since_ms(const struct node *n)
     return n->timekeeper->steady_since_ms;
 }
 
+static void init(struct node *n, const struct node_options *options)
+{
+    n->timekeeper->precision_ms = options->clock_precision_ms > 0 ? options->clock_precision_ms : CLOCK_PRECISION_MS;
+}
+
 static void release(struct node *n)
 {
     buffer_release(&n->timekeeper->leads);
 }
 
-const struct node_part timekeeper_part = { .size = sizeof(struct timekeeper), .release = release };
+const struct node_part timekeeper_part = { .size = sizeof(struct timekeeper), .init = init, .release = release };

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* timekeeper: decides the node's time, by which keys, holds, periods and rate limits end. Private to src/node.
  *
- * The time is the node's steady clock, unless that is over CLOCK_TOLERANCE_MS from the median of its own and its peers'
- * steady clocks. It is then that median. So a minority of wrong clocks has no effect, nor has a brief jump of all.
+ * The time is the median of the node's own and its peers' steady clocks, as precisely as the heartbeats can measure it.
+ * So a minority of wrong clocks has no effect, nor has a brief jump of all. Two clocks *agree* if they are within
+ * CLOCK_TOLERANCE_MS. A larger step is a *jump*. A clock that does not agree with the median is *outvoted*, and warns.
  *
  *  (1) The steady clock is the wall clock without its jumps. It goes by elapsed time until a jump has lasted for
  *      CLOCK_JUMP_HOLD_MS, or until a witness supports the new time. The witnesses are:
@@ -27,8 +28,19 @@
  *      CLOCK_ERROR_MS_MAX everything else that stores the time. So does a node that awaits its peers' first report.
  *      A node without members serves by an implausible time, but confirms it only after CLOCK_JUMP_HOLD_MS.
  *  (5) A node that loses its peers keeps its correction.
- *  (6) A report only bounds the peer's clock, by when it may have been sent. The estimate moves no further than it
- *      must, so a slow link or a stall does not change it. */
+ *  (6) A report only bounds the peer's clock, by when it may have been sent. Nothing but these bounds moves the time,
+ *      so a slow or asymmetric link, or a stall, cannot. An estimate decides which clocks agree. It stays while the
+ *      bounds allow it, and otherwise assumes as far as they do that the peer has this node's time.
+ *      A peer is *measured* once a round trip is within CLOCK_ROUND_TRIP_MS_MAX, or many have been slower. Only then
+ *      does it end the wait of (4) or confirm a time.
+ *  (7) The time stays within the bounds of the median, or between two medians that agree. The node uses its own
+ *      clock if that is within CLOCK_PRECISION_MS of the result. A larger step of it changes only its vote.
+ *  (8) Within those bounds, the node keeps its time, or advances to the latest confirmed time that a peer has certainly
+ *      reached. So neighbours have the same time even if the median is in a distant region, and nodes cannot push each
+ *      other ahead. An unconfirmed time that is certainly ahead of a peer's yields to it, since only such a time can
+ *      step back at once.
+ *  (9) A confirmed time stands still instead of stepping back by up to CLOCK_SPREAD_MS. A node that joins meanwhile
+ *      stands still at the same time. */
 #ifndef QUIPU_NODE_PEERS_TIMEKEEPER_H
 #define QUIPU_NODE_PEERS_TIMEKEEPER_H
 
@@ -40,9 +52,12 @@
 /* A clock's lead is its Unix time minus this node's monotonic time, and so stays constant. */
 struct peer_clock {
     bool is_known, is_confirmed, is_witness;
-    bool is_established;             /* when it was reported */
-    int64_t steady_lead_ms, lead_ms; /* estimates of the peer's steady clock and its time */
-    int64_t lead_ms_min;             /* a lower bound of the latter */
+    bool is_established;                     /* when it was reported */
+    bool is_measured;                        /* rule (6); implies is_known */
+    uint32_t slow_reports;                   /* until it is measured */
+    int64_t steady_lead_ms, lead_ms;         /* estimates of the peer's steady clock and its time */
+    int64_t steady_lead_ms_min, lead_ms_min; /* their lower bounds, by the latest report */
+    int64_t uncertainty_ms;                  /* the upper bounds are this much higher */
 };
 
 /* Call at the start of a step, and of the node, once n->now_ms is set. It sets n->clock_ms. */

@@ -6,6 +6,8 @@
 
 #define WALL_S 1700000000u /* the node's wall clock at monotonic time 0 */
 
+#define ROUNDING_MS 2
+
 /* How far the node's time is ahead of its wall clock. */
 static int64_t correction_ms(const struct peer_fixture *s)
 {
@@ -154,10 +156,10 @@ static void report_for_ms(struct peer_fixture *s, const struct mock_link *other,
     }
 }
 
-static void test_two_seconds_cause_a_warning_and_one_does_not(void **state)
+static void test_small_skews_are_corrected_and_two_seconds_cause_a_warning(void **state)
 {
     (void)state;
-    static const int64_t offsets_ms[] = { 0, 1000, -1000, 2000, -2000, 30000, -30000 };
+    static const int64_t offsets_ms[] = { 0, 20, -20, 1000, -1000, 2000, -2000, 30000, -30000 };
     for (size_t i = 0; i < sizeof offsets_ms / sizeof *offsets_ms; i++) {
         struct peer_fixture *s = peer_fixture_new();
         struct mock_link *other;
@@ -165,13 +167,27 @@ static void test_two_seconds_cause_a_warning_and_one_does_not(void **state)
         assert_ok(mock_connect_peer(&s->w, "x:1", 4, &other));
         report_for_ms(s, other, offsets_ms[i], 5000);
         assert_int_equal(s->w.notices[NOTICE_CLOCK_SKEWED], is_skewed);
-        assert_int_equal(correction_ms(s), is_skewed ? offsets_ms[i] : 0);
+        assert_true(llabs(correction_ms(s) - offsets_ms[i]) <= ROUNDING_MS);
         assert_ok(set_with_ttl(s));
         report_for_ms(s, other, 0, 5000);
         assert_int_equal(s->w.notices[NOTICE_CLOCK_ALIGNED], is_skewed);
         assert_int_equal(correction_ms(s), 0);
         peer_fixture_free(s);
     }
+}
+
+/* The only peer has this node's time and a clock that is an hour ahead. That is corrected while a PING is delayed. */
+static void test_a_late_heartbeat_to_a_corrected_peer_moves_no_time(void **state)
+{
+    (void)state;
+    struct peer_fixture *s = peer_fixture_new();
+    exchange_for_ms(s, (struct remote){ 0 }, 5000);
+    const uint64_t time_ms = WALL_S * UINT64_C(1000) + s->w.now_ms;
+    reply(s, s->good, 0, &(struct clock_report){ time_ms + 3600000, time_ms, .is_confirmed = true });
+    reply(s, s->good, 2600, &(struct clock_report){ time_ms, time_ms, .is_confirmed = true });
+    assert_int_equal(correction_ms(s), 0);
+    assert_int_equal(s->w.notices[NOTICE_CLOCK_SKEWED], 0);
+    peer_fixture_free(s);
 }
 
 static void test_a_slow_link_is_not_taken_for_skew(void **state)
@@ -220,7 +236,8 @@ int main(void)
         cmocka_unit_test(test_node_outvoted_on_the_time_uses_that_of_its_peers),
         cmocka_unit_test(test_peers_that_disagree_prove_nothing),
         cmocka_unit_test(test_delayed_heartbeats_do_not_indicate_skew),
-        cmocka_unit_test(test_two_seconds_cause_a_warning_and_one_does_not),
+        cmocka_unit_test(test_small_skews_are_corrected_and_two_seconds_cause_a_warning),
+        cmocka_unit_test(test_a_late_heartbeat_to_a_corrected_peer_moves_no_time),
         cmocka_unit_test(test_a_slow_link_is_not_taken_for_skew),
         cmocka_unit_test(test_round_trips_under_load_do_not_make_a_peer_distant),
         cmocka_unit_test(test_an_echoed_token_gives_the_round_trip_time),
