@@ -55,7 +55,7 @@ def start_cluster(product: Product, stack: contextlib.ExitStack) -> None:
     for host in HOSTS:
         node = stack.enter_context(background([
             "ip", "netns", "exec", namespace(host), *product.command, "serve", "--node-id", f"{host}:{PORT}",
-            "--peers", peers, "--data-dir", f"{folder}/{host}", "--consistency", "exact", "--discover", "off",
+            "--peers", peers, "--data-dir", f"{folder}/{host}", "--discover", "off",
             "--insecure", "--log-level", "error"]))
     deadline = time.monotonic() + TIMEOUT_S
     while time.monotonic() < deadline:

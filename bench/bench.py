@@ -55,7 +55,7 @@ def print_cells(cells: list[str]) -> None:
 
 
 def print_row(row: Workload, values: dict[str, list[list[float]]]) -> None:
-    label = f"`{row.name}`: {row.title}"
+    label = f"`{row.name}`: {row.describe()}"
     for unit, (ours, *others) in values.items():
         cells = [label, unit, summary(ours)]
         for theirs in others:
@@ -157,7 +157,7 @@ def main() -> None:
     arguments = parse_arguments()
     rows = [row for row in ROWS if any(row.name in matching(pattern) for pattern in arguments.rows)]
     if arguments.list:
-        print("\n".join(f"{row.name:21} {row.title}" for row in rows))
+        print("\n".join(f"{row.name:21} {row.describe()}" for row in rows))
         return
     products = [Product("Quipu", [arguments.program], True), Product("Redis", [arguments.redis], False)]
     products += arguments.rival + ([Product("baseline", [arguments.baseline], True)] if arguments.baseline else [])

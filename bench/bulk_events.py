@@ -270,7 +270,7 @@ class BulkEvents(Workload):
 
 EVENT_ROWS = [
     BulkEvents("events-exact", "bulk work beside clients of `exact`, sync, 3 nodes",
-               Config(nodes=3, sync=True, consistency="exact")),
+               Config(nodes=3, sync=True)),
     BulkEvents("events-strict", "the same under `strict`", Config(nodes=3, sync=True, consistency="strict"),
                compares=False),
 ]

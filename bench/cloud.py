@@ -78,15 +78,15 @@ class MixedLevels(Workload):
             yield {P50: mixed.p50_ms, P99: mixed.p99_ms, "p50 / alone": mixed.p50_ms / alone.p50_ms}
 
 
-def cloud(consistency: str, nodes: int = 3, sync: bool = True) -> Config:
+def cloud(consistency: str = "", nodes: int = 3, sync: bool = True) -> Config:
     return Config(nodes=nodes, sync=sync, consistency=consistency, round_trip_ms=1, sync_ms=2)
 
 
 CLOUD_ROWS: list[Workload] = [
-    Cloud("cloud-exact", "limiter script, `exact`, 3 nodes, sync of 2 ms, round trip of 1 ms", cloud("exact")),
-    Cloud("cloud-exact-5", "`cloud-exact` on 5 nodes", cloud("exact", nodes=5)),
-    Cloud("cloud-async", "`cloud-exact` with `async` (Redis: everysec)", cloud("exact", sync=False)),
-    SlowDisk("cloud-slow", "`cloud-exact` on the other nodes, while one syncs in 100 ms", cloud("exact")),
+    Cloud("cloud-exact", "limiter script, `exact`, 3 nodes, sync of 2 ms, round trip of 1 ms", cloud()),
+    Cloud("cloud-exact-5", "`cloud-exact` on 5 nodes", cloud(nodes=5)),
+    Cloud("cloud-async", "`cloud-exact` with `async` (Redis: everysec)", cloud(sync=False)),
+    SlowDisk("cloud-slow", "`cloud-exact` on the other nodes, while one syncs in 100 ms", cloud()),
     Cloud("cloud-strict", "`cloud-exact` under `strict` (Redis: with WAITAOF 1 1)", cloud("strict")),
     SlowDisk("cloud-strict-slow", "`cloud-strict` on the other nodes, while one syncs in 100 ms", cloud("strict")),
     MixedLevels("cloud-mixed", "`local` clients beside those of `cloud-strict`", cloud("local")),

@@ -36,7 +36,7 @@ def longest_delay_s(server: Server, over: threading.Event) -> float:
 
 
 def measure(product: Product, command: str, fields: int, after_s: float) -> bool:
-    with running(product, Config(nodes=3, workers=2, sync=True)) as servers:
+    with running(product, Config(nodes=3, workers=2, sync=True, consistency="local")) as servers:
         first = servers[0]
         spread([first], "HINCRBY large {n} 1", range(fields), FILL_BATCH, 1)
         for server in servers:

@@ -238,11 +238,11 @@ class StatementSpeed(LedgerRow):
 
 LEDGER_ROWS = [
     RequestCost("ledger-request", "`cloud-request` with the ledger exported to SQLite, beside the ledger off; targets: "
-                "p50 at most 1.1, CPU at most 1.3", cloud("local")),
-    ExportSpeed("ledger-export", "export of 100,000 rows to SQLite; targets: 20 k rows/s, 100 MB", cloud("local")),
-    ExportSpeed("ledger-export-pg", "`ledger-export` to PostgreSQL", cloud("local"), database=Postgresql),
-    RowMemory("ledger-memory", "waiting rows of charges with a 36-byte id and a meter, 3 nodes", cloud("local")),
-    StatementSpeed("ledger-statement", "1,000 of 10 million rows in SQLite; target: 1,000 ms", cloud("local", nodes=1)),
-    StatementSpeed("ledger-statement-pg", "`ledger-statement` in PostgreSQL", cloud("local", nodes=1),
+                "p50 at most 1.1, CPU at most 1.3", cloud()),
+    ExportSpeed("ledger-export", "export of 100,000 rows to SQLite; targets: 20 k rows/s, 100 MB", cloud()),
+    ExportSpeed("ledger-export-pg", "`ledger-export` to PostgreSQL", cloud(), database=Postgresql),
+    RowMemory("ledger-memory", "waiting rows of charges with a 36-byte id and a meter, 3 nodes", cloud()),
+    StatementSpeed("ledger-statement", "1,000 of 10 million rows in SQLite; target: 1,000 ms", cloud(nodes=1)),
+    StatementSpeed("ledger-statement-pg", "`ledger-statement` in PostgreSQL", cloud(nodes=1),
                    database=Postgresql),
 ]

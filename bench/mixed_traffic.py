@@ -143,10 +143,10 @@ class LocalReads(Comparison):
 
 TRAFFIC_ROWS: list[Workload] = [
     SharedConnection("cloud-shared", "the one call of `cloud-request` on one shared connection to each node, beside "
-                     "a pool; target: p50 at most 1.3 times", cloud("local")),
-    Ioredis("cloud-ioredis", "`cloud-shared` through ioredis", cloud("local")),
+                     "a pool; target: p50 at most 1.3 times", cloud()),
+    Ioredis("cloud-ioredis", "`cloud-shared` through ioredis", cloud()),
     BalanceReads("cloud-reads", "the one call of `cloud-request`, alone and beside 500 balance reads a second; target: "
-                 "p50 at most 1.15 times", cloud("local")),
+                 "p50 at most 1.15 times", cloud()),
     LocalReads("cloud-local-read", "`local` GET of a counter, alone and beside 500 charges a second; target: p50 at "
                "most 2.5 times", cloud("local")),
 ]

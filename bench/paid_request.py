@@ -292,10 +292,10 @@ class PaidRequestRate(PaidRequest):
 
 REQUEST_ROWS: list[Workload] = [
     PaidRequest("cloud-request", "limit, charge and usage record, 500 a second on any of 3 nodes; targets: p50 of one "
-                "call at most 1, limit at most 6 ms", cloud("local")),
-    PaidRequest("cloud-request-5", "`cloud-request` on 5 nodes; target: 1.15", cloud("local", nodes=5)),
-    PaidRequest("cloud-request-primary", "`cloud-request` with all calls on the primary", cloud("local"),
+                "call at most 1, limit at most 6 ms", cloud()),
+    PaidRequest("cloud-request-5", "`cloud-request` on 5 nodes; target: 1.15", cloud(nodes=5)),
+    PaidRequest("cloud-request-primary", "`cloud-request` with all calls on the primary", cloud(),
                 on_primary=True),
     PaidRequestRate("cloud-request-rate", "highest rate of `cloud-request` with p99 under 50 ms, in one call over HTTP "
-                    "with a token", cloud("local")),
+                    "with a token", cloud()),
 ]

@@ -184,8 +184,8 @@ class LimitMemory(LimitRow):
 THREE = Config(nodes=3, sync=True)
 LIMIT_ROWS: list[Workload] = [
     LimitLatency("cloud-limit", "QUIPU.LIMIT with NOSYNC on one node of `cloud-exact` (Redis: sliding log, everysec); "
-                 "target: p50 at most 1.2", cloud("exact"), skips_sync=True),
-    LimitLatency("cloud-limit-sync", "`cloud-limit` without NOSYNC (Redis: always)", cloud("exact")),
+                 "target: p50 at most 1.2", cloud(), skips_sync=True),
+    LimitLatency("cloud-limit-sync", "`cloud-limit` without NOSYNC (Redis: always)", cloud()),
     LimitSteady("limit-steady", "QUIPU.LIMIT (Redis: sliding log), clients at a limit of 100, sync; target: 1"),
     LimitSteady("limit-nosync", "`limit-steady` with NOSYNC (Redis: everysec)", skips_sync=True),
     LimitSteady("limit-steady-3", "`limit-steady` on one of 3 nodes, with the CPU of all", THREE),

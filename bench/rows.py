@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The rows of ./dev bench, one line each; workloads.py has their options.
 
-Defaults: one node, async durability, 50 connections, pipelines of 64, and --counters keys of 14 bytes."""
+Defaults: one node, Quipu's default levels, async durability, 50 connections, pipelines of 64, and --counters keys of
+14 bytes."""
 import math
 
 from bad_link import BadLink
@@ -20,16 +21,16 @@ from steady import FullLoad, Saturation, Steady
 from visitors import FullSketches, Visitors
 from workloads import Hits, Http, HttpScript, Ids, InitialSync, Memory, Restart, Throughput, Visibility, Workload
 
-SYNC, CLUSTER = Config(sync=True), Config(nodes=3)
+SYNC, CLUSTER = Config(sync=True), Config(nodes=3, consistency="local")
 WITH_TTL = "INCR k:{n}; EXPIRE k:{n} 3600"
 FIELD, SMALL = "HINCRBY h {n} 1", "HINCRBY {n} f 1"
 POINT = "ZINCRBY z 1 {n}"
 LIMITER = """local n = redis.call('INCR', KEYS[1])
 if n == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
 return {n, redis.call('PTTL', KEYS[1])}"""
-SYNC_CLUSTER = Config(nodes=3, sync=True)
-EXACT, EXACT_SYNC = Config(nodes=3, consistency="exact"), Config(nodes=3, sync=True, consistency="exact")
-EXACT_APART = Config(nodes=3, sync=True, consistency="exact", round_trip_ms=1)
+SYNC_CLUSTER = Config(nodes=3, sync=True, consistency="local")
+EXACT, EXACT_SYNC = Config(nodes=3), Config(nodes=3, sync=True)
+EXACT_APART = Config(nodes=3, sync=True, round_trip_ms=1)
 STRICT = Config(nodes=3, sync=True, consistency="strict")
 STRICT_APART = Config(nodes=3, sync=True, consistency="strict", round_trip_ms=1)
 HIT_EXPIRE = "INCR {key}; EXPIRE {key} 3600"
@@ -84,11 +85,11 @@ ROWS: list[Workload] = [
     Throughput("local", "INCR, 1,000 keys, no pipeline, 3 nodes", CLUSTER, keys=1000, pipeline=1),
     Throughput("fresh", "`local` with --consistency fresh", Config(nodes=3, consistency="fresh"), keys=1000,
                pipeline=1),
-    Throughput("exact", "`local` with --consistency exact", EXACT, keys=1000, pipeline=1),
+    Throughput("exact", "`local` under `exact`", EXACT, keys=1000, pipeline=1),
     Throughput("local-sync", "INCR, 1,000 keys, no pipeline, sync, 3 nodes", SYNC_CLUSTER, keys=1000, pipeline=1),
     Throughput("fresh-sync", "`local-sync` with --consistency fresh", Config(nodes=3, sync=True, consistency="fresh"),
                keys=1000, pipeline=1),
-    Throughput("exact-sync", "`local-sync` with --consistency exact", EXACT_SYNC, keys=1000, pipeline=1),
+    Throughput("exact-sync", "`local-sync` under `exact`", EXACT_SYNC, keys=1000, pipeline=1),
     Throughput("local-one", "`local-sync` with all clients on one node", SYNC_CLUSTER, keys=1000, pipeline=1,
                on_one_node=True),
     Throughput("exact-one", "`exact-sync` with all clients on one node", EXACT_SYNC, keys=1000, pipeline=1,

@@ -48,7 +48,7 @@ class Config:
     workers: int = 0  # Quipu only; 0: its default
     sync: bool = False  # fsync before every reply
     aof: bool = True  # Redis only
-    consistency: str = ""  # Quipu only
+    consistency: str = ""  # Quipu only; empty: its default levels
     round_trip_ms: float = 0  # added between the servers
     sync_ms: float = 0  # if set, the data is on tmpfs and each sync takes this long
     last_sync_ms: float = 0  # replaces sync_ms on the last server

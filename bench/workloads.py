@@ -31,6 +31,9 @@ class Workload:
     config: Config = Config()
     setup: str = INCR  # creates key number {n}; see load.send_batch
 
+    def describe(self) -> str:
+        return f"{self.title} [level: {self.config.consistency or 'default'}]"
+
     def columns(self, products: list[Product]) -> list[Product]:
         """The products to measure, given those of the command line. Rows with the same ones share a table."""
         return products
