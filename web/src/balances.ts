@@ -2,7 +2,7 @@
 /* balances: the budgets that GET /v1/budgets lists, read again and again. The node scans its collections for each page,
  * so the number of pages is limited, and the pause grows with the time that they took. */
 import { escaped, type Named } from './names';
-import { Failure, ask, inDatabase } from './wire';
+import { Failure, ask, localRead } from './wire';
 
 export const BUDGETS_MAX = 10_000;
 const PAUSE_MS_MIN = 5000;
@@ -45,7 +45,7 @@ async function readPages(query: string, stop: AbortSignal): Promise<Page> {
   const budgets: Balance[] = [];
   for (let cursor = ''; ;) {
     const signal = AbortSignal.any([stop, AbortSignal.timeout(PAGE_MS_MAX)]);
-    const path = inDatabase(`v1/budgets?consistency=local&limit=1000&${query}&cursor=${cursor}`);
+    const path = localRead(`v1/budgets?limit=1000&${query}&cursor=${cursor}`);
     const page = await ask<Page>(path, { signal });
     budgets.push(...page.budgets);
     if (!page.cursor || budgets.length >= BUDGETS_MAX) return { ...page, budgets };

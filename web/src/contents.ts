@@ -6,7 +6,7 @@ import { shownValue, type Entry, type Valued } from './key';
 import { byName, escaped, shown, type Named } from './names';
 import { counted, grouped } from './numbers';
 import { drawBars } from './parts';
-import { ask, inDatabase } from './wire';
+import { ask, localRead } from './wire';
 
 const MEMBERS_MAX = 500;
 const TEXT_MAX = 10_000;
@@ -26,7 +26,7 @@ interface Collection extends Entry {
 const cut = (text: string, length: number): string => (text.length > length ? `${text.slice(0, length)} …` : text);
 
 export async function textOf(key: Named): Promise<HTMLElement> {
-  const entry = await ask<Entry>(inDatabase(`v1/keys/${escaped(key)}`));
+  const entry = await ask<Entry>(localRead(`v1/keys/${escaped(key)}`));
   return make('div', {}, make('p', { class: 'hint' }, counted(entry.length ?? 0, 'byte')),
     make('p', { class: 'text' }, make('bdi', {}, cut(shownValue(entry), TEXT_MAX))));
 }
@@ -38,7 +38,7 @@ export function drawLimits(limits: Limit[]): HTMLElement {
 
 /** The node sorts a sorted set. A hash is shown with its largest numbers first. */
 export async function membersOf(key: Named): Promise<HTMLElement | Limit[]> {
-  const path = inDatabase(`v1/keys/${escaped(key)}?limit=${MEMBERS_MAX}`);
+  const path = localRead(`v1/keys/${escaped(key)}?limit=${MEMBERS_MAX}`);
   const { type, members = [], length = 0, limits } = await ask<Collection>(path);
   if (limits) return limits;
   const lines = members.map((member) => {

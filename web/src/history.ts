@@ -3,7 +3,7 @@
 import { make, setText } from './dom';
 import { escaped, fitsInPath, shown, type Named } from './names';
 import { grouped } from './numbers';
-import { Failure, ask, inDatabase } from './wire';
+import { Failure, ask, localRead } from './wire';
 
 const PAGE = 20;
 const TITLES = { hold: 'Hold', topup: 'Top-up', refund: 'Refund', revoke: 'Revoked', period: 'Period' };
@@ -57,7 +57,7 @@ export class History {
     if (this.isLoading) return;
     this.isLoading = true;
     try {
-      const path = inDatabase(`v1/budgets/${escaped(this.budget)}/history?consistency=local&limit=${PAGE}`);
+      const path = localRead(`v1/budgets/${escaped(this.budget)}/history?limit=${PAGE}`);
       let page: Page = { history: [], cursor: from };
       while (page.history.length === 0 && page.cursor !== undefined) {
         page = await ask<Page>(`${path}&cursor=${escaped({ name: page.cursor })}`);

@@ -3,7 +3,7 @@
 import { make } from './dom';
 import { byName, escaped, type Named } from './names';
 import { counted, grouped } from './numbers';
-import { ask, inDatabase } from './wire';
+import { ask, localRead } from './wire';
 
 type Amount = number | string;
 
@@ -44,7 +44,7 @@ export function drawBars(lines: Line[]): HTMLElement {
 
 /** Throws a Failure. */
 export async function partsOf(counter: Named): Promise<HTMLElement> {
-  const explanation = await ask<Explanation>(inDatabase(`v1/counters/${escaped(counter)}/explain`));
+  const explanation = await ask<Explanation>(localRead(`v1/counters/${escaped(counter)}/explain`));
   const lines = linesOf(explanation);
   const zero = `${counted(explanation.parts.length, 'node')} wrote to this counter; every contribution is now 0.`;
   return lines.length > 0 ? drawBars(lines) : make('p', { class: 'hint' }, zero);

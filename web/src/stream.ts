@@ -3,7 +3,7 @@
  *
  * The browser's EventSource can neither log in nor say why it failed, hence this reader of server-sent events. A stream
  * that ends begins again by itself where it was; what it missed is sent then, or a resync with the values of today. */
-import { inDatabase, parse, send } from './wire';
+import { localRead, parse, send } from './wire';
 import type { Entry } from './key';
 
 const RETRY_MS = 1000;
@@ -33,7 +33,7 @@ export class Stream {
     const signal = AbortSignal.any([this.stop.signal, silence.signal]);
     let timer = setTimeout(() => silence.abort(), SILENCE_MS_MAX);
     try {
-      const answer = await send(inDatabase(`v1/watch?types=all&${this.query}`), { after: this.last, signal });
+      const answer = await send(localRead(`v1/watch?types=all&${this.query}`), { after: this.last, signal });
       const reader = answer.body?.pipeThrough(new TextDecoderStream()).getReader();
       for (let rest = ''; reader; ) {
         const { done, value } = await reader.read();

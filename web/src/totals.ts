@@ -4,7 +4,7 @@ import type { Bucket } from './bars';
 import { byName, bytesOf, escaped, shown, type Named } from './names';
 import { digitsOf, units } from './numbers';
 import { minuteText, periodStart } from './periods';
-import { Failure, ask, inDatabase, nodeTime } from './wire';
+import { Failure, ask, localRead, nodeTime } from './wire';
 
 const PAGE_MS_MAX = 30_000; // the node may have to ask its peers first
 
@@ -36,7 +36,7 @@ export interface Totals {
 
 /** Throws a Failure. onProgress is told the number of meters so far. */
 export async function readTotals(query: string, stop?: AbortSignal, onProgress?: (count: number) => void) {
-  const path = inDatabase(`v1/meters?limit=1000&${query}`);
+  const path = localRead(`v1/meters?limit=1000&${query}`);
   const totals: Totals = { meters: [], sum: 0n, buckets: [], from: 0, to: 0, incomplete: '', shard: '' };
   const sums = new Map<number, bigint>();
   let cursor: string | undefined;

@@ -8,7 +8,7 @@ import { fitsInPath } from './names';
 import { grouped } from './numbers';
 import { PRESETS, STEPS, minuteText, parseMinute, type Range } from './periods';
 import { changeView, select, view } from './view';
-import { Failure, ask, inDatabase, nodeTime } from './wire';
+import { Failure, ask, localRead, nodeTime } from './wire';
 
 const REFRESH_MS = 5000;
 
@@ -99,7 +99,7 @@ export class Usage {
 
   private async load(query: string, range: Range): Promise<void> {
     try {
-      const report = await ask<Report>(inDatabase(`v1/meters/${this.key.id}?${query}`));
+      const report = await ask<Report>(localRead(`v1/meters/${this.key.id}?${query}`));
       if (query !== this.query) return;
       this.show(report, report.complete ? 'Complete.' : `Not complete: ${report.detail}.`);
       this.bars.show(report.buckets, range.step);

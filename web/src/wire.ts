@@ -81,6 +81,11 @@ export function inDatabase(path: string): string {
   return `${path}${path.includes('?') ? '&' : '?'}db=${database}`;
 }
 
+/** The same for a read, which takes no turn at the region lock, so that an open dashboard delays no client. */
+export function localRead(path: string): string {
+  return inDatabase(`${path}${path.includes('?') ? '&' : '?'}consistency=local`);
+}
+
 /** The node's clock, so that TTLs are right even if the browser's clock is not. */
 export function nodeTime(): number {
   return Date.now() + (Math.abs(skewMs) > SKEW_MS_MIN ? skewMs : 0);
