@@ -254,7 +254,7 @@ static void exact_by_default(struct world *w)
 
 static void exact_alone(struct world *w)
 {
-    exact_by_default(w);
+    exact(w);
     w->reads.is_alone = true;
 }
 
@@ -668,7 +668,6 @@ static bool waits_for_lock(bool is_set, enum protocol protocol, const char *requ
 }
 
 #define EVENT "{\"amount\":1}"
-
 static void test_the_basic_api_and_events_are_local_unless_a_level_is_set(void **state)
 {
     (void)state;
@@ -716,7 +715,6 @@ static void test_only_a_request_that_has_something_to_wait_for_needs_a_turn(void
     assert_int_equal(command_admit(c, &request), ADMIT_RUN);
     assert_false(command_needs_turn(c, CONSISTENCY_EXACT));
     command_end_feed(c, false);
-    command_note_input(c, 1);
     assert_true(command_needs_turn(c, CONSISTENCY_EXACT));
     world_release(&w);
 }
