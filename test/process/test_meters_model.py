@@ -7,7 +7,7 @@ import pytest
 from cluster import ROOT
 
 MODELS = {name: runpy.run_path(str(ROOT / "test" / "model" / f"{name}.py"))
-          for name in ("meters", "handover", "witness", "dated_ids")}
+          for name in ("meters", "handover", "witness", "dated_ids", "untimed_ids")}
 
 
 @pytest.mark.parametrize("name", MODELS)
