@@ -30,7 +30,7 @@ METER_MUTANTS = tuple(Mutant(*fields, scenario="SIM-25f") for fields in (
     ("meter_own_retention_only", "the longest retention applies", SWEEPER,
      "        lengthen(&retention, &m->status.usage);\n", ""),
     ("meter_horizon_ignores_ids", "receipts expire only after their handover", ROUND,
-     "has_trailers(n) ? n->handover_round->stored_ms : UINT64_MAX", "has_trailers(n) ? UINT64_MAX - 1 : UINT64_MAX"),
+     "has_events(n) ? n->handover_round->stored_ms : UINT64_MAX", "has_events(n) ? UINT64_MAX - 1 : UINT64_MAX"),
     ("meter_own_id_retention", "the longest retention of ids applies", SWEEPER,
      "usage.settings[SHARED_METER_IDS] > ids_ms)", "usage.settings[SHARED_METER_IDS] < ids_ms)"),
     ("meter_keeps_ids", "ids are freed after their retention", SWEEP,

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/meters/billing.h"
 
-#include "keyspace/meter/id_blocks.h"
 #include "sim/scenarios/scenario_ids.h"
 #include "sim/shorthands.h"
 #include "sim/world/world.h"
@@ -129,7 +128,7 @@ bool billing_check(struct billing *b, uint32_t node, uint64_t requested_ms)
     return are_complete;
 }
 
-bool billing_has_ids(struct billing *b, uint32_t node)
+bool billing_has_ids(struct billing *b, uint32_t node, enum id_level first)
 {
     struct keyspace *k = ids_keyspace(b->sim, node);
     bool has_ids = false;
@@ -139,7 +138,7 @@ bool billing_has_ids(struct billing *b, uint32_t node)
         struct key_member m;
         struct id_block block;
         for (uint32_t cursor = 0; key_member_next(&o, &cursor, &m);)
-            has_ids |= id_block_decode(&m, &block) && cell_exists(stripe_cell(o.s, m.cell));
+            has_ids |= id_block_decode(&m, &block) && block.level >= first && cell_exists(stripe_cell(o.s, m.cell));
         key_unlock(&o);
     }
     return has_ids;

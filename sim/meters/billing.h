@@ -8,6 +8,7 @@
 #ifndef QUIPU_SIM_METERS_BILLING_H
 #define QUIPU_SIM_METERS_BILLING_H
 
+#include "keyspace/meter/id_blocks.h"
 #include "keyspace/meter/meter.h"
 #include "sim/sim.h"
 
@@ -27,7 +28,8 @@ struct billed_event {
     bool is_torn;   /* no client sends it again */
 };
 
-/* Which events keep their time, and are sent again however late. The others are only retried within the window. */
+/* Which events keep their time, and are sent again however late. The others are untimed, and are resent within a day.
+ * With REMEMBERS_NONE that is only within the window, since their ids leave a renamed meter then. */
 enum remembered_events { REMEMBERS_NONE, REMEMBERS_HALF, REMEMBERS_ALL };
 
 struct billing {
@@ -54,8 +56,8 @@ void billing_start(struct sim *s, uint32_t node);
 /* Queries all meters. requested_ms is when the node was asked for a confirmation that it has just given; 0: it has not.
  * Returns whether all answers were complete. */
 bool billing_check(struct billing *b, uint32_t node, uint64_t requested_ms);
-/* Whether the node stores ids in a meter. */
-bool billing_has_ids(struct billing *b, uint32_t node);
+/* Whether the node stores ids in a meter, on this level or a later one. */
+bool billing_has_ids(struct billing *b, uint32_t node, enum id_level first);
 /* At quiescence: whether every bucket equals the sum of the finer ones, and the node stores none below these times. */
 bool billing_is_consistent(struct billing *b, uint32_t node, uint64_t minutes_from_ms, uint64_t hours_from_ms);
 

@@ -188,26 +188,51 @@ static void await_consistent(struct billing *b, uint32_t nodes, uint64_t minutes
     }
 }
 
+static void await_no_ids(struct billing *b, enum id_level first, const char *what)
+{
+    for (uint32_t node = 0, waited_ms = 0; node < b->sim->options.nodes; waited_ms += 1000) {
+        scenario_expect(b->sim, waited_ms < 2 * 60000, what);
+        if (billing_has_ids(b, node, first))
+            sim_run_ms(b->sim, 1000);
+        else
+            node++;
+    }
+}
+
+/* The run so far has taken less than an hour. */
+static void replay_untimed_within_the_day(struct billing *b)
+{
+    set_clocks(b, 23 * HOUR_MS);
+    settle(b);
+    recording_replay_untimed(b);
+    ids_heal(b->sim);
+    await_invoices(b);
+}
+
+/* The ids of events with a time have to survive this. */
+static void run_out_of_memory(struct billing *b)
+{
+    struct keyspace *k = ids_keyspace(b->sim, draw(b, b->sim->options.nodes));
+    keyspace_limit_bytes(k, keyspace_bytes(k) / 2);
+    await_no_ids(b, ID_LEVEL_UNTIMED, "untimed ids are evicted at the memory limit");
+    keyspace_limit_bytes(k, 0);
+}
+
 /* Only the last node's retention of ids still covers the events. */
 static void replay_after_days(struct billing *b)
 {
-    set_clocks(b, 2 * DAY_MS);
+    set_clocks(b, 2 * DAY_MS + 6 * HOUR_MS);
     settle(b);
     recording_replay_all(b);
     ids_heal(b->sim);
     await_invoices(b);
+    await_no_ids(b, ID_LEVEL_UNTIMED, "untimed ids are freed after a day");
 }
 
 static void await_expiry_of_ids(struct billing *b)
 {
     set_clocks(b, 6 * DAY_MS);
-    for (uint32_t node = 0, waited_ms = 0; node < b->sim->options.nodes; waited_ms += 1000) {
-        scenario_expect(b->sim, waited_ms < 2 * 60000, "ids are freed after their retention");
-        if (billing_has_ids(b, node))
-            sim_run_ms(b->sim, 1000);
-        else
-            node++;
-    }
+    await_no_ids(b, ID_LEVEL_DAY, "ids are freed after their retention");
 }
 
 /* Days pass, the last of them with a member down. */
@@ -220,6 +245,8 @@ static void finish(struct billing *b)
     await_consistent(b, nodes, 0, 0);
     await_invoices(b);
     survive_wrong_clock(b);
+    replay_untimed_within_the_day(b);
+    if (draw(b, 3) == 0) run_out_of_memory(b);
     replay_after_days(b);
     sim_kill(s, nodes - 1);
     sim_run_ms(s, SETTLE_MS);

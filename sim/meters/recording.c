@@ -42,7 +42,7 @@ static bool is_remembered(const struct billing *b, uint32_t number)
     return b->remembered == REMEMBERS_ALL || (b->remembered == REMEMBERS_HALF && number % 2 == 0);
 }
 
-/* The server holds back a remembered event while such a node loads or catches up. If it reaches no peer, it is for the
+/* The server holds back an event with an id while such a node loads or catches up. If it reaches no peer, it is for the
  * load balancer to avoid it. */
 static bool is_joining(struct billing *b, uint32_t node)
 {
@@ -72,7 +72,7 @@ static bool send_event(struct billing *b, uint32_t node, const struct key_ref *k
 {
     struct keyspace *k = ids_keyspace(b->sim, node);
     const struct meter_times retention = billing_retention(b->sim, node);
-    if (is_remembered(b, number) && is_joining(b, node)) return false;
+    if (is_joining(b, node)) return false;
     const struct meter_event event = draw_attempt(b, number);
     struct recorded recorded;
     const enum err err = keyspace_meter_record(k, key, &retention, &event, &recorded);
@@ -100,7 +100,7 @@ static bool attempt(struct billing *b, uint32_t node, uint32_t number)
 {
     struct billed_event *e = &b->events[number];
     if (e->first_ms == 0) e->first_ms = sim_now_ms(b->sim);
-    if (e->is_torn || (!is_remembered(b, number) && sim_now_ms(b->sim) - e->first_ms > RETRY_MS)) return true;
+    if (e->is_torn || (b->remembered == REMEMBERS_NONE && sim_now_ms(b->sim) - e->first_ms > RETRY_MS)) return true;
     const struct key_ref key = billing_key(ids_keyspace(b->sim, node), number / METER_EVENTS);
     if (!send_event(b, node, &key, number, &e->commit)) return false;
     e->last_ms = sim_now_ms(b->sim);
@@ -114,13 +114,23 @@ void recording_attempt(struct billing *b, uint32_t node, uint32_t number)
     (void)attempt(b, node, number);
 }
 
-void recording_replay_all(struct billing *b)
+static void replay(struct billing *b, bool remembered)
 {
     for (uint32_t number = 0, retries = 0; number < EVENTS; number++) {
-        while (is_remembered(b, number) && !attempt(b, draw(b, b->sim->options.nodes), number))
+        while (is_remembered(b, number) == remembered && !attempt(b, draw(b, b->sim->options.nodes), number))
             wait_to_retry(b, &retries);
     }
     for (uint32_t node = 0; node < b->sim->options.nodes; node++) ids_commit(b->sim, node);
+}
+
+void recording_replay_all(struct billing *b)
+{
+    replay(b, true);
+}
+
+void recording_replay_untimed(struct billing *b)
+{
+    replay(b, false);
 }
 
 void recording_act(struct billing *b)
@@ -130,7 +140,7 @@ void recording_act(struct billing *b)
     if (b->count < EVENTS && (b->count == 0 || draw(b, 3) == 0)) b->count++;
     recording_attempt(b, node, recording_event_at(b->count - 1 - draw(b, 1 + draw(b, b->count < 12 ? b->count : 12))));
     const uint32_t old = recording_event_at(draw(b, b->count));
-    if (is_remembered(b, old)) recording_attempt(b, node, old);
+    if (b->remembered != REMEMBERS_NONE) recording_attempt(b, node, old);
     if (draw(b, 4) > 0) ids_commit(b->sim, node);
 }
 

@@ -18,11 +18,13 @@ static inline uint32_t recording_event_at(uint32_t position)
 uint64_t recording_draw_time(const struct billing *b);
 /* Sends the event to a node that is running. ids_commit or a timer commits it. */
 void recording_attempt(struct billing *b, uint32_t node, uint32_t number);
-/* The same for a remembered event and any key, unknown to the oracle. It retries until the node accepts it. */
+/* The same for any key, unknown to the oracle. It retries until the node accepts it. */
 void recording_send(struct billing *b, uint32_t node, const struct key_ref *key, uint32_t number);
 /* A client sends every remembered event, each to any node. All are running. */
 void recording_replay_all(struct billing *b);
-/* A client sends a new, a recent or a remembered event to any node. */
+/* The same for the untimed events. */
+void recording_replay_untimed(struct billing *b);
+/* A client sends a new, a recent or an old event to any node. */
 void recording_act(struct billing *b);
 /* Notes which events have been acknowledged by now. */
 void recording_collect_replies(struct billing *b);

@@ -93,6 +93,21 @@ static void check_totals(const struct renaming *r, uint32_t node)
     for (uint32_t meter = 0; meter < METERS; meter++) check_total(b, node, meter, totals[meter], false);
 }
 
+/* An event takes its id along, to the copy or the new name. */
+static void resend_to_targets(struct renaming *r)
+{
+    struct billing *b = &r->billing;
+    for (const struct target *target = r->targets; target < r->targets + r->count; target++) {
+        const uint32_t node = sim_random(b->sim, b->sim->options.nodes - 1);
+        const struct key_ref key = target_key(ids_keyspace(b->sim, node), target);
+        const decimal total = total_of(b, node, key);
+        for (uint32_t number = target->meter * METER_EVENTS; number < (target->meter + 1u) * METER_EVENTS; number++) {
+            if (billing_count(total, number) > 0) recording_send(b, node, &key, number);
+        }
+        scenario_expect(b->sim, total_of(b, node, key) == total, "a copied or renamed meter knows its events");
+    }
+}
+
 void scenario_renaming(uint64_t seed, struct tally *tally)
 {
     struct run run = { .sim = NULL };
@@ -112,5 +127,6 @@ void scenario_renaming(uint64_t seed, struct tally *tally)
     retry_faults_revive(s, &faults);
     ids_heal(s);
     for (uint32_t node = 0; node < s->options.nodes && !s->is_unresolvable; node++) check_totals(&r, node);
+    if (!s->is_unresolvable) resend_to_targets(&r);
     scenario_end(s);
 }

@@ -105,11 +105,12 @@ static uint32_t send_to_survivors(struct partition *p)
     return p->count - REQUEST_KINDS;
 }
 
-/* After the window, an id stands for a new request, unless it is that of an event in the same minute. */
+/* After the window, an id stands for a new request, unless it is that of an untimed event, or of an event in the
+ * same minute. */
 static void reuse_ids(struct partition *p, uint32_t first)
 {
     for (uint32_t number = first; number < first + REQUEST_KINDS; number++) {
-        p->requests[number].uses++;
+        p->requests[number].uses += p->requests[number].kind != EVENT;
         p->requests[number].at_ms -= 5 * MINUTE_MS;
         send(p, draw_survivor(p), number);
     }
@@ -233,11 +234,13 @@ static void return_and_check(struct partition *p)
 }
 
 /* The member's ids must reach their meters too. */
-static void replay_timed_events(struct partition *p)
+static void replay_events(struct partition *p)
 {
     for (uint32_t node = 0; node < p->s->options.nodes; node++) ids_keep_for_removed(p->s, node, IDS_WINDOW_MS);
     ids_heal(p->s);
-    for (uint32_t number = TIMED_EVENT; number < p->count; number += REQUEST_KINDS) send(p, draw_survivor(p), number);
+    for (uint32_t number = 0; number < p->count; number++) {
+        if (p->requests[number].kind != INCREMENT) send(p, draw_survivor(p), number);
+    }
     sim_run_ms(p->s, 1000);
     check_counts(p);
 }
@@ -250,6 +253,8 @@ void scenario_ids_of_forgotten_members(uint64_t seed, struct tally *tally)
     sim_run_ms(p.s, sim_random(p.s, 3 * IDS_WINDOW_MS));
     sim_isolate(p.s, p.absent);
     resend_across(&p);
+    const uint32_t resent_late = p.count;
+    for (uint32_t i = 0; i < REQUEST_KINDS; i++) send(&p, p.absent, add_request(&p));
     sim_run_ms(p.s, DOWN_MS);
     const uint32_t replayed = send_to_survivors(&p), reused = send_to_survivors(&p);
     if (sim_random(p.s, 2) == 0) restart_some(&p, 2);
@@ -261,10 +266,12 @@ void scenario_ids_of_forgotten_members(uint64_t seed, struct tally *tally)
         if (round == 2) reuse_ids(&p, reused);
         restart_some(&p, 1 + sim_random(p.s, 3));
     }
+    send(&p, p.absent, replayed + EVENT);
     send(&p, p.absent, replayed + TIMED_EVENT);
+    send(&p, draw_survivor(&p), resent_late + EVENT);
     return_and_check(&p);
     expect_unverified(&p, (struct time_range){ 0 }, "nothing is unverified while the cluster has all receipts");
-    replay_timed_events(&p);
+    replay_events(&p);
     scenario_end(p.s);
 }
 
@@ -381,7 +388,7 @@ static void return_late(struct partition *p, enum loss loss, enum cargo cargo)
 {
     limit_ids(p, loss == FOR_MEMORY ? ID_MEMORY_BYTES / 2 : ID_MEMORY_DEFAULT);
     const uint32_t number = stay_away(p, loss, cargo), reader = draw_survivor(p);
-    const bool is_reported = cargo > EARLY_EVENT || (cargo == EARLY_EVENT && loss == AFTER_THE_WEEK);
+    const bool is_reported = cargo >= EARLY_EVENT; /* it may have been resent at any time of the absence */
     if (loss == DURING_THE_RETURN) return_partly(p);
     sim_heal_all(p->s);
     for (uint32_t ms = 0; ms < 15000 && loss != DURING_THE_RETURN; ms += 50) {

@@ -65,7 +65,7 @@ static const struct subcommand subcommands[] = {
       "add AMOUNT (default: 1) to a meter, or load a file of events",
       "AMOUNT is an integer or a decimal. TIME is in RFC 3339 or Unix milliseconds; without an offset, it is "
       "in UTC. An event with an id and a time counts once for 35 days (--meter-id-retention), by its meter, id and UTC "
-      "minute. An id without a time lasts only ten minutes (--id-window-ms). After ten minutes, a replay's amount is "
+      "minute. An id without a time lasts a day. After ten minutes, a replay's amount is "
       "not compared. A file has the columns name, amount, time and optionally id, unless options name others, and "
       "needs --tz for times without an offset. Loading it again with the same options records nothing twice. The exit "
       "status is 1 if any row was refused. Load a corrected file with --replace, and --month or --from.",

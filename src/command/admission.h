@@ -47,7 +47,7 @@ struct request_profile {
     bool is_followed;               /* by more of the client's input */
     bool precedes_only_steps;       /* all of that input could be forwarded as its followers */
     bool may_forward;               /* it is safe to run again, and its handler follows forward.h */
-    bool may_be_replay;             /* it has an event whose id the meter keeps (event_is_remembered) */
+    bool may_be_replay;             /* it has an event whose id the meter keeps (event_may_be_replay) */
     bool reads_undecided;           /* undecided.h; never for a plain increment */
     size_t body_bytes;              /* of its input, if the session has consumed that already */
     lock_set locks;                 /* of its keys; needed only while key_locks_are_on */

@@ -29,9 +29,20 @@ bool bucket_text_parse(struct bytes text, struct bucket *ret_bucket)
 
 static const char hex_digits[] = "0123456789abcdef";
 
-bool ids_field_parse(struct bytes field, struct bucket *ret_period)
+struct bucket_text ids_field_of(struct stored_id id)
 {
-    return bytes_take_prefix_folded(&field, IDS_PREFIX) && bucket_text_parse(field, ret_period);
+    struct bucket_text t;
+    snprintf(t.text, sizeof t.text, IDS_PREFIX "%s%.40s", id.is_untimed ? UNTIMED_PREFIX : "",
+             bucket_text_of(id.period).text);
+    return t;
+}
+
+bool ids_field_parse(struct bytes field, struct id_import *import)
+{
+    if (!bytes_take_prefix_folded(&field, IDS_PREFIX)) return false;
+    import->is_untimed = bytes_take_prefix_folded(&field, UNTIMED_PREFIX);
+    return bucket_text_parse(field, &import->period) &&
+           (!import->is_untimed || import->period.resolution == RESOLUTION_HOUR);
 }
 
 bool ids_text_parse(struct bytes text, struct id_import *import)
@@ -59,7 +70,7 @@ size_t ids_in_field(const struct stored_id *ids, size_t count)
 {
     size_t length = 1;
     while (length < count && length < IMPORT_IDS_MAX && ids[length].period.resolution == ids->period.resolution &&
-           ids[length].period.number == ids->period.number)
+           ids[length].period.number == ids->period.number && ids[length].is_untimed == ids->is_untimed)
         length++;
     return length;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bucket_text: a meter's bucket as export and import name it, such as hour:2026-12-29T07:00:00Z. The ids
- * of a period have the same name after IDS_PREFIX. Their value is an x, then 16 hex digits per id. */
+ * of a period have the same name after IDS_PREFIX, and those of untimed events also have UNTIMED_PREFIX. Their value is
+ * an x, then 16 hex digits per id. */
 #ifndef QUIPU_COMMAND_BUCKET_TEXT_H
 #define QUIPU_COMMAND_BUCKET_TEXT_H
 
@@ -14,12 +15,15 @@ struct bucket_text bucket_text_of(struct bucket bucket);
 MUST_USE bool bucket_text_parse(struct bytes text, struct bucket *ret_bucket);
 
 #define IDS_PREFIX "ids:"
+#define UNTIMED_PREFIX "untimed:"
 #define IDS_TEXT_BYTES_MAX (1 + 16 * IMPORT_IDS_MAX)
 #define IDS_ALLOWED "an x and 16 hex digits for each of up to 1024 ids, as an export writes them"
 
-/* False unless the field is IDS_PREFIX followed by a bucket. */
-MUST_USE bool ids_field_parse(struct bytes field, struct bucket *ret_period);
-/* Sets the hashes and their count, but not import->period. */
+/* The field that lists this id. */
+struct bucket_text ids_field_of(struct stored_id id);
+/* Sets the period and is_untimed. False for any other field. */
+MUST_USE bool ids_field_parse(struct bytes field, struct id_import *import);
+/* Sets the hashes and their count, but not the period. */
 MUST_USE bool ids_text_parse(struct bytes text, struct id_import *import);
 /* How many of the leading ids share a field. */
 size_t ids_in_field(const struct stored_id *ids, size_t count);

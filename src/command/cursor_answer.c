@@ -48,7 +48,7 @@ static enum err list_ids(struct keyspace *k, const struct key_ref *key, struct a
     const struct stored_id *id = (const void *)ids.ids.ptr;
     for (size_t i = 0; err == ERR_OK && i < ids.ids.len / sizeof *id; i++) {
         buffer_u64(page->out, id[i].hash);
-        buffer_bytes(page->out, bucket_encode(id[i].period, &(struct bucket_name){ 0 }));
+        buffer_bytes(page->out, stored_id_encode_period(id[i], &(struct bucket_name){ 0 }));
     }
     buffer_release(&ids.ids);
     page->next = err == ERR_OK ? ids.cursor : 0;

@@ -12,11 +12,14 @@
 #include "resp/lookahead.h"
 #include "resp/transaction.h"
 
-#define EVENT_WORDS_MAX 7u /* with AT and ID */
+#define EVENT_OPTION_WORD 3u /* the first; each has a value */
 
 bool request_may_be_replay(const struct request *q, const struct command *c)
 {
-    return c->traits & TRAIT_RECORDS_EVENT && q->argc == EVENT_WORDS_MAX;
+    for (uint32_t i = EVENT_OPTION_WORD; c->traits & TRAIT_RECORDS_EVENT && i < q->argc; i += 2) {
+        if (!arg_is(request_arg(q, i), "at")) return true;
+    }
+    return false;
 }
 
 static bool increment_is_conditional(const struct request *q, const struct command *c)

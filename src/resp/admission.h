@@ -14,7 +14,7 @@ static inline bool command_needs_admission(const struct command *c)
 /* For such a command. c is the request's command or subcommand, and its arity has been checked. After ADMIT_WAIT the
  * session is paused, and parses the request again when it wakes. */
 MUST_USE enum request_verdict request_admit(struct resp_session *s, const struct request *q, const struct command *c);
-/* Whether it records an event with an id and a time, which only the meter's ids show to be a replay. */
+/* Whether it records an event with an id, which only the meter's ids show to be a replay. */
 bool request_may_be_replay(const struct request *q, const struct command *c);
 
 #endif

@@ -87,6 +87,8 @@ def test_new_nodes_wait_for_a_peer_that_is_down_also_after_a_restart(cluster):
         assert not answer["complete"] and answer["reason"] == "member_unreachable"
         with pytest.raises(redis.BusyLoadingError):
             send(node, range(1))
+        with pytest.raises(redis.BusyLoadingError):
+            node.redis().execute_command("QUIPU.RECORD", "m", 1, "ID", "untimed")
         event = {"amount": 1, "id": "e0", "at": TODAY - 60 * DAY}
         assert node.http.post("/v1/meters/m/record", event).status == 503
         script = "return redis.call('QUIPU.RECORD', KEYS[1], 1, 'AT', ARGV[1], 'ID', 'e0')"

@@ -32,6 +32,7 @@ def test_new_node_takes_only_increments_until_it_has_all_data(cluster, valve):  
                    http.get("/v1/backup"), http("DELETE", path), http.post(path + "/increment", {"upper": 100}),
                    http.post("/v1/increments", [{"name": LAST}, {"name": LAST, "upper": 100}]),
                    http.post("/v1/meters/m/record", {"at": 0, "id": "a"}), http.post("/v1/limits/l?limit=1&window=1s"),
+                   http.post("/v1/meters/m/record", {"id": "a"}),
                    http.post("/v1/records", [{"name": "m"}, {"name": "m", "at": 0, "id": "a"}])):
         assert answer.status == 503, answer
     assert http.post(path + "/increment", {}).status == 200

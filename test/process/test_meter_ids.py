@@ -15,7 +15,6 @@ def test_replay_after_the_window_counts_once_on_any_node(cluster):
     nodes = cluster.start(3, *SHORT_WINDOW)
     assert [send(node, range(i * 1000, i * 1000 + 1000)) for i, node in enumerate(nodes)] == [1000] * 3
     client = nodes[0].redis()
-    assert client.execute_command("QUIPU.RECORD", "untimed", 1, "ID", "a") == 1
     pass_window(nodes)
     assert sum(node.metric("quipu_meter_ids_stored_total") for node in nodes) == 3000
     nodes[1].kill()
@@ -26,7 +25,6 @@ def test_replay_after_the_window_counts_once_on_any_node(cluster):
     assert nodes[2].http.post("/v1/meters/m/record", other_amount).json["replayed"] and total(nodes[0]) == 3000
     assert client.execute_command("QUIPU.RECORD", "m", 1, "AT", TODAY - 60 * DAY + 59_999, "ID", "e0") == 0
     assert client.execute_command("QUIPU.RECORD", "m", 1, "AT", TODAY - 60 * DAY + 60_000, "ID", "e0") == 1
-    assert client.execute_command("QUIPU.RECORD", "untimed", 1, "ID", "a") == 1
 
 
 def test_deleted_or_rebuilt_meter_takes_its_events_again(cluster):

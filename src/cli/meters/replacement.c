@@ -284,7 +284,7 @@ static void ask_to_remember(struct pipeline *node, const struct summed_meter *m,
     char text[IDS_TEXT_BYTES_MAX];
     size_t count = 0;
     while (count < IMPORT_IDS_MAX && *at < m->minutes.len / sizeof *rows && rows[*at].minute == minute.number)
-        ids[count++] = (struct stored_id){ rows[(*at)++].id_hash, minute };
+        ids[count++] = (struct stored_id){ rows[(*at)++].id_hash, minute, false };
     pipeline_key_command(node, "QUIPU.ADDIDS", 3, buffer_view(&m->name));
     snprintf(text, sizeof text, IDS_PREFIX "%s", bucket_text_of(minute).text);
     pipeline_text(node, text);

@@ -18,9 +18,10 @@ uint64_t file_meter_key(const struct row *row)
 bool file_ids_parse(struct bytes field, struct bytes text, struct buffer *ids)
 {
     struct id_import import;
-    if (!ids_field_parse(field, &import.period) || !ids_text_parse(text, &import)) return false;
+    if (!ids_field_parse(field, &import) || !ids_text_parse(text, &import)) return false;
     for (size_t i = 0; i < import.count; i++)
-        buffer_bytes(ids, bytes_of(&(struct stored_id){ import.hashes[i], import.period }, sizeof(struct stored_id)));
+        buffer_bytes(ids, bytes_of(&(struct stored_id){ import.hashes[i], import.period, import.is_untimed },
+                                   sizeof(struct stored_id)));
     return true;
 }
 
@@ -65,7 +66,7 @@ static struct bytes event_id(const struct file_meter *m, struct bucket bucket, c
 struct stored_id file_meter_marker(const struct file_meter *m, struct bucket bucket)
 {
     char room[EVENT_ID_BYTES];
-    return (struct stored_id){ meter_id_hash(event_id(m, bucket, room), bucket_start_ms(bucket)), bucket };
+    return (struct stored_id){ meter_id_hash(event_id(m, bucket, room), bucket_start_ms(bucket)), bucket, false };
 }
 
 bool file_meter_merge(const struct file_meter *m, row_consumer *consume, void *context)
@@ -90,7 +91,7 @@ bool file_meter_merge(const struct file_meter *m, row_consumer *consume, void *c
     row.event_id = bytes_of(NULL, 0);
     for (size_t at = 0, count = m->ids.len / sizeof *ids, length; at < count; at += length) {
         length = ids_in_field(ids + at, count - at);
-        snprintf(field, sizeof field, IDS_PREFIX "%s", bucket_text_of(ids[at].period).text);
+        snprintf(field, sizeof field, "%s", ids_field_of(ids[at]).text);
         row.field = bytes_of_text(field);
         row.text = ids_text_of(ids + at, length, text);
         if (!consume(context, &row)) return false;

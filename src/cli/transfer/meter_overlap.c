@@ -47,6 +47,12 @@ static uint64_t id_key(struct stored_id id)
     return period_key(id.hash, RESOLUTION_DAY, id.period);
 }
 
+/* Untimed ids are listed for several hours at once. */
+static struct bucket id_period(struct stored_id id)
+{
+    return id.is_untimed ? bucket_at(RESOLUTION_DAY, bucket_start_ms(id.period)) : id.period;
+}
+
 static bool mark_period(struct comparison *c, struct row_table *table, uint64_t meter, struct bucket period,
                         uint32_t places)
 {
@@ -75,11 +81,11 @@ static bool compare_ids(struct comparison *c)
         const uint32_t places = places_of(&c->id_places, id_key(file[i]));
         c->shared_ids += places == ID_ON_NODE;
         ok = (!places || mark(c, &c->id_places, id_key(file[i]), ID_IN_FILE)) &&
-             mark_period(c, &c->period_places, 0, file[i].period, ID_IN_FILE | (places ? 0 : ID_ONLY_IN_FILE));
+             mark_period(c, &c->period_places, 0, id_period(file[i]), ID_IN_FILE | (places ? 0 : ID_ONLY_IN_FILE));
     }
     for (size_t i = 0; ok && i < node_count; i++) {
         const bool is_shared = places_of(&c->id_places, id_key(node[i])) & ID_IN_FILE;
-        ok = mark_period(c, &c->period_places, 0, node[i].period, ID_ON_NODE | (is_shared ? 0 : ID_ONLY_ON_NODE));
+        ok = mark_period(c, &c->period_places, 0, id_period(node[i]), ID_ON_NODE | (is_shared ? 0 : ID_ONLY_ON_NODE));
     }
     return ok;
 }
@@ -94,7 +100,7 @@ static bool mark_receipt(struct comparison *c, redisReply *const *items)
     return mark_period(c, &c->overlap->receipts, file_meter_key(&key), b, ID_ON_NODE);
 }
 
-/* An event without a time has only a receipt. */
+/* A meter does not list the ids of budget steps, nor those that it had no room for. */
 static bool read_receipts(struct comparison *c)
 {
     struct pipeline_scan scan = { c->overlap->node, .command = "QUIPU.RECEIPTS" };

@@ -39,8 +39,8 @@ static inline void row_set_value(struct row *row, struct bytes value)
 /* It holds ids that a meter remembers, and no bucket. */
 static inline bool row_has_ids(const struct row *row)
 {
-    struct bucket period;
-    return row->type == DATA_METER && ids_field_parse(row->field, &period);
+    struct id_import import;
+    return row->type == DATA_METER && ids_field_parse(row->field, &import);
 }
 
 static inline const char *row_unit(bool is_item)

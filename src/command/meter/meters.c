@@ -91,7 +91,7 @@ enum err command_record(struct command_context *c, struct key key, const struct 
     const struct meter_times retention = retention_of(c);
     struct recorded recorded;
     struct meter_event request = *event;
-    request.is_remembered = event_is_remembered(c->service, event);
+    request.is_remembered = event_may_be_replay(c->service, event) && event->at_ms != METER_NOW;
     err = keyspace_meter_record(c->service->keyspace, &ref, &retention, &request, &recorded);
     command_depend_on(c, recorded.commit);
     if (err != ERR_OK) {
@@ -313,7 +313,7 @@ enum err command_resume_ids(struct command_context *c, struct key key, struct cu
     page->cursor = remote.is_remote ? remote.next : from.position;
     while (reader_left(&remote.entries) > 0) {
         struct stored_id id = { .hash = reader_u64(&remote.entries) };
-        if (!bucket_decode(reader_bytes(&remote.entries, BUCKET_NAME_BYTES), &id.period)) return ERR_CORRUPT;
+        if (!stored_id_decode_period(reader_bytes(&remote.entries, BUCKET_NAME_BYTES), &id)) return ERR_CORRUPT;
         buffer_bytes(&page->ids, bytes_of(&id, sizeof id));
     }
     *ret_is_filled = remote.is_remote;

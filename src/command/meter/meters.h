@@ -15,9 +15,9 @@
 MUST_USE bool meter_time_parse(struct bytes text, uint64_t *ret_ms, bool *ret_lacks_offset);
 
 /* Whether the event's id is kept. Only a node that has the meter's ids can tell such an event from a replay. */
-static inline bool event_is_remembered(const struct service *service, const struct meter_event *event)
+static inline bool event_may_be_replay(const struct service *service, const struct meter_event *event)
 {
-    return event->has_id && event->at_ms != METER_NOW && service->meter_id_retention_ms > 0;
+    return event->has_id && service->meter_id_retention_ms > 0;
 }
 
 struct record_result {

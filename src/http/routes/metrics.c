@@ -54,6 +54,8 @@ static void write_ids(struct buffer *out, const struct service *service)
     metric_total(out, "quipu_ids_abandoned_total", ids.abandoned,
                  "Ids dropped early; their increments may have counted twice.");
     metric_total(out, "quipu_meter_ids_stored_total", ids.stored, "Recent ids that this node has stored in meters.");
+    metric_total(out, "quipu_meter_ids_evicted_total", ids.evicted,
+                 "Ids of events without a time that were dropped early to stay within --max-memory.");
     metric_total(out, "quipu_meter_late_replays_total", ids.late_replays,
                  "Resent events that their meter recognized after the id window.");
 }

@@ -161,7 +161,7 @@ void route_record(struct exchange *x)
     REQUIRE(name_set(&item.name, x->path_key) == ERR_OK);
     if (!read_body(x, &item) || !exchange_check_key(x)) return;
     if (uses_header_id(x, &item)) take_header_id(x, &item, x->request->key.id);
-    x->may_be_replay = event_is_remembered(x->service, &item.event);
+    x->may_be_replay = event_may_be_replay(x->service, &item.event);
     if (!exchange_admit(x, x->may_be_replay) || !meets_precondition(x, &item)) return;
     const enum fault fault = record(x, &item, &result, &detail);
     if (fault != FAULT_NONE) answer_fail(x->answer, fault, detail);
@@ -179,7 +179,7 @@ static bool check_batch(struct http_batch *batch)
         if (error) return http_batch_refuse_item(batch, at, error);
         if (!http_batch_accept_item(batch, at, name_view(&item.name), uses_header_id(x, &item))) return false;
         item.event.has_id |= uses_header_id(x, &item);
-        x->may_be_replay |= event_is_remembered(x->service, &item.event);
+        x->may_be_replay |= event_may_be_replay(x->service, &item.event);
     }
     if (!exchange_owns_keys(x) || !exchange_admit(x, x->may_be_replay)) return false;
     if (!request_is_conditional(x->request))

@@ -25,7 +25,7 @@ static enum err copy_recent_ids(void **state, const struct open_key *from, struc
 
 static void free_transfer(void *state)
 {
-    buffer_release(&((struct id_transfer *)state)->batch);
+    id_transfer_release(state);
     mem_free(state);
 }
 

@@ -8,16 +8,16 @@
 
 void handover_release(struct handover *h)
 {
-    buffer_release(&h->transfer.batch);
+    id_transfer_release(&h->transfer);
 }
 
 /* Notes the stored name of a bucket of the next meter, unless the work runs out. False after the last meter. */
 static bool find_meter(struct receipts *r, struct handover *h, int64_t *work)
 {
-    struct trailer_list *list = NULL;
+    struct event_list *list = NULL;
     spinlock_take(&r->lock);
     for (; !list && h->chain < r->by_name.used && *work < STEP_WORK; ++*work) {
-        list = trailers_find_unvisited(r, h->chain, h->number);
+        list = event_list_find_unvisited(r, h->chain, h->number);
         h->chain += !list;
     }
     if (list) {
@@ -40,9 +40,10 @@ static void begin_visit(struct handover *h, const struct open_key *o)
                                           .polled_ms = h->polled_ms,
                                           .deferred_ms = UINT64_MAX };
     buffer_clear(&h->transfer.batch);
-    h->transfer = (struct id_transfer){ .batch = h->transfer.batch };
+    buffer_clear(&h->transfer.untimed);
+    h->transfer = (struct id_transfer){ .batch = h->transfer.batch, .untimed = h->transfer.untimed };
     spinlock_take(&o->k->receipts->lock);
-    const struct trailer_list *list = meter_trailers(o);
+    const struct event_list *list = meter_events(o);
     if (list) h->transfer.left = list->count;
     if (list && list->epoch == h->epoch) h->transfer.cursor = h->transfer.complete = list->stored;
     spinlock_give(&o->k->receipts->lock);
@@ -51,7 +52,7 @@ static void begin_visit(struct handover *h, const struct open_key *o)
 static enum err end_visit(struct handover *h, struct open_key *o)
 {
     spinlock_take(&o->k->receipts->lock);
-    struct trailer_list *list = meter_trailers(o);
+    struct event_list *list = meter_events(o);
     if (list) {
         list->epoch = h->epoch;
         list->stored = h->transfer.complete;

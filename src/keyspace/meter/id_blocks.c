@@ -2,6 +2,7 @@
 #include "keyspace/meter/id_blocks.h"
 
 #include "keyspace/keys/copies.h"
+#include "keyspace/meter/untimed_ids.h"
 #include "keyspace/store/memory_usage.h"
 
 #include <stdlib.h>
@@ -24,15 +25,29 @@ static const struct {
     [ID_LEVEL_MINUTE] = { RESOLUTION_MINUTE, 0, 8192 },
     [ID_LEVEL_PART] = { RESOLUTION_MINUTE, 5, 8192 },
     [ID_LEVEL_SMALL_PART] = { RESOLUTION_MINUTE, 10, UINT32_MAX },
+    [ID_LEVEL_UNTIMED] = { RESOLUTION_HOUR, 0, 1024 },
+    [ID_LEVEL_UNTIMED_PART] = { RESOLUTION_HOUR, UNTIMED_PART_BITS, 4096 },
+    [ID_LEVEL_UNTIMED_SMALL_PART] = { RESOLUTION_HOUR, 2 * UNTIMED_PART_BITS,
+                                      (TEXT_BYTES_MAX - HEADER_BYTES) / HASH_BYTES },
 };
+
+/* The levels that can hold an event. */
+struct level_range {
+    enum id_level first, end;
+};
+
+static struct level_range levels_of(struct event_hash event)
+{
+    return event.is_untimed ? (struct level_range){ ID_LEVEL_UNTIMED, ID_LEVELS }
+                            : (struct level_range){ ID_LEVEL_DAY, ID_LEVEL_UNTIMED };
+}
 
 /* Names */
 
-/* Parts use the low half of the hash, so that the hashes of any block are spread evenly. */
 static inline struct id_block block_of(enum id_level level, struct event_hash event)
 {
     return (struct id_block){ level, bucket_at(levels[level].resolution, event.minute * MINUTE_MS),
-                              (uint16_t)((event.hash & UINT32_MAX) >> (32 - levels[level].part_bits)) };
+                              (uint16_t)hash_part(event.hash, levels[level].part_bits) };
 }
 
 static struct key_member block_find(const struct open_key *o, struct id_block block, uint8_t name[ID_BLOCK_NAME_BYTES])
@@ -179,14 +194,24 @@ static bool block_has(const struct open_key *o, uint32_t cell, uint64_t hash)
 
 bool id_blocks_have(const struct open_key *o, struct event_hash event, uint64_t *commit)
 {
-    for (enum id_level level = 0; level < ID_LEVELS; level++) {
+    for (enum id_level level = levels_of(event).first; level < levels_of(event).end; level++) {
         uint8_t name[ID_BLOCK_NAME_BYTES];
         const struct key_member m = block_find(o, block_of(level, event), name);
+        if (m.cell == 0 && event.is_untimed) break;
         if (m.cell == 0 || !block_has(o, m.cell, event.hash)) continue;
         member_raise_commit(o, &m, commit);
         return true;
     }
     return false;
+}
+
+size_t id_block_count(const struct open_key *o, const struct key_member *m)
+{
+    struct held_values v;
+    size_t count = 0;
+    values_init(&v, o, m->cell);
+    for (struct block_copy copy; copies_next(&v, &copy);) count += copy_is_valid(&v, &copy) ? copy.count : 0;
+    return count;
 }
 
 void id_block_read(const struct open_key *o, const struct key_member *m, struct buffer *events)
@@ -199,7 +224,8 @@ void id_block_read(const struct open_key *o, const struct key_member *m, struct 
         const size_t count = copy_is_valid(&v, &copy) ? copy.count : 0;
         for (size_t i = 0; i < count; i++) {
             const struct event_hash event = { copy_hash(&copy, i),
-                                              (uint32_t)(bucket_start_ms(block.period) / MINUTE_MS) };
+                                              (uint32_t)(bucket_start_ms(block.period) / MINUTE_MS),
+                                              id_level_is_untimed(block.level) };
             buffer_bytes(events, bytes_of(&event, sizeof event));
         }
     }
@@ -210,6 +236,7 @@ void id_block_read(const struct open_key *o, const struct key_member *m, struct 
 static int by_block(const void *left, const void *right)
 {
     const struct event_hash *a = left, *b = right;
+    if (a->is_untimed != b->is_untimed) return a->is_untimed - b->is_untimed;
     const uint64_t x = (uint64_t)a->minute << 32 | (uint32_t)a->hash, y = (uint64_t)b->minute << 32 | (uint32_t)b->hash;
     return (x > y) - (x < y);
 }
@@ -308,7 +335,9 @@ enum err id_block_merge(struct open_key *o, struct id_write *w, struct id_block 
                         size_t count)
 {
     count = drop_known(o, w, block, events, count);
-    return fill_block(o, w, block, SIZE_MAX, events, &count);
+    if (!id_level_is_untimed(block.level)) return fill_block(o, w, block, SIZE_MAX, events, &count);
+    if (count == 0 || !untimed_ids_admit(o->k, count)) return ERR_OK;
+    return fill_block(o, w, block, levels[ID_LEVEL_UNTIMED_SMALL_PART].capacity, events, &count);
 }
 
 /* How many of the leading events share a block. */
@@ -328,7 +357,7 @@ static size_t run_length(const struct event_hash *events, size_t count)
     size_t length = 0;
     for (uint32_t minutes = 0; length < count && length < RUN_EVENTS_MAX; length++) {
         minutes += length == 0 || events[length].minute != events[length - 1].minute;
-        if (minutes > RUN_MINUTES_MAX) break;
+        if (minutes > RUN_MINUTES_MAX || events[length].is_untimed != events->is_untimed) break;
     }
     return length;
 }
@@ -367,9 +396,12 @@ enum err id_blocks_add(struct open_key *o, struct id_write *w, struct event_hash
                        size_t *ret_taken)
 {
     enum err err = ERR_OK;
+    REQUIRE(count > 0);
     size_t left = *ret_taken = run_length(events, count);
-    for (enum id_level level = 0; level < ID_LEVELS; level++) drop_known_on_level(o, w, level, events, &left);
-    for (enum id_level level = 0; level < ID_LEVELS && err == ERR_OK; level++)
+    const struct level_range range = levels_of(*events);
+    for (enum id_level level = range.first; level < range.end; level++) drop_known_on_level(o, w, level, events, &left);
+    if (left > 0 && events->is_untimed && !untimed_ids_admit(o->k, left)) return ERR_OK;
+    for (enum id_level level = range.first; level < range.end && err == ERR_OK; level++)
         err = fill_level(o, w, level, events, &left);
     return err;
 }

@@ -7,7 +7,9 @@
  *  (3) A copy names an epoch, and is valid while the meter's anchor holds that value. A deletion writes only the
  *      members that its node has, but by clearing the anchor it also voids the blocks that a concurrent handover
  *      writes. A copy that a client's command has written, with NO_EPOCH, needs no anchor.
- *  (4) A value of the anchor that a deletion has missed is not used if it has another TTL than the new meter. */
+ *  (4) A value of the anchor that a deletion has missed is not used if it has another TTL than the new meter.
+ *  (5) The ids of untimed events (untimed_ids.h) have their own levels. A lookup of those reads several periods, so it
+ *      ends a path at the first block that has never been written. */
 #ifndef QUIPU_KEYSPACE_METER_ID_BLOCKS_H
 #define QUIPU_KEYSPACE_METER_ID_BLOCKS_H
 
@@ -18,16 +20,38 @@
 #define ID_BLOCK_NAME_BYTES 7u
 
 struct event_hash {
-    uint64_t hash;   /* event_hash_of */
-    uint32_t minute; /* since 1970 */
+    uint64_t hash;   /* event_hash_of, or untimed_hash_of */
+    uint32_t minute; /* since 1970; of an untimed event, the first of its period */
+    bool is_untimed;
 };
 
-/* The last two divide a minute by the hash. */
-enum id_level { ID_LEVEL_DAY, ID_LEVEL_HOUR, ID_LEVEL_MINUTE, ID_LEVEL_PART, ID_LEVEL_SMALL_PART, ID_LEVELS };
+/* A part is a share of the period's hashes. */
+enum id_level {
+    ID_LEVEL_DAY,
+    ID_LEVEL_HOUR,
+    ID_LEVEL_MINUTE,
+    ID_LEVEL_PART,
+    ID_LEVEL_SMALL_PART,
+    ID_LEVEL_UNTIMED,
+    ID_LEVEL_UNTIMED_PART,
+    ID_LEVEL_UNTIMED_SMALL_PART,
+    ID_LEVELS,
+};
+#define UNTIMED_PART_BITS 6u
+
+static inline bool id_level_is_untimed(enum id_level level)
+{
+    return level >= ID_LEVEL_UNTIMED;
+}
+
+static inline uint32_t hash_part(uint64_t hash, uint32_t bits)
+{
+    return (uint32_t)((hash & UINT32_MAX) >> (32 - bits)); /* the high half stays spread evenly within a block */
+}
 
 struct id_block {
     enum id_level level;
-    struct bucket period;
+    struct bucket period; /* of untimed ids, its first hour */
     uint16_t part;
 };
 
@@ -37,6 +61,8 @@ bool id_block_decode(const struct key_member *m, struct id_block *ret_block);
 void member_raise_commit(const struct open_key *o, const struct key_member *m, uint64_t *commit);
 /* Raises *commit to what a positive answer depends on. */
 bool id_blocks_have(const struct open_key *o, struct event_hash event, uint64_t *commit);
+/* The number of ids that id_block_read would append. */
+size_t id_block_count(const struct open_key *o, const struct key_member *m);
 /* Appends a struct event_hash for each id of the member, with the first minute of its period. May set `failed`. */
 void id_block_read(const struct open_key *o, const struct key_member *m, struct buffer *events);
 
@@ -50,7 +76,8 @@ struct id_write {
 /* Groups the events by block. */
 void events_sort(struct event_hash *events, size_t count);
 /* Adds as many of the sorted events as take about a millisecond at most, unless the meter has them. It sets *ret_taken,
- * and overwrites those. ERR_NOMEM, ERR_TOO_LONG: a block of the last level is full. */
+ * and overwrites those. ERR_NOMEM, ERR_TOO_LONG: a block of the last level is full. Untimed ids are dropped instead
+ * if they do not fit. */
 MUST_USE enum err id_blocks_add(struct open_key *o, struct id_write *w, struct event_hash *events, size_t count,
                                 size_t *ret_taken);
 /* Adds them all to this block, whether or not it has room. It overwrites them, and fails like id_blocks_add. */

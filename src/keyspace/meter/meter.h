@@ -6,6 +6,8 @@
  *  (3) The receipt of an event belongs to its leaf, but is found by the meter and the id.
  *  (4) A remembered event is a replay if, and only if, the meter counts it. Without a lease, a replay leaves a
  *      witness, so that the event outlives a deletion that this node has not received.
+ *  (5) An untimed event, which has an id but no time, is a replay while its receipt lasts, and then for a day while
+ *      the meter counts it (untimed_ids.h).
  *
  * Each call, or slice, is atomic on this node, and fails with ERR_WRONG_TYPE if the key has another type. `retention`
  * is this node's setting. The commit in a result is always set, and covers an error too. */
@@ -26,7 +28,7 @@ struct meter_event {
     bool is_remembered; /* the meter keeps its id and minute beyond the window; it has both */
     struct request_id id;
     bool is_dated;   /* the same id in another minute is another event, also within the window; it has both */
-    bool forces_id;  /* its id may exceed the limits on memory; only for an event without a time */
+    bool forces_id;  /* for a budget's event: its receipt may exceed the limits, and alone makes it a replay */
     bool is_dry_run; /* it only fails as it would in an atomic section if its id were new */
     const struct budget_step_ref *step; /* that records it, or NULL */
 };
@@ -100,11 +102,17 @@ MUST_USE enum err keyspace_meter_usage_step(struct keyspace *k, const struct key
                                             const struct meter_times *retention, const struct usage_query *query,
                                             struct usage *usage);
 
-/* The hash of a remembered event's id and time, and a period that contains the time. */
+/* The hash of a remembered event's id and time, and a period that contains the time. For an untimed event, the hash of
+ * its id, and the first hour of its period. */
 struct stored_id {
     uint64_t hash;
     struct bucket period;
+    bool is_untimed;
 };
+
+/* Peers exchange the period as a bucket's name. For an untimed id, the resolution is RESOLUTIONS. */
+struct bytes stored_id_encode_period(struct stored_id id, struct bucket_name *room);
+MUST_USE bool stored_id_decode_period(struct bytes name, struct stored_id *id);
 
 struct id_page {
     uint64_t cursor;   /* 0 before the first page and after the last */
@@ -124,11 +132,12 @@ MUST_USE enum err keyspace_meter_ids(struct keyspace *k, const struct key_ref *k
 
 struct id_import {
     struct bucket period;
+    bool is_untimed;
     size_t count;
     uint64_t hashes[IMPORT_IDS_MAX];
 };
 /* Remembers listed ids, unless their day is past the retention. ERR_NOMEM; ERR_TOO_LONG for far more than a meter
- * lists for one period. */
+ * lists for one period. Untimed ids are dropped if they are past their day or do not fit. */
 MUST_USE enum err keyspace_meter_add_ids(struct keyspace *k, const struct key_ref *key,
                                          const struct meter_times *retention, const struct id_import *import,
                                          uint64_t *ret_added, uint64_t *ret_commit);

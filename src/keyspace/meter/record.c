@@ -5,6 +5,7 @@
 #include "keyspace/meter/id_blocks.h"
 #include "keyspace/meter/open_meter.h"
 #include "keyspace/meter/record.h"
+#include "keyspace/meter/untimed_ids.h"
 #include "keyspace/receipts/effect.h"
 #include "keyspace/store/memory_usage.h"
 
@@ -92,7 +93,7 @@ static enum err add_event(struct open_key *o, struct bucket leaf, decimal amount
 static bool blocks_have(const struct open_key *o, uint64_t hash, uint32_t minute)
 {
     uint64_t commit = 0;
-    return id_blocks_have(o, (struct event_hash){ hash, minute }, &commit);
+    return id_blocks_have(o, (struct event_hash){ hash, minute, false }, &commit);
 }
 
 static struct event_attempt attempt_of(const struct open_key *o, const struct meter_event *event, uint64_t *commit)
@@ -100,9 +101,26 @@ static struct event_attempt attempt_of(const struct open_key *o, const struct me
     REQUIRE(event->at_ms != METER_NOW);
     const uint32_t minute = (uint32_t)(event->at_ms / MINUTE_MS);
     const uint64_t hash = event_hash_of(event->id, minute * MINUTE_MS), exact = event_hash_of(event->id, event->at_ms);
-    const bool is_stored = id_blocks_have(o, (struct event_hash){ hash, minute }, commit) ||
-                           (exact != hash && id_blocks_have(o, (struct event_hash){ exact, minute }, commit));
+    const bool is_stored = id_blocks_have(o, (struct event_hash){ hash, minute, false }, commit) ||
+                           (exact != hash && id_blocks_have(o, (struct event_hash){ exact, minute, false }, commit));
     return (struct event_attempt){ event->id, event->amount, event->at_ms, event->is_dated, is_stored, blocks_have };
+}
+
+/* Whether the meter has stored the id for an untimed event. A dated id may be reused on other days, so it matches only
+ * those that were recorded at about its time. */
+static bool has_untimed_copy(const struct open_key *o, const struct meter_event *event, uint64_t *commit)
+{
+    if (event->forces_id) return false;
+    uint64_t from_ms = untimed_retention_start_ms(view_ms(o->by)), to_ms = view_ms(o->by) + CLOCK_ERROR_MS_MAX;
+    if (event->is_dated) {
+        from_ms = greater(from_ms, event->at_ms - lesser(event->at_ms, CLOCK_CLIENT_AHEAD_MS_MAX));
+        to_ms = lesser(to_ms, event->at_ms + CLOCK_CLIENT_AHEAD_MS_MAX);
+    }
+    const uint64_t hash = untimed_hash_of(event->id);
+    for (uint64_t ms = untimed_period_start_ms(from_ms); ms <= to_ms; ms += UNTIMED_PERIOD_MS) {
+        if (id_blocks_have(o, (struct event_hash){ hash, (uint32_t)(ms / MINUTE_MS), true }, commit)) return true;
+    }
+    return false;
 }
 
 static enum err reserve_receipt(const struct open_key *o, struct counter_name name, const struct meter_event *event,
@@ -138,8 +156,10 @@ static enum err add_event_once(struct open_key *o, struct bucket leaf, const str
     struct name_buffer room;
     const struct key_member m = meter_find(o, leaf, &member_room);
     const struct counter_name name = { m.hash, meter_stored_name(o, &m, &room) };
-    uint32_t ref;
-    enum err err = reserve_receipt(o, name, event, &recorded->commit, &ref);
+    uint32_t ref = 0;
+    const bool is_stored = has_untimed_copy(o, event, &recorded->commit);
+    enum err err = is_stored ? receipt_check_replay(o, name, event->id, event->amount)
+                             : reserve_receipt(o, name, event, &recorded->commit, &ref);
     if (err == ERR_IDS_FULL && event->forces_id) err = receipt_force(o->k, name, event->id, event->amount, &ref);
     if (err == ERR_EXISTS) {
         recorded->outcome = RECORD_REPLAYED;
@@ -214,7 +234,8 @@ static struct witness_state examine_witness(const struct open_key *o, const stru
     uint64_t commit = 0;
     const struct event_attempt attempt = attempt_of(o, &event, &commit);
     const struct event_copies copies = event_copies_find(o, &attempt);
-    const bool is_gone = !attempt.is_stored && !copies.counts && (!witness->has_other_time || copies.was_cleared);
+    const bool is_gone = !attempt.is_stored && !copies.counts && (!witness->has_other_time || copies.was_cleared) &&
+                         !has_untimed_copy(o, &event, &commit);
     const bool is_missing =
         is_gone && meter_read(o, &reading) == ERR_OK && witness->at_ms >= meter_floors(o).ms[RESOLUTION_DAY];
     return (struct witness_state){ is_missing, copies.is_pending, copies.earliest_ms };

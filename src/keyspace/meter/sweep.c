@@ -101,7 +101,8 @@ static enum err delete_bucket(struct meter_visit *v, struct bucket b)
 static enum err expire_ids(struct meter_visit *v, struct key_member *m, struct id_block block)
 {
     const uint64_t written_ms = id_member_written_ms(&v->key, m);
-    const bool is_void = bucket_start_ms(block.period) < v->floors.ms[RESOLUTION_DAY];
+    const uint64_t untimed_from_ms = id_level_is_untimed(block.level) ? v->sweep->untimed_from_ms : 0;
+    const bool is_void = bucket_start_ms(block.period) < greater(v->floors.ms[RESOLUTION_DAY], untimed_from_ms);
     v->work += LOOKUP_WORK;
     if (written_ms == 0 || (written_ms >= v->sweep->ids_from_ms && !is_void)) return ERR_OK;
     const bool has_polled = v->sweep->settled.count > 0;

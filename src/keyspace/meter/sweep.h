@@ -12,7 +12,8 @@
  *      does the hour of such a minute: a correction would revive it with the wrong amount, which counts if a reset has
  *      removed the floor.
  *  (6) A block of ids is deleted when nothing has been added to it for the retention, or with the last bucket. The
- *      former waits for a poll and for the meter's witnesses, whose events would seem to have been deleted. */
+ *      former waits for a poll and for the meter's witnesses, whose events would seem to have been deleted. A block
+ *      of untimed ids is also deleted a day after its period, which waits for nothing. */
 #ifndef QUIPU_KEYSPACE_METER_SWEEP_H
 #define QUIPU_KEYSPACE_METER_SWEEP_H
 
@@ -40,11 +41,12 @@ struct meter_progress {
     uint64_t blocked_ms[RESOLUTION_DAY];       /* the floor of this resolution and the coarser ones may not pass it */
 };
 
-/* Set the first three, and zero the rest. */
+/* Set the first four, and zero the rest. */
 struct meter_sweep {
     struct meter_times limits;   /* floors may rise up to these; that of days rises past one bucket at most */
     struct settled_seqs settled; /* empty: no repairs */
     uint64_t ids_from_ms;        /* blocks that were last written before this are deleted */
+    uint64_t untimed_from_ms;    /* and so are those of untimed ids whose period starts before this */
 
     uint32_t stripe, collection;
     struct meter_progress meter;

@@ -2,6 +2,7 @@
 #include "keyspace/meter/void_buckets.h"
 
 #include "keyspace/meter/open_meter.h"
+#include "keyspace/meter/untimed_ids.h"
 #include "keyspace/meter_reserve.h"
 #include "keyspace/store/memory_usage.h"
 
@@ -9,16 +10,17 @@
 #define METER_WORK 16
 #define INDEX_BYTES 12u /* of a bucket, in the hash table and in its meter's list of members */
 
-bool void_scan_is_needed(const struct keyspace *k)
+bool void_scan_is_urgent(const struct keyspace *k)
 {
     const uint64_t limit = keyspace_bytes_limit(k);
-    if (atomic_load(&k->usage->exempt_bytes) > 0) return true;
-    return limit > 0 && keyspace_bytes_cached(k) > limit - limit / 8;
+    return limit > 0 && untimed_ids_pressure_bytes(k) > limit - limit / 8;
 }
 
 bool void_buckets_use_reserve(const struct keyspace *k)
 {
-    return atomic_load(&k->usage->exempt_bytes) > 0 && meter_reserve_state(k, 0) != RESERVE_UNUSED;
+    const uint64_t untimed_bytes = atomic_load(&k->receipts->untimed_block_bytes);
+    return atomic_load(&k->usage->exempt_bytes) > untimed_bytes && keyspace_bytes_limit(k) > 0 &&
+           keyspace_bytes_cached(k) >= keyspace_bytes_limit(k) + untimed_bytes;
 }
 
 /* False if the meter has more buckets. */
@@ -27,13 +29,15 @@ static bool scan_collection(struct keyspace *k, struct stripe *s, struct void_sc
     const struct collection *meter = index_at(stripe_index(k, s), scan->collection + 1);
     if (!meter || meter->type != KEY_METER) return true;
     const struct key_ref key = collection_key(meter);
-    const struct open_key o = key_open(k, &key, keyspace_view(k, s));
+    struct open_key o = key_open(k, &key, keyspace_view(k, s));
     const struct meter_times floors = meter_floors(&o);
     for (*work += METER_WORK; *work < STEP_WORK; ++*work) {
         struct key_member m;
         struct bucket b;
-        if (!meter_next(&o, &scan->cursor, &m, &b)) return true;
-        if (bucket_start_ms(b) >= floors.ms[b.resolution]) continue;
+        if (!key_member_next(&o, &scan->cursor, &m)) return true;
+        *work += eviction_visit(&scan->eviction, &o, &m);
+        if (m.type != KEY_METER || !bucket_decode(m.name, &b) || bucket_start_ms(b) >= floors.ms[b.resolution])
+            continue;
         const size_t bytes = stripe_counter_bytes(s, m.cell) + INDEX_BYTES;
         *(cell_exists(stripe_cell(s, m.cell)) ? &scan->existing_bytes : &scan->deleted_bytes) += bytes;
     }
@@ -56,6 +60,8 @@ bool void_scan_step(struct keyspace *k, struct void_scan *scan)
         spinlock_give(&s->lock);
     }
     if (scan->stripe < k->count) return false;
-    atomic_store(&k->usage->exempt_bytes, scan->existing_bytes + lesser(scan->deleted_bytes, meter_reserve_bytes(k)));
+    const uint64_t void_bytes = scan->existing_bytes + lesser(scan->deleted_bytes, meter_reserve_bytes(k));
+    atomic_store(&k->receipts->untimed_block_bytes, eviction_bytes(&scan->eviction));
+    atomic_store(&k->usage->exempt_bytes, void_bytes + eviction_bytes(&scan->eviction));
     return true;
 }

@@ -50,8 +50,8 @@ static bool is_in_meter(const struct open_key *o, struct bytes stored, const str
     }
     const uint64_t day_ms = floor_round_down(RESOLUTION_DAY, bucket_start_ms(receipt->bucket));
     uint64_t commit = 0;
-    return id_blocks_have(o, (struct event_hash){ receipt->hash, (uint32_t)(day_ms / MINUTE_MS) + receipt->minute },
-                          &commit);
+    return id_blocks_have(
+        o, (struct event_hash){ receipt->hash, (uint32_t)(day_ms / MINUTE_MS) + receipt->minute, false }, &commit);
 }
 
 static bool is_replay(struct keyspace *k, struct bytes stored, const struct portable_receipt *receipt)

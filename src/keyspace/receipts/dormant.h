@@ -3,6 +3,7 @@
 #ifndef QUIPU_KEYSPACE_RECEIPTS_DORMANT_H
 #define QUIPU_KEYSPACE_RECEIPTS_DORMANT_H
 
+#include "keyspace/receipts/event_list.h"
 #include "keyspace/receipts/receipts.h"
 
 /* Whether the receipt has lapsed for a request that this writer takes at this time. */
@@ -11,7 +12,7 @@ static inline bool receipt_has_lapsed_for(const struct receipts *r, uint32_t ref
 {
     if (r->removals.dormant_ms == 0 || !receipt_chunk_of(r, ref)->log) return false;
     const uint64_t date_ms = receipt_read(r, ref).time_ms;
-    return date_ms <= r->removals.dormant_ms && date_ms + r->window_ms <= time_ms &&
+    return date_ms <= r->removals.dormant_ms && date_ms + receipt_lifetime_ms(r, ref) <= time_ms &&
            !removals_cover_writer(&r->removals, writer, date_ms);
 }
 

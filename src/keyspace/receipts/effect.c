@@ -206,9 +206,7 @@ static enum err look_up_event(const struct open_key *o, struct counter_name name
 /* A meter's receipt may have to be kept, so those that exceed the limit for ids must fit beside the keys. */
 static bool may_keep_more(const struct keyspace *k, struct bytes stored)
 {
-    const struct receipts *r = k->receipts;
-    const uint64_t excess = r->stats.bytes > r->stats.bytes_max ? r->stats.bytes - r->stats.bytes_max : 0;
-    const uint64_t kept_bytes = excess < r->kept_bytes ? excess : r->kept_bytes;
+    const uint64_t kept_bytes = receipts_kept_excess_bytes(k->receipts);
     return kept_bytes == 0 || meter_reserve_state(k, kept_bytes) != RESERVE_EXHAUSTED ||
            name_decode(stored).kind != NAME_BUCKET;
 }
@@ -236,6 +234,16 @@ enum err receipt_reserve(struct keyspace *k, const struct stripe *s, struct coun
     if (err == ERR_OK) err = add_receipt(k, name, id, amount, ret_ref);
     spinlock_give(&r->lock);
     return err;
+}
+
+enum err receipt_check_replay(const struct open_key *o, struct counter_name name, struct request_id id, decimal amount)
+{
+    struct receipts *r = o->k->receipts;
+    spinlock_take(&r->lock);
+    const enum err err = receipt_look_up(o->k, o->s, name, id, amount);
+    r->stats.late_replays += err == ERR_OK;
+    spinlock_give(&r->lock);
+    return err == ERR_OK ? ERR_EXISTS : err;
 }
 
 enum err receipt_check_room(struct keyspace *k, struct counter_name name)

@@ -63,6 +63,9 @@ struct event_copies event_copies_find(const struct open_key *o, const struct eve
  * receipt_look_up does, or with ERR_IDS_FULL or ERR_NOMEM. */
 MUST_USE enum err receipt_reserve(struct keyspace *k, const struct stripe *s, struct counter_name name,
                                   struct request_id id, decimal amount, uint32_t *ret_ref);
+/* Instead of that, for an id that the meter has stored: ERR_EXISTS, or ERR_ID_REUSED while a receipt has the amount. */
+MUST_USE enum err receipt_check_replay(const struct open_key *o, struct counter_name name, struct request_id id,
+                                       decimal amount);
 /* Whether a new receipt would be accepted. ERR_IDS_FULL, ERR_NOMEM. */
 MUST_USE enum err receipt_check_room(struct keyspace *k, struct counter_name name);
 /* After ERR_IDS_FULL from receipt_reserve, under the same lock of the stripe: reserves it anyway. ERR_NOMEM. */

@@ -39,6 +39,8 @@ struct id_stats keyspace_id_stats(const struct keyspace *k)
     struct id_stats stats = r->stats;
     stats.count = r->by_id.count;
     stats.exempt_bytes = r->kept_bytes + r->steps.bytes + receipts_dormant_bytes(r);
+    stats.bytes += r->untimed_bytes;
+    stats.exempt_bytes += r->untimed_bytes;
     spinlock_give(&r->lock);
     return stats;
 }

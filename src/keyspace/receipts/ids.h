@@ -53,6 +53,7 @@ struct id_stats {
     uint64_t waiting, corrected; /* duplicates */
     uint64_t stored;             /* ids that this node has handed over to their meters */
     uint64_t late_replays;       /* that only the ids in a meter have recognized */
+    uint64_t evicted;            /* ids of untimed events that this node has dropped early, for lack of memory */
     uint64_t abandoned;          /* receipts dropped early, and duplicates found too late */
 };
 struct id_stats keyspace_id_stats(const struct keyspace *k);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/receipts/late_return.h"
 
+#include "keyspace/receipts/event_list.h"
 #include "keyspace/receipts/receipts.h"
 #include "keyspace/receipts/retention.h"
 
@@ -50,7 +51,7 @@ static struct unchecked_writes write_of(const struct receipts *r, uint32_t ref, 
     if (is_event) write.range = (struct time_range){ bucket_start_ms(leaf), bucket_end_ms(leaf) - 1 };
     const struct time_range near = widen(r, (struct time_range){ date_ms, date_ms }, now_ms);
     if (!is_remembered) write.range = time_range_union(write.range, near);
-    write.copies_until_ms[LOG_ORDINARY] = is_remembered ? RECEIPT_TIME_MAX : date_ms + r->window_ms;
+    write.copies_until_ms[LOG_ORDINARY] = is_remembered ? RECEIPT_TIME_MAX : date_ms + receipt_lifetime_ms(r, ref);
     if (is_strict || (has_record && !audit_is_in_time(near.from_ms, now_ms, retention_ms)))
         write.copies_until_ms[LOG_STEPS] = date_ms + r->window_ms;
     return write;

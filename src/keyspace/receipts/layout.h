@@ -13,14 +13,17 @@
 #define CHUNK_RECEIPTS 256u
 #define RECEIPT_LOGS_MAX 65535u
 
+/* The refs of the adjacent items in an event_list. */
+struct event_links {
+    uint32_t older, newer;
+};
+
 /* An item of a log, or a pending receipt. Its *ref* is its chunk's handle times CHUNK_RECEIPTS, plus its index there;
  * 0 refers to none. */
 struct receipt {
     union {
-        struct chain_link link; /* in receipts.by_id; the hash is request_id.high, masked with a secret */
-        struct {
-            uint32_t older, newer;
-        } neighbours; /* of a trailer, which is in its meter's trailer_list instead */
+        struct chain_link link;        /* in receipts.by_id; the hash is request_id.high, masked with a secret */
+        struct event_links neighbours; /* of a trailer, which is in its meter's event_list instead */
     };
     uint64_t id_low;
     int64_t delta;
@@ -42,6 +45,13 @@ struct receipt {
 };
 _Static_assert(sizeof(struct receipt) == 40, "with its slot in by_id, a receipt takes 44 bytes");
 
+/* Of a chunk's untimed receipts (event_list.h). */
+struct untimed_links {
+    uint32_t count;
+    uint8_t is_listed[CHUNK_RECEIPTS / 8]; /* a bit for each item */
+    struct event_links items[CHUNK_RECEIPTS];
+};
+
 /* Consecutive receipts of a log, which are dropped together; or slots for pending receipts. */
 struct receipt_chunk {
     struct receipt_log *log; /* NULL for pending receipts */
@@ -55,6 +65,7 @@ struct receipt_chunk {
     uint8_t contested[CHUNK_RECEIPTS / 8]; /* in a step log, a bit for each item */
     struct record_ref *records;            /* by item; NULL while none has one */
     int64_t *fractions;                    /* by item; NULL while all amounts are whole */
+    struct untimed_links *untimed;         /* NULL while it has no such receipt */
     struct receipt items[CHUNK_RECEIPTS];
 };
 
@@ -75,25 +86,26 @@ struct receipt_counter {
     uint8_t name[];
 };
 
-/* The last trailer that was visited. Unlike a reference, it stays safe when that is dropped. Zeroes: none. */
-struct trailer_cursor {
+/* The last item of an event_list that was visited. Unlike a reference, it stays safe when that is dropped. Zeroes:
+ * none. */
+struct event_cursor {
     const struct receipt_log *log;
     uint64_t position;
 };
 
-/* A meter's trailers, in the order of their arrival. */
-struct trailer_list {
+/* A meter's recent events (event_list.h). */
+struct event_list {
     uint32_t oldest, newest, count;
-    /* A handover moves the hashes into the meter before the trailers expire (meter/handover.h). */
-    uint32_t pass;                /* the latest handover that has visited the meter */
-    uint64_t epoch;               /* of the meter's id blocks, under which the trailers ... */
-    struct trailer_cursor stored; /* ... up to this one have been handed over */
+    /* A handover moves the hashes into the meter before the items expire (meter/handover.h). */
+    uint32_t pass;              /* the latest handover that has visited the meter */
+    uint64_t epoch;             /* of the meter's id blocks, under which the items ... */
+    struct event_cursor stored; /* ... up to this one have been handed over */
 };
 
-/* Of a meter that has a trailer, a witness, or an id with several receipts. */
+/* Of a meter that has an event, a witness, or an id with several receipts. */
 struct meter_receipts {
     struct buffer contested; /* struct request_id */
-    struct trailer_list trailers;
+    struct event_list events;
     uint64_t witness_ms; /* the date of the latest witness */
 };
 
@@ -142,6 +154,9 @@ struct receipts {
     uint64_t kept_bytes; /* of stats.bytes, those that count against --max-memory: receipts.h (4) */
     uint32_t meters;     /* that have receipts */
     uint32_t trailers;
+    uint64_t untimed_bytes;                /* of all untimed_links; not in stats.bytes */
+    _Atomic(uint64_t) untimed_block_bytes; /* in meters, as last measured (meter/eviction.h) */
+    bool keeps_untimed; /* meters are to store the ids of untimed events; node/ids/handover_round.h sets it */
     struct handle_table chunks, counters, meter_receipts, counter_suspects;
     struct chain_table by_id, by_name;
     struct receipt_log pending_slots; /* only its list of chunks is used */

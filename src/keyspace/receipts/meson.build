@@ -4,6 +4,7 @@ keyspace_sources += files(
   'counters.c',
   'duplicates.c',
   'effect.c',
+  'event_list.c',
   'ids.c',
   'late_return.c',
   'meter_receipts.c',

@@ -1,6 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/receipts/meter_receipts.h"
 
+/* The first item of a witness was added right after the second. */
+static bool will_be_listed(const struct receipts *r, uint32_t ref)
+{
+    const struct receipt *x = receipt_at(r, ref);
+    if (x->has_event) return true;
+    if (x->is_correction || x->log_kind == LOG_STEPS || receipt_record(r, ref)) return false;
+    const struct receipt_data before =
+        x->next_pending > 0 ? receipt_read(r, x->next_pending) : (struct receipt_data){ 0 };
+    return !witness_is_second_item(&before);
+}
+
 void pending_events_visit(const struct receipts *r, uint32_t scope, void (*visit)(void *context, uint32_t ref),
                           void *context)
 {
@@ -13,16 +24,16 @@ void pending_events_visit(const struct receipts *r, uint32_t scope, void (*visit
         if (x->counter == 0) continue;
         left--;
         const struct receipt_counter *c = handle_item(&r->counters, x->counter);
-        if (x->has_event && c->scope == scope) visit(context, ref);
+        if (c->scope == scope && will_be_listed(r, ref)) visit(context, ref);
     }
 }
 
-struct trailer_list *trailers_find_unvisited(const struct receipts *r, uint32_t chain, uint32_t pass)
+struct event_list *event_list_find_unvisited(const struct receipts *r, uint32_t chain, uint32_t pass)
 {
     for (uint32_t counter = r->by_name.buckets[chain]; counter > 0;) {
         const struct receipt_counter *c = handle_item(&r->counters, counter);
         struct meter_receipts *m = c->is_meter ? meter_receipts_of(r, counter) : NULL;
-        if (m && m->trailers.count > 0 && m->trailers.pass != pass) return &m->trailers;
+        if (m && m->events.count > 0 && m->events.pass != pass) return &m->events;
         counter = c->link.next;
     }
     return NULL;

@@ -7,11 +7,11 @@
 #include "keyspace/receipts/receipts.h"
 #include "keyspace/receipts/witnesses.h"
 
-/* Calls back with each pending receipt of the meter's scope that will get a trailer. */
+/* Calls back with each pending receipt of the meter's scope that will be in its event_list. */
 void pending_events_visit(const struct receipts *r, uint32_t scope, void (*visit)(void *context, uint32_t ref),
                           void *context);
-/* A meter with trailers whose `pass` differs, in this chain of receipts.by_name; NULL if there is none. */
-struct trailer_list *trailers_find_unvisited(const struct receipts *r, uint32_t chain, uint32_t pass);
+/* A meter with recent events whose `pass` differs, in this chain of receipts.by_name; NULL if there is none. */
+struct event_list *event_list_find_unvisited(const struct receipts *r, uint32_t chain, uint32_t pass);
 
 /* False unless the receipt is the first item of a sealed witness. */
 bool witness_read(const struct receipts *r, uint32_t ref, struct witness *ret_witness);

@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "keyspace/receipts/dormant.h"
+#include "keyspace/receipts/event_list.h"
 #include "keyspace/receipts/witnesses.h"
 
 #define CHUNK_BYTES (sizeof(struct receipt_chunk) + CHUNK_RECEIPTS * sizeof(uint32_t)) /* with its share of by_id */
@@ -57,6 +58,7 @@ static void chunk_free(struct receipts *r, uint32_t handle)
     if (chunk_has_steps(chunk)) r->steps.bytes -= chunk_bytes(chunk) - chunk->kept_bytes;
     mem_free(chunk->fractions);
     mem_free(chunk->records);
+    mem_free(chunk->untimed);
     handle_free(&r->chunks, handle);
 }
 
@@ -358,25 +360,6 @@ static void keep_pair(struct receipts *r, uint32_t ref)
     receipt_counter_keep(r, counter_at(r, bucket->scope));
 }
 
-static void trailer_link(struct receipts *r, struct trailer_list *list, uint32_t ref)
-{
-    receipt_at(r, ref)->neighbours.older = list->newest;
-    receipt_at(r, ref)->neighbours.newer = 0;
-    *(list->newest > 0 ? &receipt_at(r, list->newest)->neighbours.newer : &list->oldest) = ref;
-    list->newest = ref;
-    list->count++;
-    r->trailers++;
-}
-
-static void trailer_unlink(struct receipts *r, struct trailer_list *list, uint32_t ref)
-{
-    const uint32_t older = receipt_at(r, ref)->neighbours.older, newer = receipt_at(r, ref)->neighbours.newer;
-    *(older > 0 ? &receipt_at(r, older)->neighbours.newer : &list->oldest) = newer;
-    *(newer > 0 ? &receipt_at(r, newer)->neighbours.older : &list->newest) = older;
-    list->count--;
-    r->trailers--;
-}
-
 static bool is_trailer_item(const struct receipt_data *data)
 {
     struct trailer unused;
@@ -386,15 +369,14 @@ static bool is_trailer_item(const struct receipt_data *data)
 /* Fills a free slot of a log, for a bucket that the caller holds. */
 static enum err trailer_create(struct receipts *r, uint32_t ref, uint32_t counter, const struct receipt_data *data)
 {
-    struct meter_receipts *meter = meter_receipts_reserve(r, counter);
-    if (!meter || set_fraction(r, ref, 0) != ERR_OK) return ERR_NOMEM;
+    if (!meter_receipts_reserve(r, counter) || set_fraction(r, ref, 0) != ERR_OK) return ERR_NOMEM;
     *receipt_at(r, ref) = (struct receipt){ .id_low = data->id.low,
                                             .delta = data->delta,
                                             .counter = counter,
                                             .tag = data->tag & RECEIPT_TAG_MAX,
                                             .is_correction = true,
                                             .is_suspect = true };
-    trailer_link(r, &meter->trailers, ref);
+    event_list_add_trailer(r, ref);
     keep_pair(r, ref);
     return ERR_OK;
 }
@@ -429,10 +411,8 @@ static enum err receipt_create(struct receipts *r, uint32_t ref, struct counter_
 static void receipt_destroy(struct receipts *r, uint32_t ref)
 {
     const struct receipt *x = receipt_at(r, ref);
-    if (receipt_is_trailer(x))
-        trailer_unlink(r, &meter_receipts_of(r, x->counter)->trailers, ref);
-    else
-        chain_remove(&r->by_id, ref);
+    event_list_remove(r, ref);
+    if (!receipt_is_trailer(x)) chain_remove(&r->by_id, ref);
     record_destroy(r, ref);
     receipt_counter_drop(r, x->counter);
 }
@@ -677,6 +657,7 @@ static enum err note_trailer(struct receipts *r, uint32_t trailer)
                              ? trailer - 1
                              : log_find(r, receipt_chunk_of(r, trailer)->log, receipt_position(r, trailer) - 1);
     if (ref == 0 || receipt_at(r, ref)->is_correction) return ERR_OK;
+    event_list_remove(r, ref);
     return note_twins(r, ref) == ERR_OK ? buffer_end(&r->suspects) : ERR_NOMEM;
 }
 
@@ -688,6 +669,7 @@ static enum err note_witness(struct receipts *r, uint32_t ref)
     if (!witness_is_second_item(&data) || counter_at(r, counter)->scope == counter) return ERR_OK;
     const uint32_t first = log_find(r, receipt_chunk_of(r, ref)->log, receipt_position(r, ref) - 1);
     if (first == 0 || receipt_at(r, first)->is_correction || receipt_at(r, first)->counter != counter) return ERR_OK;
+    event_list_remove(r, first);
     keep_pair(r, ref);
     note_suspect(r, first);
     if (note_contested(r, counter, receipt_read(r, first).id) != ERR_OK) return ERR_NOMEM;
@@ -720,6 +702,7 @@ enum err log_append(struct receipts *r, struct receipt_log *log, struct counter_
     if (ref == 0) return ERR_NOMEM;
     if (receipt_create(r, ref, name, data) != ERR_OK) return log_unreserve(r, log, ref);
     if (data->is_contested) set_contested(r, ref);
+    event_list_add_untimed(r, ref);
     return log_advance(r, ref, data->seq, data->time_ms);
 }
 
@@ -835,6 +818,7 @@ enum err receipts_seal_pending(struct receipts *r, uint32_t ref, uint64_t seq, u
     chain_move(&r->by_id, ref, logged);
     pop_pending(r, ref);
     free_slot(r, ref);
+    if (!has_event) event_list_add_untimed(r, logged);
     const enum err err = log_advance(r, logged, seq, time_ms);
     if (err != ERR_OK || !has_event) return err;
     const struct receipt_data sealed = receipt_read(r, logged);

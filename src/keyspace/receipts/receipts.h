@@ -6,7 +6,8 @@
  * the later increment is a duplicate, which a correction subtracts (duplicates.h). The store only notes the *suspects*.
  *
  * Each of these layers uses only those before it: the items and their encodings (receipt_data.h, trailers.h,
- * witnesses.h), the memory layout (layout.h), the counters (counters.h), this store, and meter_receipts.h.
+ * witnesses.h), the memory layout (layout.h), the counters (counters.h), the lists of events (event_list.h), this
+ * store, and meter_receipts.h.
  *
  *  (1) A position in a log is never reused, so logs cannot diverge. A copy has gaps where receipts were dropped.
  *  (2) A receipt can exist without its increment, which may be in transit or lost in a crash. It is only used while it

@@ -6,7 +6,7 @@
  *  (1) The horizon stays at the lowest floor until that is a week old. The corrector raises dormant_ms instead, and the
  *      receipts up to that date are dormant. No step receipt above a floor becomes obsolete.
  *  (2) A dormant receipt has lapsed: its id may be used again, and that use is no duplicate. The exception is a use
- *      by a forgotten member that has missed the receipt.
+ *      by a forgotten member that has missed the receipt. The receipt of an untimed event lapses only after a day.
  *  (3) What only (1) keeps never causes a refusal. It is dropped as soon as all receipts together reach the limit. The
  *      removals record that, so that a member can tell when it returns (late_return.h).
  *  (4) A correction is still dropped only at or below the horizon.

@@ -260,7 +260,7 @@ bool receipts_make_room(struct receipts *r, uint64_t now_ms)
 {
     const bool has_backlog = now_ms < r->steps.backlog_until_ms && r->steps.backlog_until_ms <= now_ms + BACKLOG_MS;
     bool has_spare = r->removals.count > 0 || r->removals.dormant_ms > r->horizon_ms;
-    while (has_spare && r->stats.bytes / (has_backlog ? 2 : 1) >= r->stats.bytes_max)
+    while (has_spare && (r->stats.bytes + r->untimed_bytes) / (has_backlog ? 2 : 1) >= r->stats.bytes_max)
         has_spare = receipts_expire(r, now_ms) || receipts_drop_spare(r);
     while ((r->stats.bytes - r->kept_bytes) / (has_backlog ? 2 : 1) >= r->stats.bytes_max) {
         if (!receipts_expire(r, now_ms) && !abandon_youngest(r, now_ms))

@@ -25,6 +25,12 @@ void receipts_note_arrival(struct receipts *r, uint64_t time_ms, uint64_t now_ms
 /* Call during recovery and after it. The node may have stopped while it compared a forgotten member's receipts. */
 void receipts_note_recovery(struct receipts *r, uint64_t now_ms);
 
+/* The memory of the kept receipts that exceed the limit for ids, and so must fit beside the keys. */
+static inline uint64_t receipts_kept_excess_bytes(const struct receipts *r)
+{
+    return lesser(r->stats.bytes - lesser(r->stats.bytes, r->stats.bytes_max), r->kept_bytes);
+}
+
 /* Whether a receipt of this date could have a copy that is still to be corrected. */
 static inline bool receipts_may_have_copies(const struct receipts *r, uint64_t time_ms)
 {

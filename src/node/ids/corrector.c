@@ -172,6 +172,7 @@ void corrector_step(struct node *n)
     struct corrector *c = n->corrector;
     struct receipts *r = n->receipts;
     id_lease_step(n, &c->lease);
+    handover_round_configure(n);
     receipt_sync_spread_unverified(n);
     if (r->logs_count == 0) return;
     receipt_sync_locate(n);

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/ids/handover_round.h"
 
+#include "keyspace/format_gate.h"
 #include "keyspace/meter/handover.h"
 #include "node/context.h"
 
 #define INTERVAL_PERCENT 90u /* of the id window; the rest is for the pass itself */
 #define RETRY_MS 1000u
 #define STEP_PAUSE_MS 2u
+#define NO_RETENTION 1u /* how a node reports a retention of 0, since 0 means that it has not reported yet */
 
 struct handover_round {
     enum handover_state state;
@@ -29,17 +31,27 @@ static void release(struct node *n)
     buffer_release(&round->settled);
 }
 
-static bool has_trailers(const struct node *n)
+void handover_round_configure(struct node *n)
+{
+    const bool is_off = n->status.usage.settings[SHARED_METER_IDS] == NO_RETENTION;
+    const bool keeps_untimed = !is_off && keyspace_may_use_format_8(n->keyspace);
+    if (n->receipts->keeps_untimed == keeps_untimed) return;
+    spinlock_take(&n->receipts->lock);
+    n->receipts->keeps_untimed = keeps_untimed;
+    spinlock_give(&n->receipts->lock);
+}
+
+static bool has_events(const struct node *n)
 {
     spinlock_take(&n->receipts->lock);
-    const bool has_any = n->receipts->trailers > 0;
+    const bool has_any = n->receipts->trailers > 0 || (n->receipts->keeps_untimed && n->receipts->untimed_bytes > 0);
     spinlock_give(&n->receipts->lock);
     return has_any;
 }
 
 uint64_t handover_round_horizon_ms(const struct node *n)
 {
-    return has_trailers(n) ? n->handover_round->stored_ms : UINT64_MAX;
+    return has_events(n) ? n->handover_round->stored_ms : UINT64_MAX;
 }
 
 void handover_round_begin(struct node *n, struct barrier_poll poll, uint64_t clock_ms, uint64_t horizon_ms)
@@ -47,7 +59,7 @@ void handover_round_begin(struct node *n, struct barrier_poll poll, uint64_t clo
     struct handover_round *round = n->handover_round;
     if (round->stored_ms > clock_ms) round->stored_ms = 0; /* a clock was set back */
     const bool is_due = n->now_ms >= (horizon_ms > round->stored_ms ? round->earliest_ms : round->due_ms);
-    if (round->state != HANDOVER_IDLE || !is_due || !has_trailers(n)) return;
+    if (round->state != HANDOVER_IDLE || !is_due || !has_events(n)) return;
     if (!round->pass) round->pass = mem_alloc_zero(1, sizeof *round->pass);
     buffer_clear(&round->settled);
     for (uint32_t replica = 0; replica < replicas_count(n->replicas); replica++) {

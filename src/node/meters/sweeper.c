@@ -3,6 +3,7 @@
 
 #include "cluster/quorum.h"
 #include "keyspace/meter/sweep.h"
+#include "keyspace/meter/untimed_ids.h"
 #include "keyspace/meter/void_buckets.h"
 #include "node/context.h"
 #include "node/meters/full_poll.h"
@@ -30,6 +31,7 @@ struct sweeper {
     struct void_scan scan; /* rule (5) */
     uint32_t scan_slices;  /* so far; 0: no scan is running */
     uint64_t scan_at_ms;   /* of the next slice; 0: there has been none */
+    uint64_t scan_append;  /* that holds the latest evictions */
 };
 
 static void release(struct node *n)
@@ -75,8 +77,13 @@ static bool is_long_absent(const struct node *n, const struct member *m)
     return m->absence.state == ABSENCE_EXCUSED && m->absence.contact_ms + REPORT_WAIT_MS < n->clock_ms;
 }
 
+/* The ids that a pass deletes; see struct meter_sweep. */
+struct id_limits {
+    uint64_t from_ms, untimed_from_ms;
+};
+
 /* Rules (2) and (3). */
-static struct meter_times choose_limits(const struct node *n, uint64_t *ret_ids_from_ms)
+static struct meter_times choose_limits(const struct node *n, struct id_limits *ret_ids)
 {
     struct meter_times retention = { 0 };
     uint64_t ids_ms = n->status.usage.settings[SHARED_METER_IDS];
@@ -102,7 +109,8 @@ static struct meter_times choose_limits(const struct node *n, uint64_t *ret_ids_
         limits.ms[RESOLUTION_DAY] = 0;
     const bool frees_ids =
         limits.ms[RESOLUTION_HOUR] > 0 && ids_ms > 0 && (uint64_t)clock_ms > ids_ms + CLOCK_METER_ID_MARGIN_MS;
-    *ret_ids_from_ms = frees_ids ? (uint64_t)clock_ms - ids_ms - CLOCK_METER_ID_MARGIN_MS : 0;
+    ret_ids->from_ms = frees_ids ? (uint64_t)clock_ms - ids_ms - CLOCK_METER_ID_MARGIN_MS : 0;
+    ret_ids->untimed_from_ms = trusts_clock && clock_ms > 0 ? untimed_retention_start_ms((uint64_t)clock_ms) : 0;
     return limits;
 }
 
@@ -132,7 +140,10 @@ static void start_pass(struct node *n, bool has_polled)
     if (!s->sweep) return;
     const uint32_t count = has_polled ? (uint32_t)(s->settled.len / sizeof(uint64_t)) : 0;
     *s->sweep = (struct meter_sweep){ .settled = { (void *)s->settled.ptr, count } };
-    s->sweep->limits = choose_limits(n, &s->sweep->ids_from_ms);
+    struct id_limits ids;
+    s->sweep->limits = choose_limits(n, &ids);
+    s->sweep->ids_from_ms = ids.from_ms;
+    s->sweep->untimed_from_ms = ids.untimed_from_ms;
     if (s->sweep->limits.ms[RESOLUTION_DAY] > 0) s->days_at_ms = n->now_ms + HOUR_MS;
     s->state = SWEEPER_SWEEPING;
 }
@@ -141,8 +152,7 @@ static void step_idle(struct node *n)
 {
     struct sweeper *s = n->sweeper;
     if (!may_sweep(n)) return;
-    uint64_t ids_from_ms;
-    const struct meter_times limits = choose_limits(n, &ids_from_ms);
+    const struct meter_times limits = choose_limits(n, &(struct id_limits){ 0 });
     const bool polls = s->sweep && s->sweep->needs_poll && full_poll_obstacle(n) == ADMIN_RESULT_DONE;
     const bool is_first_poll = polls && s->sweep->settled.count == 0;
     if (!is_first_poll && !is_due(n, &limits)) return;
@@ -180,20 +190,40 @@ static void step_sweeping(struct node *n)
                                                                    : PASS_PERIOD_MS);
 }
 
+static bool scan_is_due(const struct node *n)
+{
+    const struct sweeper *s = n->sweeper;
+    if (n->now_ms < s->scan_at_ms) return false;
+    if (s->scan_slices > 0) return n->commits.synced >= s->scan_append;
+    if (keyspace_bytes_limit(n->keyspace) == 0) return false;
+    return n->now_ms >= s->scan_at_ms + n->receipts->window_ms || void_scan_is_urgent(n->keyspace);
+}
+
+/* An eviction starts at once, and so does the scan that finds its memory freed. */
+static void end_scan(struct node *n)
+{
+    struct sweeper *s = n->sweeper;
+    const uint64_t until_ms = n->ready ? eviction_plan_ms(&s->scan.eviction, n->keyspace) : 0;
+    const bool continues = until_ms > 0 || s->scan.eviction.has_written;
+    if (!continues) s->scan_at_ms = n->now_ms + FOLLOW_UP_MS + (uint64_t)s->scan_slices * MEASURE_REST_MS;
+    s->scan = (struct void_scan){ .eviction.until_ms = until_ms };
+    s->scan_slices = continues;
+}
+
 /* Rule (5). A node that starts above its limit would refuse its first clients, so that scan does not pause. */
 static void measure_void_buckets(struct node *n)
 {
     struct sweeper *s = n->sweeper;
-    if (n->now_ms < s->scan_at_ms || (s->scan_slices == 0 && !void_scan_is_needed(n->keyspace))) return;
-    const bool is_urgent = s->scan_at_ms == 0 && !n->ready && keyspace_is_full(n->keyspace);
+    if (n->stopping || !scan_is_due(n)) return;
+    const bool is_first = s->scan_at_ms == 0 && !n->ready && keyspace_is_full(n->keyspace);
+    bool has_ended;
     s->scan_at_ms = n->now_ms + STEP_PAUSE_MS;
-    while (!void_scan_step(n->keyspace, &s->scan)) {
-        s->scan_slices++;
-        if (!is_urgent) return;
-    }
-    s->scan_at_ms = n->now_ms + FOLLOW_UP_MS + (uint64_t)s->scan_slices * MEASURE_REST_MS;
-    s->scan = (struct void_scan){ 0 };
-    s->scan_slices = 0;
+    do {
+        has_ended = void_scan_step(n->keyspace, &s->scan);
+        s->scan_slices += !has_ended;
+    } while (is_first && !has_ended);
+    if (s->scan.eviction.has_written) s->scan_append = n->commits.appended + keyspace_is_dirty(n->keyspace);
+    if (has_ended) end_scan(n);
 }
 
 void sweeper_step(struct node *n)
@@ -219,7 +249,7 @@ uint64_t sweeper_wake_at_ms(const struct node *n)
 {
     const struct sweeper *s = n->sweeper;
     return lesser(s->state == SWEEPER_IDLE ? UINT64_MAX : s->step_at_ms,
-                  s->scan_slices > 0 ? s->scan_at_ms : UINT64_MAX);
+                  s->scan_slices > 0 && n->commits.synced >= s->scan_append ? s->scan_at_ms : UINT64_MAX);
 }
 
 const struct node_part sweeper_part = { .size = sizeof(struct sweeper), .release = release };

@@ -208,8 +208,7 @@ static void put_ids(struct reply *r, const struct id_page *page)
     char text[IDS_TEXT_BYTES_MAX];
     for (size_t at = 0, count = page->ids.len / sizeof *ids, length; at < count; at += length) {
         length = ids_in_field(ids + at, count - at);
-        snprintf(text, sizeof text, IDS_PREFIX "%s", bucket_text_of(ids[at].period).text);
-        reply_bulk_text(r, text);
+        reply_bulk_text(r, ids_field_of(ids[at]).text);
         reply_bulk(r, ids_text_of(ids + at, length, text));
     }
 }
@@ -276,7 +275,7 @@ void quipu_addids(struct resp_session *s, const struct request *q)
 {
     struct id_import import;
     uint64_t added;
-    if (!ids_field_parse(request_arg(q, 2), &import.period)) {
+    if (!ids_field_parse(request_arg(q, 2), &import)) {
         reply_error(&s->reply, "ERR the field is " IDS_PREFIX " and a bucket, as in ids:day:2026-12-01T00:00:00Z");
         return;
     }

@@ -3,10 +3,13 @@
 #include "test/unit/keyspace/keyspace_fixture.h"
 
 #include "keyspace/change.h"
+#include "keyspace/format_gate.h"
 #include "keyspace/keys/key_job.h"
 #include "keyspace/meter/handover.h"
 #include "keyspace/meter/meter.h"
 #include "keyspace/meter/sweep.h"
+#include "keyspace/meter/untimed_ids.h"
+#include "keyspace/meter/void_buckets.h"
 #include "keyspace/receipts/duplicates.h"
 #include "keyspace/receipts/receipts.h"
 #include "keyspace/receipts/retention.h"
@@ -24,6 +27,8 @@ static enum err begin(struct fixture *f)
     struct receipts *r = keyspace_receipts(f->keyspace);
     r->own_writer = fixture_id(OWN);
     r->own_incarnation_id = 5;
+    r->keeps_untimed = true;
+    keyspace_support_format_8(f->keyspace, true);
     keyspace_set_clock(f->keyspace, NOW_MS * 1000);
     return ERR_OK;
 }
@@ -37,7 +42,8 @@ static struct key_ref key_of(const struct fixture *f, const char *name)
 static enum err record(struct fixture *f, const char *name, uint64_t id, uint64_t at_ms)
 {
     const struct key_ref key = key_of(f, name);
-    const struct meter_event event = { DECIMAL_ONE, at_ms, true, true, .id = request_id_of(bytes_of(&id, sizeof id)) };
+    const struct meter_event event = { DECIMAL_ONE, at_ms, true, at_ms != METER_NOW,
+                                       .id = request_id_of(bytes_of(&id, sizeof id)) };
     struct recorded recorded;
     const enum err err = keyspace_meter_record(f->keyspace, &key, &retention, &event, &recorded);
     return err == ERR_OK && recorded.outcome == RECORD_REPLAYED ? ERR_EXISTS : err;
@@ -78,7 +84,7 @@ static uint32_t pass_window(struct fixture *f)
     receipts_raise_horizon(r, stored_ms);
     keyspace_set_clock(f->keyspace, (now_ms + HOUR_MS) * 1000);
     while (receipts_expire(r, now_ms + HOUR_MS)) continue;
-    assert_int_equal(r->stats.bytes + r->kept_bytes + r->trailers, 0);
+    assert_int_equal(r->stats.bytes + r->kept_bytes + r->trailers + r->untimed_bytes, 0);
     return steps;
 }
 
@@ -105,7 +111,7 @@ static void backfill_of_one_instant_fills_every_level_in_slices(void **state)
     expect_all(&f, "m", 0, events, 0, ERR_OK);
     assert_true(pass_window(&f) > events / 16384);
     assert_int_equal(keyspace_id_stats(f.keyspace).stored, events);
-    for (enum id_level level = 0; level < ID_LEVELS; level++) assert_true(count_blocks(&f, level) > 0);
+    for (enum id_level level = 0; level < ID_LEVEL_UNTIMED; level++) assert_true(count_blocks(&f, level) > 0);
     assert_true(keyspace_bytes(f.keyspace) < 12 * events);
     expect_all(&f, "m", 0, events, 0, ERR_EXISTS);
     expect_all(&f, "m", events, events + 1000, 0, ERR_OK);
@@ -281,6 +287,163 @@ static void hash_of_the_exact_time_is_recognized(void **state)
     fixture_release(&f);
 }
 
+/* Untimed events */
+
+static void expect_untimed(struct fixture *f, const char *name, uint64_t first, uint64_t end, enum err expected)
+{
+    for (uint64_t id = first; id < end; id++) {
+        assert_err(record(f, name, id, METER_NOW), expected);
+        if (id % 1024 == 0) commit_all(f);
+    }
+}
+
+static void set_clock(struct fixture *f, uint64_t ms)
+{
+    keyspace_set_clock(f->keyspace, ms * 1000);
+}
+
+static void untimed_ids_fill_every_level_in_slices(void **state)
+{
+    (void)state;
+    const uint64_t events = 600000; /* more than a transfer gathers at once */
+    struct fixture f;
+    assert_ok(begin(&f));
+    expect_untimed(&f, "m", 0, events, ERR_OK);
+    assert_true(pass_window(&f) > events / 16384);
+    assert_int_equal(keyspace_id_stats(f.keyspace).stored, events);
+    for (enum id_level level = 0; level < ID_LEVELS; level++)
+        assert_int_equal(count_blocks(&f, level) > 0, id_level_is_untimed(level));
+    assert_true(keyspace_bytes(f.keyspace) < 12 * events);
+    expect_untimed(&f, "m", 0, events, ERR_EXISTS);
+    expect_untimed(&f, "m", events, events + 1000, ERR_OK);
+    fixture_release(&f);
+}
+
+static void untimed_id_lasts_a_day_wherever_it_falls_in_its_period(void **state)
+{
+    (void)state;
+    for (uint64_t at_ms = NOW_MS - 1; at_ms <= NOW_MS; at_ms++) {
+        struct fixture f;
+        assert_ok(begin(&f));
+        set_clock(&f, at_ms);
+        assert_ok(record(&f, "m", 1, METER_NOW));
+        (void)pass_window(&f);
+        for (uint64_t ms = at_ms + HOUR_MS; ms <= at_ms + 29 * HOUR_MS; ms += HOUR_MS) {
+            set_clock(&f, ms);
+            struct meter_sweep pass = { .untimed_from_ms = untimed_retention_start_ms(ms) };
+            while (!meter_sweep_step(f.keyspace, &pass)) continue;
+            if (ms <= at_ms + DAY_MS) assert_err(record(&f, "m", 1, METER_NOW), ERR_EXISTS);
+        }
+        assert_int_equal(count_blocks(&f, ID_LEVEL_UNTIMED), 0);
+        assert_ok(record(&f, "m", 1, METER_NOW));
+        fixture_release(&f);
+    }
+}
+
+static bool is_replay(struct fixture *f, uint64_t id, struct meter_event event)
+{
+    const struct key_ref key = key_of(f, "m");
+    struct recorded recorded;
+    event.has_id = true;
+    event.id = request_id_of(bytes_of(&id, sizeof id));
+    assert_ok(keyspace_meter_record(f->keyspace, &key, &retention, &event, &recorded));
+    return recorded.outcome == RECORD_REPLAYED;
+}
+
+static void untimed_event_may_be_resent_with_a_time(void **state)
+{
+    (void)state;
+    struct fixture f;
+    assert_ok(begin(&f));
+    expect_untimed(&f, "m", 0, 4, ERR_OK);
+    (void)pass_window(&f);
+    assert_err(record(&f, "m", 0, NOW_MS - 3 * DAY_MS), ERR_EXISTS);
+    assert_true(
+        is_replay(&f, 1, (struct meter_event){ .at_ms = NOW_MS - 5000, .is_remembered = true, .is_dated = true }));
+    assert_false(
+        is_replay(&f, 2, (struct meter_event){ .at_ms = NOW_MS - DAY_MS, .is_remembered = true, .is_dated = true }));
+    assert_false(is_replay(&f, 3, (struct meter_event){ .at_ms = METER_NOW, .forces_id = true }));
+    fixture_release(&f);
+}
+
+static void untimed_ids_follow_their_meter(void **state)
+{
+    (void)state;
+    const uint64_t stored = 3000, recent = 23000;
+    struct fixture f;
+    uint64_t commit;
+    assert_ok(begin(&f));
+    expect_untimed(&f, "m", 0, stored, ERR_OK);
+    (void)pass_window(&f);
+    expect_untimed(&f, "m", stored, recent, ERR_OK); /* the last ones are not committed */
+    assert_ok(keyspace_copy(f.keyspace, &(struct key_copy){ key_of(&f, "m"), key_of(&f, "to"), .moves = true }, &commit,
+                            NULL));
+    expect_untimed(&f, "to", 0, recent, ERR_EXISTS);
+    expect_untimed(&f, "m", stored, recent, ERR_EXISTS);
+    (void)pass_window(&f);
+    expect_untimed(&f, "m", 0, recent, ERR_OK);
+    (void)pass_window(&f);
+    assert_null(delete_meter(&f));
+    expect_untimed(&f, "m", 0, recent, ERR_OK);
+    fixture_release(&f);
+}
+
+static void untimed_ids_are_not_stored_before_the_upgrade(void **state)
+{
+    (void)state;
+    struct fixture f;
+    assert_ok(begin(&f));
+    keyspace_support_format_8(f.keyspace, false);
+    assert_ok(record(&f, "m", 1, METER_NOW));
+    (void)pass_window(&f);
+    assert_false(keyspace_uses_format_8(f.keyspace));
+    assert_ok(record(&f, "m", 1, METER_NOW));
+    keyspace_support_format_8(f.keyspace, true);
+    (void)pass_window(&f);
+    assert_true(keyspace_uses_format_8(f.keyspace));
+    fixture_release(&f);
+}
+
+/* Returns the plan for the next scan. */
+static uint64_t scan(struct fixture *f, uint64_t evicts_until_ms)
+{
+    struct void_scan pass = { .eviction.until_ms = evicts_until_ms };
+    while (!void_scan_step(f->keyspace, &pass)) continue;
+    const uint64_t plan_ms = eviction_plan_ms(&pass.eviction, f->keyspace);
+    commit_all(f);
+    return plan_ms;
+}
+
+static void oldest_untimed_ids_go_first_and_cause_no_refusal(void **state)
+{
+    (void)state;
+    const uint64_t events = 20000, periods = 4;
+    struct fixture f;
+    assert_ok(begin(&f));
+    assert_ok(record(&f, "m", UINT64_MAX, TODAY_MS));
+    for (uint64_t period = 0; period < periods; period++) {
+        set_clock(&f, NOW_MS + period * UNTIMED_PERIOD_MS);
+        expect_untimed(&f, "m", period * events, (period + 1) * events, ERR_OK);
+        (void)pass_window(&f);
+    }
+    keyspace_limit_bytes(f.keyspace, keyspace_bytes(f.keyspace) * 7 / 10);
+    const uint64_t plan_ms = scan(&f, 0);
+    assert_false(keyspace_is_full(f.keyspace));
+    assert_int_equal(scan(&f, plan_ms) + scan(&f, 0), 0);
+    assert_int_equal(keyspace_id_stats(f.keyspace).evicted, 2 * events);
+    assert_true(keyspace_bytes(f.keyspace) < keyspace_bytes_limit(f.keyspace));
+    expect_untimed(&f, "m", 2 * events, periods * events, ERR_EXISTS);
+
+    keyspace_limit_bytes(f.keyspace, 1);
+    (void)scan(&f, scan(&f, 0));
+    expect_untimed(&f, "m", 3 * events, 3 * events + 10, ERR_OK);
+    (void)pass_window(&f);
+    assert_int_equal(count_blocks(&f, ID_LEVEL_UNTIMED), 0);
+    assert_int_equal(keyspace_id_stats(f.keyspace).evicted, periods * events + 10);
+    assert_err(record(&f, "m", UINT64_MAX, TODAY_MS), ERR_EXISTS);
+    fixture_release(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -292,6 +455,12 @@ int main(void)
         cmocka_unit_test(witness_keeps_the_ids_of_its_meter),
         cmocka_unit_test(test_memory_limit_refuses_new_events_but_not_their_handover),
         cmocka_unit_test(hash_of_the_exact_time_is_recognized),
+        cmocka_unit_test(untimed_ids_fill_every_level_in_slices),
+        cmocka_unit_test(untimed_id_lasts_a_day_wherever_it_falls_in_its_period),
+        cmocka_unit_test(untimed_event_may_be_resent_with_a_time),
+        cmocka_unit_test(untimed_ids_follow_their_meter),
+        cmocka_unit_test(untimed_ids_are_not_stored_before_the_upgrade),
+        cmocka_unit_test(oldest_untimed_ids_go_first_and_cause_no_refusal),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
