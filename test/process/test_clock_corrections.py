@@ -131,7 +131,7 @@ def test_a_restarted_node_dates_no_event_by_its_wrong_clock(cluster):
 
 
 def test_a_deleted_budget_loses_its_ids_on_a_node_whose_time_is_far_behind(cluster):
-    """Both clocks agree with the median, so neither is corrected, and the nodes' times are 3.2 s apart."""
+    """All clocks of one machine skip 3 s. Its time then stands still until that of the others has caught up."""
     (fast, _, slow), clocks = start_with_clocks(cluster, 3, "--data-dir", "none")
     count, price = 40_000, Decimal("1000000000.000000000001")  # with many digits, fewer requests fill a block
 
@@ -143,10 +143,9 @@ def test_a_deleted_budget_loses_its_ids_on_a_node_whose_time_is_far_behind(clust
 
     charge_all(fast, range(count))
     eventually(lambda: slow.redis().hlen("a:entries:ended:0") > 4096, 30)  # too large to delete in one commit
-    clocks[0].set_error(1.6)
-    clocks[2].set_error(-1.6)
-    pass_time(2)  # after a small step back, the time for expiry stands still
-    eventually(lambda: time_s(fast) - time_s(slow) > 3.1, 5)
+    skipped_to_s = time.time() + 3
+    clocks[0].advance(3000)
+    assert time_s(fast) >= skipped_to_s - 0.01
     assert RespBudgets(fast).delete("a", consistency="exact") == "deleted"  # a strict step might be forwarded
     charge_all(slow, range(count - 10, count))  # a node does not forward the steps of a pipeline
     assert RespBudgets(slow).balance("a")[0] == float(10 * price)

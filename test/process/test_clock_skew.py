@@ -44,6 +44,7 @@ def start_nodes(cluster, count, ahead):
 def test_a_lock_of_one_second_has_one_owner_if_a_node_starts_with_a_skewed_clock(cluster, ahead):
     nodes, _ = start_nodes(cluster, 3, ahead)
     eventually(lambda: all(map(has_real_time, nodes)), 10)
+    eventually(lambda: abs(nodes[0].http.get("/v1/cluster").json["clock_ahead_ms"] - ahead * 1000) < 100, 10)
     check_one_owner(nodes)
     nodes[0].stop()
     nodes[0].start().wait_ready()
