@@ -321,7 +321,8 @@ enum err commit_abort_proposal(struct node *n)
     const enum err err = keyspace_abort(n->keyspace, &queue->proposal.batch);
     commit_release(&queue->proposal);
     n->commits.proposed = 0;
-    for (uint32_t i = 0; i < queue->count; i++) commit_at(queue, i)->seq_shown = commit_at(queue, i)->seq_to;
+    for (uint32_t i = 0; i < queue->count; i++) /* a commit may still show an earlier proposal, which was chosen */
+        commit_at(queue, i)->seq_shown = lesser(commit_at(queue, i)->seq_shown, n->own_seq);
     ack_marks_proposal_aborted(n);
     return err;
 }
