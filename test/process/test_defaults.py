@@ -3,17 +3,19 @@
 
 Some tests raise the timeouts, so that the nodes do not take a busy machine for a partition.
 """
+import contextlib
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from cluster import wait_counts
+from cluster import Cluster, wait_counts
 from programs import needs_module
 from support.hosts import isolated, start_hosts  # noqa: F401 (fixture)
 from support.joining import LAST, half_filled, valve  # noqa: F401 (fixture)
 from support.levels import PATIENT, on_all, start, wait_exact
 from test_partition import network  # noqa: F401 (fixture)
-from waiting import eventually
+from waiting import SLOW, eventually, pass_time
 
 KEYS = [f"key:{number}" for number in range(50)]
 
@@ -81,3 +83,29 @@ def test_an_increment_on_a_new_node_waits_for_the_initial_sync(cluster, valve): 
         eventually(lambda: node.metric("quipu_lock_waits_total") > 0, 10, "the increment waits")
         valve.is_open = True
         assert reply.result() == 101
+
+
+@contextlib.contextmanager
+def killed(node, _):
+    node.kill()
+    yield
+    node.start()
+
+
+@pytest.mark.parametrize("absence", [killed, isolated])
+def test_a_returning_node_shows_no_deleted_count(start_hosts, absence):  # noqa: F811
+    hosts = node, absent = wait_exact(start_hosts(2, *Cluster.QUICK, "--outage-grace-ms", 1000))
+    keys = [f"key:{number}" for number in range(20_000)]  # so that removing them takes a while
+    node.redis().mset(dict.fromkeys(keys, 7))
+    wait_counts(hosts, 7, counter=keys[-1])
+    with absence(absent, hosts):
+        eventually(lambda: node.members()[absent.id].get("excused"), 10, "it is excused")
+        pass_time(4)  # the tombstones of earlier deletes are kept for it
+        node.redis().flushall()
+        eventually(lambda: node.metric("quipu_tombstones") == 0, 10, "the deleted keys are freed")
+
+    deadline = time.monotonic() + 15 * SLOW
+    while (answer := absent.http.post("/v1/redis", ["DBSIZE"])).headers["Quipu-Consistency"] != "exact":
+        assert time.monotonic() < deadline, "it is still one side of a partition"
+    assert answer.json == {"result": 0}
+    eventually(lambda: absent.log_lines("resynced with"), 10, "it had missed the deletes")

@@ -300,6 +300,7 @@ void lock_step(struct node *n)
     if (lock_role(n) == ROLE_UNUSED && !has_waiters && !barrier_has_lock_request(n)) return;
     if (atomic_load(&k->shared.was_used) && atomic_exchange(&k->shared.was_used, false)) k->used_ms = n->now_ms;
     FOR_EACH_PEER (n, l) take_messages(n, l);
+    if (resync_is_due(n, true)) catch_up_fall_behind(n); /* rule (11) */
     const bool has_clients = has_waiters || is_in_use(n);
     const struct lock_condition c = lock_role_step(n, &k->shared, has_clients);
 

@@ -25,7 +25,9 @@
  *      The peer also drops it after its own stall, or when a backlog arrives, since it could miss that request.
  * (10) A peer that has restarted cannot hold the lock before it has sent a request. Until that or its first permission,
  *      it is silent after one barrier period, even if it sends BARRIER_BUSY, unless it has a backlog to send. So
- *      clients do not wait for its first syncs. */
+ *      clients do not wait for its first syncs.
+ * (11) A permission does not follow deletes whose tombstones are collected. So a node is behind while it has to
+ *      reconcile with a peer of its region, which the checkpoint before the permission reveals (node/gc/resync.h). */
 #ifndef QUIPU_NODE_REPLICATION_LOCK_H
 #define QUIPU_NODE_REPLICATION_LOCK_H
 
