@@ -142,6 +142,9 @@ class Client(threading.Thread):
     def redis(self):
         with socket.create_connection(("localhost", self.node.port), timeout=10) as connection:
             replies = connection.makefile("rb")
+            connection.sendall(b"QUIPU.CONSISTENCY local\r\n")  # it only counts, as /increment does
+            if (reply := replies.readline()) != b"+OK\r\n":
+                raise RuntimeError(f"unexpected reply: {reply!r}")
             while True:
                 connection.sendall(b"*2\r\n$4\r\nINCR\r\n$7\r\ndefault\r\n")
                 reply = replies.readline()
