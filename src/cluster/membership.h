@@ -82,7 +82,9 @@ struct member {
     bool checked;                   /* its history of this node's replica matched the local one */
     uint64_t voted;                 /* its finalization vote on this node's replica */
     uint64_t old_incarnation_id;    /* of its process that was refused as too old a release; 0: none */
-    bool reads_format_8;            /* by its latest options (node/peers/format.h) */
+
+    /* Written by format.c. */
+    bool reads_format_8; /* by its latest options */
 
     /* Written by readiness.c. */
     uint32_t differing_settings;    /* as last logged */

@@ -6,20 +6,14 @@
 #ifndef QUIPU_KEYSPACE_FORMAT_GATE_H
 #define QUIPU_KEYSPACE_FORMAT_GATE_H
 
-#include <stdatomic.h>
 #include <stdbool.h>
 
 struct keyspace;
 
-/* Zero-initialized is closed. */
-struct format_gate {
-    atomic_bool is_supported; /* every member reads the version */
-    atomic_bool is_used;      /* this node or a peer has written it */
-};
-
 bool keyspace_may_use_format_8(const struct keyspace *k);
 /* Call before such a write. The node then announces the version to its journal and its peers ahead of the data. */
 void keyspace_use_format_8(struct keyspace *k);
+/* Whether this node or a peer has written it. */
 bool keyspace_uses_format_8(const struct keyspace *k);
 
 /* For the node. */

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 keyspace_sources = files(
   'feed.c',
-  'format_gate.c',
   'gate.c',
 )
 subdir('algebra')

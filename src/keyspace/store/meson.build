@@ -11,6 +11,7 @@ keyspace_sources += files(
   'expanded.c',
   'expiry_index.c',
   'expiry_timer.c',
+  'format_gate.c',
   'gc_queue.c',
   'groups.c',
   'in_place.c',
