@@ -25,7 +25,7 @@
     X(bound_rejections, "Requests refused by a bound, by a rate limit or by a budget.")                                \
     X(drain_remainders, "Drains that left an amount that no member can collect.")                                      \
     X(replays, "Increments not applied again because their id was known.")                                             \
-    X(ids_ignored, "Writes applied without deduplication despite an Idempotency-Key header.")                          \
+    X(ids_ignored, "Rate-limit checks that ignored a visitor's Idempotency-Key header.")                               \
     X(ids_refused, "Ids refused because of --id-memory.")                                                              \
     X(times_without_offset, "Events whose time had no offset and was read as UTC.")                                    \
     X(reads, "Counter values read by clients.")                                                                        \

@@ -166,8 +166,6 @@ struct service {
     uint64_t meter_id_retention_ms;      /* for the events that have a time; 0: none is remembered */
     uint64_t budget_id_retention_ms;     /* 0: the default */
     uint64_t machine_bytes;              /* the memory of the machine or container; 0: unknown */
-    /* --idempotency-key */
-    bool ignores_id_header, is_id_header_strict;
     struct stats *stats;
     struct response_counts *responses; /* of this worker; NULL: HTTP responses are not counted by route */
     struct random *random;

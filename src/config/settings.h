@@ -54,7 +54,6 @@ struct settings {
     uint32_t id_window_ms;
     uint64_t id_memory;
     uint64_t meter_minutes_ms, meter_hours_ms, meter_days_ms, meter_ids_ms, budget_ids_ms; /* retention */
-    bool ignores_id_header, is_id_header_strict;                                           /* --idempotency-key */
     uint64_t max_client_memory; /* for the buffers of all clients together */
     bool reclaims;              /* garbage-collect tombstones */
     uint64_t retire_deleted_after_ms;

@@ -157,10 +157,8 @@ static enum err parse_region(const struct row *row, struct bytes value, struct s
 
 static enum err parse_idempotency_key(const struct row *row, struct bytes value, struct settings *s)
 {
-    const int index = choice(row, value);
-    s->is_id_header_strict = index == 1;
-    s->ignores_id_header = index == 2;
-    return index >= 0 ? ERR_OK : ERR_INVALID;
+    (void)s;
+    return choice(row, value) >= 0 ? ERR_OK : ERR_INVALID;
 }
 
 /* Clients split the +switch-master message at spaces. */
@@ -270,9 +268,8 @@ const struct row settings_rows[ROW_COUNT] = {
                         "refused. An id takes 44 bytes, and its key 44 plus the name, so the defaults allow about "
                         "10,000 ids a second",
                         NUMBER(id_memory, 1 << 20, INT64_MAX) },
-    [ROW_IDEMPOTENCY_KEY] = { "--idempotency-key", "QUIPU_IDEMPOTENCY_KEY", "HOW", "strict", "lenient, strict, off",
-                              "whether an increment whose Idempotency-Key header cannot be honoured is counted "
-                              "(lenient) or refused (strict); off always ignores the header",
+    [ROW_IDEMPOTENCY_KEY] = { "--idempotency-key", "QUIPU_IDEMPOTENCY_KEY", "HOW", "strict", "strict",
+                              "a request whose Idempotency-Key header cannot be honoured is refused",
                               .parse = parse_idempotency_key },
     [ROW_METER_MINUTES] = { "--meter-minute-retention", "QUIPU_METER_MINUTE_RETENTION", "MS", "2h", "1h to 100d",
                             "how long meters keep their sums by minute, which periods that start within a UTC hour "

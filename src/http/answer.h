@@ -24,7 +24,7 @@ struct answer {
     bool is_fenced;          /* it reports FAULT_FENCED, so nothing was applied */
     struct bytes origin;     /* the allowed CORS origin, or empty; lives as long as the service */
     bool retry_after;
-    bool ignored_key;           /* an increment ran without the id in its Idempotency-Key */
+    bool ignored_key;           /* a limit has counted a visitor's request despite its Idempotency-Key */
     bool has_users;             /* CORS allows the Authorization header */
     bool is_endless;            /* an event stream follows, until the connection closes */
     bool close;                 /* close the connection, for example if a body may be unread */

@@ -51,13 +51,25 @@ static struct bytes strip_port(struct bytes text)
     return parse_address(AF_INET, host, &address) || parse_address(AF_INET6, host, &address) ? host : text;
 }
 
-/* Of a list, as in X-Forwarded-For, only the last address is from the proxy. An IPv6 address becomes its network, as in
- * "2001:db8::/64", or the IPv4 address that it maps. Text that is not an address stays as it is. */
-static struct bytes network_of(struct bytes list, uint8_t bits, char room[NETWORK_BYTES])
+/* Of a list, as in X-Forwarded-For, only the last item is from the proxy. In the header Forwarded (RFC 7239), an item
+ * looks like for="[2001:db8::1]:80";proto=https. */
+static struct bytes last_address(struct bytes list)
 {
     size_t start = list.len;
     while (start > 0 && list.ptr[start - 1] != ',') start--;
-    const struct bytes text = strip_port(bytes_trim(bytes_after(list, start)));
+    const struct bytes item = bytes_trim(bytes_after(list, start));
+    for (struct bytes pairs = item; pairs.len > 0;) {
+        struct bytes value = bytes_trim(bytes_take_until(&pairs, ';'));
+        if (!bytes_take_prefix_folded(&value, "for=")) continue;
+        return strip_port(bytes_take_byte(&value, '"') ? bytes_take_until(&value, '"') : value);
+    }
+    return strip_port(item);
+}
+
+/* An IPv6 address becomes its network, as in "2001:db8::/64", or the IPv4 address that it maps. Any other text stays as
+ * it is. */
+static struct bytes network_of(struct bytes text, uint8_t bits, char room[NETWORK_BYTES])
+{
     struct in6_addr address;
     if (!parse_address(AF_INET6, text, &address)) return text;
     if (IN6_IS_ADDR_V4MAPPED(&address)) {
@@ -70,35 +82,23 @@ static struct bytes network_of(struct bytes list, uint8_t bits, char room[NETWOR
     return bytes_of_text(room);
 }
 
-/* Copies a list of addresses without their ports. It keeps every other byte, so a list without ports keeps its key. */
-static void write_without_ports(struct bytes list, struct buffer *out)
-{
-    const uint8_t *copied = list.ptr, *const end = list.ptr + list.len;
-    while (list.len > 0) {
-        const struct bytes item = bytes_trim(bytes_take_until(&list, ','));
-        if (item.len == 0) continue;
-        buffer_bytes(out, bytes_of(copied, (size_t)(item.ptr - copied)));
-        buffer_bytes(out, strip_port(item));
-        copied = item.ptr + item.len;
-    }
-    buffer_bytes(out, bytes_of(copied, (size_t)(end - copied)));
-}
-
-static enum fault set_client(struct request *r, struct bytes value, uint8_t prefix_bits, bool has_addresses)
+static enum fault set_client(struct request *r, struct bytes value, uint8_t prefix_bits)
 {
     char room[NETWORK_BYTES];
-    struct buffer list = { 0 };
     uint8_t digest[32];
-    if (prefix_bits > 0) {
-        value = network_of(value, prefix_bits, room);
-    } else if (has_addresses && value.len > 0) {
-        write_without_ports(value, &list);
-        value = buffer_view(&list);
-    }
-    const bool is_done = !list.failed && gnutls_hash_fast(GNUTLS_DIG_SHA256, value.ptr, value.len, digest) == 0;
-    buffer_release(&list);
-    if (is_done) memcpy(r->client, digest, sizeof r->client);
-    return is_done ? FAULT_NONE : FAULT_MEMORY;
+    if (prefix_bits > 0) value = network_of(value, prefix_bits, room);
+    if (gnutls_hash_fast(GNUTLS_DIG_SHA256, value.ptr, value.len, digest) != 0) return FAULT_MEMORY;
+    memcpy(r->client, digest, sizeof r->client);
+    return FAULT_NONE;
+}
+
+/* The headers to which each proxy appends the address of its client, such as X-Original-Forwarded-For. */
+static bool lists_addresses(struct bytes name)
+{
+    static const char suffix[] = "forwarded-for";
+    const size_t len = sizeof suffix - 1;
+    return bytes_equal_folded(name, "forwarded") ||
+           (name.len >= len && bytes_equal_folded(bytes_after(name, name.len - len), suffix));
 }
 
 static bool is_header_name(struct bytes name)
@@ -121,12 +121,12 @@ enum fault client_key_read(struct request *r, struct bytes head)
     struct bytes value = bytes_of_text("");
     const uint32_t times = find_header(head, name.times > 0 ? name.text : bytes_of_text("Quipu-Key"), &value);
     /* A proxy adds its line of addresses after the visitor's, so the earlier lines must not affect the key. */
-    const bool has_addresses = bits > 0 || bytes_equal_folded(name.text, "x-forwarded-for");
+    const bool has_addresses = bits > 0 || lists_addresses(name.text);
     if (times > 1 && !has_addresses)
         return request_refuse(r, FAULT_MALFORMED,
                               name.times > 0 ? "duplicate key header" : "duplicate Quipu-Key header");
     r->has_client = times > 0 || name.times > 0; /* visitors without the named header share one limit */
     if (!r->has_client)
         return bits == 0 ? FAULT_NONE : request_refuse(r, FAULT_INVALID, "ipv6_prefix needs Quipu-Key or key_header");
-    return set_client(r, value, (uint8_t)bits, has_addresses);
+    return set_client(r, has_addresses ? last_address(value) : value, (uint8_t)bits);
 }

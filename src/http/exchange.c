@@ -102,22 +102,20 @@ void exchange_hold_keys(struct exchange *x)
 
 bool exchange_check_key(struct exchange *x)
 {
-    if (x->request->key.state == KEY_ABSENT || x->service->ignores_id_header) return true;
-    if (x->request->key.state == KEY_VALID || !x->service->is_id_header_strict) return true;
+    if (x->request->key.state != KEY_INVALID) return true;
     return exchange_refuse(x, "Idempotency-Key must be one id of 1 to 255 bytes, bare or in double quotes");
 }
 
 struct increment_id exchange_header_id(const struct exchange *x)
 {
-    if (x->request->key.state == KEY_ABSENT) return (struct increment_id){ .use = ID_NONE };
-    return (struct increment_id){ x->request->key.id, x->service->is_id_header_strict ? ID_REQUIRED : ID_OPTIONAL };
+    return (struct increment_id){ x->request->key.id, x->request->key.state == KEY_VALID };
 }
 
-void exchange_ignore_key(struct exchange *x)
+bool exchange_forbid_key(struct exchange *x, const char *what)
 {
-    if (x->request->key.state == KEY_ABSENT) return;
-    x->answer->ignored_key = true;
-    stats_add(x->service->stats, STAT_ids_ignored, 1);
+    if (x->request->key.state == KEY_ABSENT) return true;
+    return exchange_refuse(
+        x, "%s cannot use an Idempotency-Key, so a retry would repeat it; send it without the header", what);
 }
 
 bool exchange_refuse(struct exchange *x, const char *format, ...)

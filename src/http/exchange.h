@@ -120,8 +120,9 @@ void exchange_hold_keys(struct exchange *x);
 /* Call before an increment that may have an id. False: the header is invalid, and the exchange was answered. */
 bool exchange_check_key(struct exchange *x);
 struct increment_id exchange_header_id(const struct exchange *x);
-/* Call after applying a write that a retry would repeat. If it had an Idempotency-Key, reports that as ignored. */
-void exchange_ignore_key(struct exchange *x);
+/* Call before a write that a retry would repeat, which `what` names. False: it has an Idempotency-Key, and the exchange
+ * was answered. */
+bool exchange_forbid_key(struct exchange *x, const char *what);
 /* As answer_fail. Returns false. */
 static inline bool exchange_fail(struct exchange *x, enum fault fault, const char *detail)
 {

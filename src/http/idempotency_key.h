@@ -5,17 +5,16 @@
 
 #include "node/counters.h"
 
-/* An invalid key is an error only on the routes that use it, and only with --idempotency-key strict. */
+/* An invalid key is an error only on the routes that use it. */
 struct idempotency_key {
     struct request_id id;
     enum { KEY_ABSENT, KEY_VALID, KEY_INVALID } state;
 };
 
-/* The header's id is optional unless --idempotency-key is strict. An increment that cannot use an optional id still
- * counts. */
+/* From the header, or from the body. */
 struct increment_id {
     struct request_id value;
-    enum { ID_NONE, ID_OPTIONAL, ID_REQUIRED } use;
+    bool is_given;
 };
 
 /* Takes one header value: bare, or in double quotes with \" and \\ as the only escapes. */

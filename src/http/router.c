@@ -51,9 +51,10 @@ static void probe_root(struct exchange *x)
 
 static const struct route routes[] = {
     { "/increment", STYLE_BASIC, .post = basic_increment, .parses_first = true, .needs_body = true, .has_acks = true,
-      .only_counts = true, .write_right = RIGHT_WRITE },
+      .query = "counter, increment_count, node_id, ack, timeout_ms, _", .only_counts = true,
+      .write_right = RIGHT_WRITE },
     { "/count", STYLE_BASIC, .get = basic_count, .parses_first = true, .needs_data = true, .only_counts = true,
-      .read_right = RIGHT_READ },
+      .query = "counter, _", .read_right = RIGHT_READ },
     { "/v1/counters/{}/increment", STYLE_PROBLEM, .post = route_increment, UPDATE_ROUTE },
     { "/v1/counters/{}", STYLE_PROBLEM, .get = route_get, .put = route_set, .delete = route_delete, KEY_ROUTE },
     { "/v1/increments", STYLE_PROBLEM, .post = route_increments, .needs_body = true, UPDATE_ROUTE },
@@ -221,15 +222,16 @@ static bool uses_counters(const struct route *route)
     return route->needs_data || route->has_acks || route->runs_commands;
 }
 
-/* Only /v1 routes reject unknown parameters; the basic API has always ignored them. False: answered. */
+/* Probes, pages and the routes for peers ignore their query. Libraries add `_` to bypass caches. False: answered. */
 static bool check_query(struct exchange *x, const struct route *route)
 {
     const struct bytes query = x->request->query;
-    const char *allowed = takes_acks(x, route) ? "ack, timeout_ms" : route->query;
+    const bool is_basic = route->style == STYLE_BASIC && uses_counters(route);
+    const char *allowed = takes_acks(x, route) && !is_basic ? "ack, timeout_ms" : route->query;
     const char *common = route->has_db ? "db, consistency" : uses_counters(route) ? "consistency" : NULL;
     struct bytes rest = query;
     struct parameter parameter;
-    while (strncmp(route->path, "/v1/", 4) == 0 && query_next(&rest, &parameter)) {
+    while ((is_basic || strncmp(route->path, "/v1/", 4) == 0) && query_next(&rest, &parameter)) {
         const struct bytes name = parameter.name;
         const int shown = name.len < 40 ? (int)name.len : 40;
         if (!name_is_listed(name, allowed) && !name_is_listed(name, common))

@@ -79,8 +79,6 @@ static inline struct service server_service(struct server *s)
         .shard_table = settings->shard_table,
         .consistency = settings->consistency,
         .is_consistency_set = settings->is_consistency_set,
-        .ignores_id_header = settings->ignores_id_header,
-        .is_id_header_strict = settings->is_id_header_strict,
         .meter_retention_ms = { settings->meter_minutes_ms, settings->meter_hours_ms, settings->meter_days_ms },
         .meter_id_retention_ms = settings->meter_ids_ms,
         .budget_id_retention_ms = settings->budget_ids_ms,

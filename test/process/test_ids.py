@@ -75,28 +75,10 @@ def test_http_header(node):
     assert "replayed" not in node.http.post("/v1/counters/n/increment").json
 
 
-@pytest.mark.parametrize("mode, key", [("lenient", ""), ("lenient", '"a'), ("lenient", "x" * 256), ("off", "x")],
-                         ids=["empty", "malformed", "long", "off"])
-def test_unusable_header_is_ignored_and_reported(cluster, mode, key):
-    node = cluster.new("--idempotency-key", mode).start()
-    for path, body in 2 * [("/v1/counters/n/increment", {}), ("/increment", {"counter": "n"}),
-                           ("/v1/increments", [{"name": "n"}])]:
-        reply = node.http.post(path, body, Idempotency_Key=key)
-        assert reply.headers["Quipu-Idempotency"] == "ignored" and b"replayed" not in reply.body
-    assert (node.count("n"), node.metric("quipu_ids_ignored_total"), node.metric("quipu_ids")) == (6, 6, 0)
-    for replayed in (False, True):
-        reply = node.http.post("/v1/increments", [{"name": "n", "id": "x"}], Idempotency_Key=key)
-        assert reply.json["results"][0]["replayed"] == replayed and "Quipu-Idempotency" not in reply.headers
-
-
-def test_header_skips_saturating_increments(cluster):
-    node = cluster.new("--idempotency-key", "lenient").start()
-    saturating = {"delta": 2, "upper": 5, "saturate": True}
-    for _ in range(2):
-        reply = node.http.post("/v1/increments", [{"name": "a"}, {"name": "b", **saturating}], Idempotency_Key="k")
-    assert [(item["value"], item.get("replayed")) for item in reply.json["results"]] == [(1, True), (4, None)]
-    assert reply.headers["Quipu-Idempotency"] == "ignored"
-    assert node.http.post("/v1/counters/b/increment", saturating, Idempotency_Key="k").json["applied"] == 1
+@pytest.mark.parametrize("mode", ["lenient", "off"])
+def test_no_setting_ignores_the_header(cluster, mode):
+    node = cluster.new("--idempotency-key", mode).start(wait=False)
+    assert node.wait_end(10) != 0 and "strict" in node.log_tail(3)
 
 
 def test_http_batch(node):
@@ -118,17 +100,24 @@ def test_reordered_batch_is_a_replay(node):
     assert node.redis().mget("a", b"\0\xff", "b") == [b"3", b"2", b"1"]
 
 
-@pytest.mark.parametrize("mode", ["strict", "lenient"])
-def test_writes_without_ids_report_the_header_as_ignored(cluster, mode):
-    node = cluster.new("--idempotency-key", mode).start()
+def test_writes_that_a_retry_would_repeat_refuse_the_header(node):
     node.increment(7, "n")
-    for path, field, values in (("/v1/hashes/h/fields/f/increment", "value", (1, 2)),
-                                ("/v1/counters/n/drain", "drained", (7, 0))):
-        for value in values:
-            reply = node.http.post(path, Idempotency_Key="k")
-            assert (reply.json[field], reply.headers["Quipu-Idempotency"]) == (value, "ignored")
-        assert "Quipu-Idempotency" not in node.http.post(path).headers
-    assert node.metric("quipu_ids_ignored_total") == 4
+    limit = {"name": "l", "limit": 5, "window": "1h"}
+    for path, body in (("/v1/hashes/h/fields/f/increment", {}), ("/v1/keys/h/members/f/increment", {"type": "hash"}),
+                       ("/v1/keys/z/members/m/increment", {"type": "zset"}), ("/v1/counters/n/drain", {}),
+                       ("/v1/redis", ["INCR", "n"]), ("/v1/redis/pipeline", [["INCR", "n"]]),
+                       ("/v1/redis/multi-exec", [["INCR", "n"]]), ("/v1/limits/l?limit=5&window=1h", {}),
+                       ("/v1/limits", {"limits": [limit]})):
+        reply = node.http.post(path, body, Idempotency_Key="k")
+        assert reply.status == 400 and b"without the header" in reply.body, path
+    assert node.redis().keys() == [b"n"] and node.count("n") == 7
+    assert node.http.post("/v1/limits/l?limit=5&window=1h&cost=0", Idempotency_Key="k").status == 200
+
+
+def test_a_visitors_header_does_not_exempt_it_from_a_limit(node):
+    replies = [node.http.post("/v1/limits/l?limit=2&window=1h", Idempotency_Key="k", Quipu_Key="a") for _ in range(3)]
+    assert [reply.status for reply in replies] == [200, 200, 429]
+    assert replies[0].headers["Quipu-Idempotency"] == "ignored" and node.metric("quipu_ids_ignored_total") == 2
 
 
 @pytest.mark.parametrize("db", [0, 1])
@@ -179,9 +168,8 @@ def test_cli_shows_the_generated_id_when_it_retries(node):
     assert shown and add(node.redis(), shown[1]) == [1, 1, 1]
 
 
-@pytest.mark.parametrize("mode, status", [("strict", 507), ("lenient", 200)])
-def test_memory_limit_refuses_new_ids_only(cluster, mode, status):
-    node = cluster.new("--id-memory", 1 << 20, "--idempotency-key", mode).start()
+def test_memory_limit_refuses_new_ids_only(cluster):
+    node = cluster.new("--id-memory", 1 << 20).start()
     unchecked = Http(node.host, node.port, contract=None)  # validating such long replies takes seconds
     for key in "abc":
         assert unchecked.post("/v1/increments", [{"name": "n"}] * 9000, Idempotency_Key=key).status == 200
@@ -189,9 +177,9 @@ def test_memory_limit_refuses_new_ids_only(cluster, mode, status):
     with pytest.raises(redis.ResponseError, match="no room for more ids: --id-memory"):
         add(r, "x")
     assert 0 < len(eventually(lambda: node.log_lines("id refused.*--id-memory"))) < 100
-    assert node.http.post("/v1/counters/n/increment", Idempotency_Key="x").status == status
+    assert node.http.post("/v1/counters/n/increment", Idempotency_Key="x").status == 507
     assert node.http.post("/v1/increments", [{"name": "n"}], Idempotency_Key="a").json["results"][0]["replayed"]
-    assert r.incr("n") == (node.metric("quipu_ids") if mode == "strict" else 27001) + 1
+    assert r.incr("n") == node.metric("quipu_ids") + 1
 
 
 def test_backup_holds_the_ids(cluster, node):

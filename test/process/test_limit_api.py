@@ -332,7 +332,7 @@ def status_with_lines(node, path, *lines):
         return int(stream.readline().split()[1])
 
 
-@pytest.mark.parametrize("options", [{}, {"ipv6_prefix": 64}], ids=["whole header", "last address"])
+@pytest.mark.parametrize("options", [{}, {"ipv6_prefix": 64}], ids=["address", "network"])
 def test_a_visitors_own_line_of_addresses_does_not_choose_the_key(node, name, options):
     path = path_of(name, 3, key_header="X-Forwarded-For", **options)
     claims = [], ["192.0.2.1"], ["192.0.2.2, 192.0.2.3", "x"], [""], ["192.0.2.4,"]
@@ -342,9 +342,21 @@ def test_a_visitors_own_line_of_addresses_does_not_choose_the_key(node, name, op
     assert node.redis(decode_responses=True).keys(name + ":*") == [key_of(name, "198.51.100.4")]
 
 
-def test_without_a_prefix_only_x_forwarded_for_has_addresses(node, name):
-    for header, value, client in (("X-Forwarded-For", "192.0.2.1:80 ,, [::1]:443,key:1", "192.0.2.1 ,, ::1,key:1"),
-                                  ("X-Forwarded-For", "2001:DB8::1, 192.0.2.1,", "2001:DB8::1, 192.0.2.1,"),
+@pytest.mark.parametrize("options", [{}, {"ipv6_prefix": 64}], ids=["address", "network"])
+@pytest.mark.parametrize("header, line", [("X-Forwarded-For", "10.0.0.{0}, 198.51.100.4"),
+                                          ("X-Original-Forwarded-For", "10.0.0.{0},198.51.100.4:{0}"),
+                                          ("Forwarded", 'for=10.0.0.{0}, host=h{0};For="198.51.100.4:{0}";proto=http')])
+def test_a_visitor_that_varies_the_first_address_has_one_limit(node, name, header, line, options):
+    path = path_of(name, 5, key_header=header, **options)
+    statuses = [status_with_lines(node, path, f"{header}: {line.format(number)}") for number in range(50)]
+    assert statuses == [200] * 5 + [429] * 45
+    assert node.redis(decode_responses=True).keys(name + ":*") == [key_of(name, "198.51.100.4")]
+
+
+def test_without_a_prefix_only_the_headers_of_proxies_have_addresses(node, name):
+    for header, value, client in (("X-Forwarded-For", "192.0.2.1:80 ,, [::1]:443,key:2", "key:2"),
+                                  ("X-Forwarded-For", "192.0.2.1, [2001:DB8::1]:80", "2001:DB8::1"),
+                                  ("X-Forwarded-For", "2001:DB8::1, 192.0.2.1,", ""), ("X-Api-Key", "a, b", "a, b"),
                                   ("X-Api-Key", "192.0.2.1:80", "192.0.2.1:80"), ("X-Api-Key", "key:1", "key:1")):
         assert status_with_lines(node, path_of(name, 1, key_header=header), f"{header}: {value}") == 200
         assert counted(node, key_of(name, client)) == 1, value

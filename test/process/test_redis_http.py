@@ -179,10 +179,6 @@ def test_a_large_body_is_not_read_without_a_login(cluster):
         assert response.read().startswith(b"HTTP/1.1 401")
 
 
-def test_an_idempotency_key_is_reported_as_ignored(node):
-    assert node.http.post(ONE, ["INCR", "n"], Idempotency_Key="x").headers["Quipu-Idempotency"] == "ignored"
-
-
 def test_no_state_passes_to_the_next_request(cluster):
     node, peer = start(cluster, 2, *PATIENT)
     answer = node.http.post(ONE + "?db=3&consistency=exact", ["INCRBY", "n", 5])

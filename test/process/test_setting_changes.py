@@ -26,7 +26,7 @@ PASSWORD = "password-of-the-test"
 HARMLESS = {
     "config": "quipu.conf", "listen": "127.0.0.1:{port}", "barrier-timeout-ms": "2s", "workers": 1,
     "max-memory": "1gb", "max-client-memory": "128mb", "id-window-ms": "1h", "id-memory": "16mb",
-    "idempotency-key": "off", "meter-minute-retention": "1h", "meter-hour-retention": "2d",
+    "idempotency-key": "strict", "meter-minute-retention": "1h", "meter-hour-retention": "2d",
     "meter-day-retention": "3d", "meter-id-retention": 0, "budget-id-retention": "1h", "outage-grace-ms": 1,
     "retire-deleted-after-ms": 1, "scripts": "off", "script-timeout-ms": 20, "slot-map": "on", "sentinel": "main",
     "discover": "loopback", "heartbeat-ms": 200, "peer-timeout-ms": "2s", "backoff-min-ms": 20, "backoff-max-ms": 200,

@@ -67,7 +67,6 @@ static bool query_read_counter(struct exchange *x, struct name *ret_name)
     ret_name->len = 0;
     if (x->request->query.len == 0) return true;
     const struct query_value counter = exchange_parameter(x, "counter");
-    if (counter.times > 1) return exchange_refuse(x, "duplicate query parameter counter");
     return counter.times == 0 || exchange_decode(x, counter.text, true, ret_name);
 }
 
@@ -77,22 +76,16 @@ struct basic_increment {
     struct bytes counter;
 };
 
-static bool query_has_value(struct bytes query, const char *name)
-{
-    return query.len > 0 && query_find(query, bytes_of_text(name)).text.len > 0;
-}
-
-/* Fills in the values missing from the body. Release 0.2.0 ignores the query, so the body takes precedence and empty or
- * unknown parameters are no error. `room` holds the name. False: the exchange was answered. */
+/* Fills in the values missing from the body. `room` holds the name. False: the exchange was answered. */
 static bool increment_complete(struct exchange *x, struct basic_increment *i, struct name *room)
 {
-    const struct bytes query = x->request->query;
-    if (i->counter.len == 0 && query_has_value(query, "counter")) {
+    if (i->counter.len == 0) {
         if (!query_read_counter(x, room)) return false;
         i->counter = name_view(room);
     }
-    if (i->count == 0 && query_has_value(query, "increment_count")) {
-        if (!query_integer(exchange_parameter(x, "increment_count"), INT64_MIN, INT64_MAX, &i->count) || i->count == 0)
+    if (i->count == 0 && x->request->query.len > 0) {
+        const struct query_value count = exchange_parameter(x, "increment_count");
+        if (count.times > 0 && (!query_integer(count, INT64_MIN, INT64_MAX, &i->count) || i->count == 0))
             return exchange_refuse(x, "increment_count in the query must be one integer other than 0");
     }
     if (i->counter.len == 0) i->counter = bytes_of_text(name_default);

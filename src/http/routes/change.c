@@ -68,7 +68,7 @@ static bool set_member(struct request_body *args, enum member member, const stru
         return set_name(args, field->text, member == MEMBER_NAME_BASE64);
     case MEMBER_ID:
         if (!id_is_valid(field->text)) return fail(args, "an id has 1 to 255 bytes");
-        args->id = (struct increment_id){ request_id_of(field->text), ID_REQUIRED };
+        args->id = (struct increment_id){ request_id_of(field->text), true };
         break;
     case MEMBER_DELTA:
         args->delta = field->integer;
@@ -126,7 +126,7 @@ static bool read_field(struct request_body *args, const struct json_field *field
 
 static bool check_id(struct request_body *args)
 {
-    return !(args->saturate && args->id.use == ID_REQUIRED) || fail(args, "an id cannot be combined with saturate");
+    return !(args->saturate && args->id.is_given) || fail(args, "an id cannot be combined with saturate");
 }
 
 bool request_body_default_id(struct request_body *args, struct increment_id id)
@@ -139,7 +139,7 @@ bool request_body_parse(const struct json_object *object, uint32_t allowed, stru
 {
     struct request_body *args = ret_args;
     args->given = 0;
-    args->id.use = ID_NONE;
+    args->id.is_given = false;
     args->delta = 1;
     args->lower = INT64_MIN;
     args->upper = INT64_MAX;

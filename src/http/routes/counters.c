@@ -84,12 +84,11 @@ void route_drain(struct exchange *x)
     static const struct change change = { .kind = CHANGE_DRAIN };
     struct request_body args;
     struct changed changed;
-    if (!exchange_read_body(x, MEMBERS_NONE, &args)) return;
+    if (!exchange_read_body(x, MEMBERS_NONE, &args) || !exchange_forbid_key(x, "a drain")) return;
     struct amount remainder;
     const struct key key = command_lock_key(x->context, x->path_key);
     if (!exchange_succeeded(x, command_find_remainder(x->context, key, &remainder))) return;
     if (!succeeded(x, precondition_apply(x, x->path_key, &change, &changed))) return;
-    exchange_ignore_key(x);
     command_record_remainder(x->context, remainder);
     struct buffer *body = &x->answer->body;
     buffer_u8(body, '{');
@@ -120,8 +119,8 @@ static enum fault increment(struct exchange *x, struct request_body *args, struc
 {
     struct changed changed = { .applied = args->delta, .done = true };
     enum fault fault;
-    struct increment_id *id = &args->id;
-    if (id->use != ID_NONE || args->given & (MEMBERS_INCREMENT & ~(uint32_t)MEMBER_DELTA)) {
+    const struct increment_id *id = &args->id;
+    if (id->is_given || args->given & (MEMBERS_INCREMENT & ~(uint32_t)MEMBER_DELTA)) {
         const struct change change = request_body_to_change(args);
         fault = precondition_apply_once(x, name, &change, id, &changed);
     } else {
@@ -136,7 +135,7 @@ static enum fault increment(struct exchange *x, struct request_body *args, struc
     buffer_text(body, ",\"applied\":");
     buffer_decimal(body, changed.applied);
     if (args->given & (MEMBER_LOWER | MEMBER_UPPER)) rejection_write(x, &changed);
-    if (id->use != ID_NONE) buffer_text(body, changed.is_replay ? ",\"replayed\":true" : ",\"replayed\":false");
+    if (id->is_given) buffer_text(body, changed.is_replay ? ",\"replayed\":true" : ",\"replayed\":false");
     buffer_u8(body, '}');
     return FAULT_NONE;
 }
@@ -235,8 +234,7 @@ static bool batch_meets_preconditions(const struct http_batch *batch)
         const struct key key = command_lock_key(x->context, name_view(&args.name));
         if (!exchange_succeeded(x, command_get(x->context, key, &reading))) return false;
         if (precondition_holds(x->request, reading.exists)) continue;
-        const struct change change = request_body_to_change(&args);
-        if (precondition_is_waived(x, key, &change, &args.id)) continue;
+        if (precondition_is_waived(x, key, &args.id)) continue;
         char detail[96];
         snprintf(detail, sizeof detail, "item %zu: the precondition is false; nothing was applied", at);
         return exchange_fail(x, FAULT_PRECONDITION, detail);

@@ -59,9 +59,7 @@ static void change_field(struct exchange *x, uint32_t members)
     const struct change change = request_body_to_change(&args);
     t.field.value = change.amount;
     const struct member_write write = { .kind = change.kind, .ttl_ms = change.at_ms, .keeps_ttl = args.only_new };
-    if (!target_write(x, &t, write)) return;
-    if (change.kind == CHANGE_ADD) exchange_ignore_key(x);
-    answer_field(x, &t);
+    if (target_write(x, &t, write)) answer_field(x, &t);
 }
 
 void route_field_set(struct exchange *x)
@@ -71,7 +69,8 @@ void route_field_set(struct exchange *x)
 
 void route_field_increment(struct exchange *x)
 {
-    change_field(x, MEMBER_DELTA | MEMBER_TTL_MS | MEMBER_ONLY_NEW);
+    if (exchange_forbid_key(x, "an increment of a field"))
+        change_field(x, MEMBER_DELTA | MEMBER_TTL_MS | MEMBER_ONLY_NEW);
 }
 
 void route_field_delete(struct exchange *x)

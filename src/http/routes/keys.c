@@ -219,8 +219,7 @@ static void increment(struct exchange *x, struct bytes name, struct key_body *b)
     buffer_u8(body, ',');
     json_write_member(body, "applied", decimal_format(decimal_make(changed.applied, changed.applied_fraction), &room));
     if (json_object_get(b->root, "lower") || json_object_get(b->root, "upper")) rejection_write(x, &changed);
-    if (b->options.id.use != ID_NONE)
-        buffer_text(body, changed.is_replay ? ",\"replayed\":true" : ",\"replayed\":false");
+    if (b->options.id.is_given) buffer_text(body, changed.is_replay ? ",\"replayed\":true" : ",\"replayed\":false");
     buffer_u8(body, '}');
 }
 

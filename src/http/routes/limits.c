@@ -145,11 +145,25 @@ static bool read_body(struct exchange *x, json_t *root, struct name names[LIMITS
 
 /* --- Running --- */
 
+static bool has_cost(const struct limit_call *call)
+{
+    for (uint32_t i = 0; i < call->batch.count; i++) {
+        if (call->batch.items[i].request.cost != 0) return true;
+    }
+    return false;
+}
+
+/* A proxy passes on its visitor's headers. That Idempotency-Key is meant for the application, and each retry of the
+ * visitor is a request that counts. */
+static bool check_idempotency_key(struct exchange *x, const struct limit_call *call)
+{
+    return x->request->has_client || call->serves_proxy || !has_cost(call) || exchange_forbid_key(x, "a rate limit");
+}
+
 static void answer_result(struct exchange *x, const struct limit_call *call)
 {
-    bool has_cost = false;
-    for (uint32_t i = 0; i < call->batch.count; i++) has_cost |= call->batch.items[i].request.cost != 0;
-    if (has_cost && !call->batch.is_rejected) exchange_ignore_key(x);
+    x->answer->ignored_key = x->request->key.state != KEY_ABSENT && has_cost(call) && !call->batch.is_rejected;
+    if (x->answer->ignored_key) stats_add(x->service->stats, STAT_ids_ignored, 1);
     limits_answer(x->answer, &call->batch, call->serves_proxy ? FAULT_LIMITED_403 : FAULT_LIMITED,
                   call->has_list || call->batch.count > 1);
 }
@@ -171,7 +185,7 @@ static bool admit_call(struct exchange *x, const struct limit_call *call)
  * only new clients. */
 static void run_call(struct exchange *x, struct limit_call *call)
 {
-    if (!exchange_owns_keys(x) || !admit_call(x, call)) return;
+    if (!check_idempotency_key(x, call) || !exchange_owns_keys(x) || !admit_call(x, call)) return;
     const enum err err = command_limit(x->context, &call->batch);
     if (call->serves_proxy && err == ERR_FULL)
         answer_fail(x->answer, FAULT_UNAVAILABLE, fault_title(FAULT_DISK_FULL));

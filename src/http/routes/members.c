@@ -238,10 +238,9 @@ void route_member_increment(struct exchange *x)
     struct key_body body;
     member_request_init(&r, x);
     if (key_body_read(x, "type, delta, ttl_ms, only_new", &body) &&
-        read_options(&r, &body, CHANGE_ADD, TYPES_WITH_VALUES) && read_delta(&r, &body) && apply(&r)) {
-        exchange_ignore_key(x);
+        read_options(&r, &body, CHANGE_ADD, TYPES_WITH_VALUES) && read_delta(&r, &body) &&
+        exchange_forbid_key(x, "an increment of a field or score") && apply(&r))
         answer_one(&r, LISTED_VALUE_BYTES_MAX);
-    }
     key_body_release(&body);
 }
 

@@ -13,7 +13,7 @@
 struct item {
     struct name name;
     struct meter_event event;
-    bool has_name, has_optional_id; /* the latter from a lenient Idempotency-Key */
+    bool has_name;
     bool lacks_offset;
     char error[128]; /* storage for an error message */
 };
@@ -77,7 +77,7 @@ static const char *read_item(const struct json_object *object, bool is_named, st
 {
     const char *error = NULL;
     item->event = (struct meter_event){ .amount = DECIMAL_ONE, .at_ms = METER_NOW };
-    item->has_name = item->has_optional_id = item->lacks_offset = false;
+    item->has_name = item->lacks_offset = false;
     for (uint32_t i = 0; i < object->count && !error; i++) error = read_field(&object->fields[i], is_named, item);
     return error ? error : is_named && !item->has_name ? "name is missing" : NULL;
 }
@@ -97,30 +97,24 @@ static const char *read_tree_item(json_t *value, bool is_named, struct item *ite
 
 static bool uses_header_id(const struct exchange *x, const struct item *item)
 {
-    return !item->event.has_id && x->request->key.state == KEY_VALID && !x->service->ignores_id_header;
+    return !item->event.has_id && x->request->key.state == KEY_VALID;
 }
 
-static void take_header_id(const struct exchange *x, struct item *item, struct request_id id)
+static void take_header_id(struct item *item, struct request_id id)
 {
     item->event.has_id = true;
     item->event.id = id;
-    item->has_optional_id = !x->service->is_id_header_strict;
 }
 
 /* Writes the result, unless there is an error. *ret_detail is NULL, static or in *result. */
 static enum fault record(struct exchange *x, struct item *item, struct record_result *result, const char **ret_detail)
 {
     const struct key key = command_lock_key(x->context, name_view(&item->name));
-    enum err err = command_record(x->context, key, &item->event, result);
-    if (err == ERR_IDS_FULL && item->has_optional_id) {
-        item->event.has_id = false;
-        err = command_record(x->context, key, &item->event, result);
-    }
+    const enum err err = command_record(x->context, key, &item->event, result);
     *ret_detail = err == ERR_STALE || err == ERR_SKEWED ? result->detail : record_memory_detail(x->context, err);
     if (err == ERR_NOMEM)
         *ret_detail = memory_report_refusal(x->service, *ret_detail ? *ret_detail : fault_title(FAULT_MEMORY));
     if (err != ERR_OK) return err == ERR_STALE ? FAULT_INVALID : fault_of_err(err);
-    if (!item->event.has_id) exchange_ignore_key(x);
     if (item->lacks_offset) stats_add(x->service->stats, STAT_times_without_offset, 1);
     buffer_u8(&x->answer->body, '{');
     json_write_name(&x->answer->body, key.name);
@@ -160,7 +154,7 @@ void route_record(struct exchange *x)
     const char *detail;
     REQUIRE(name_set(&item.name, x->path_key) == ERR_OK);
     if (!read_body(x, &item) || !exchange_check_key(x)) return;
-    if (uses_header_id(x, &item)) take_header_id(x, &item, x->request->key.id);
+    if (uses_header_id(x, &item)) take_header_id(&item, x->request->key.id);
     x->may_be_replay = event_may_be_replay(x->service, &item.event);
     if (!exchange_admit(x, x->may_be_replay) || !meets_precondition(x, &item)) return;
     const enum fault fault = record(x, &item, &result, &detail);
@@ -195,7 +189,7 @@ static void apply_item(const struct http_batch *batch, size_t at)
     const char *detail;
     REQUIRE(!read_tree_item(json_array_get(batch->items, at), true, &item));
     if (uses_header_id(x, &item)) /* such ids are stored, so their derivation must not change */
-        take_header_id(x, &item, request_id_derive(x->request->key.id, batch->occurrences[at]));
+        take_header_id(&item, request_id_derive(x->request->key.id, batch->occurrences[at]));
     const enum fault fault = record(x, &item, &result, &detail);
     if (fault != FAULT_NONE) http_batch_write_error(batch, name_view(&item.name), detail ? detail : fault_title(fault));
 }

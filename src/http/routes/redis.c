@@ -110,6 +110,7 @@ static bool read_commands(struct parse *p)
 
 static bool read_body(struct exchange *x, bool (*read)(struct parse *p), bool is_pipeline)
 {
+    if (!exchange_forbid_key(x, "ERR a Redis command")) return false;
     struct parse p = { x, reader_of(x->request->body), .is_pipeline = is_pipeline };
     const bool is_read = read(&p) && (json_is_at_end(&p.r) || refuse_syntax(&p, "the end of the body"));
     buffer_release(&p.store);
@@ -233,7 +234,6 @@ static void answer_replies(struct exchange *x, struct bytes replies, uint32_t co
     c->count = count;
     c->has_dropped = false;
     *x->task = (struct task){ c, .release = mem_free };
-    exchange_ignore_key(x);
     convert_begin(x, c, replies);
     convert_slice(x);
 }

@@ -17,7 +17,7 @@ static void test_basic_routes_keep_their_responses(void **state)
     (void)state;
     expect_get("/ping", "200\n");
     expect_get("/count", "200 {\"count\":0}\n");
-    expect_get("/count?x=1", "200 {\"count\":0}\n");
+    expect_get("/count?_=1", "200 {\"count\":0}\n");
     expect_get("/peers", "200 [\"localhost:8001\",\"localhost:8003\"]\n");
     expect_post("/join", "{\"id\":\"localhost:8003\"}", "200 [\"localhost:8001\",\"localhost:8003\"]\n");
     expect_post("/increment", "{\"node_id\":\"localhost:8000\",\"increment_count\":5}",
@@ -112,7 +112,7 @@ static void test_basic_routes_can_name_a_counter(void **state)
     ask(&w, "POST /increment", "{\"counter\":\"a b&\xc3\xa9\",\"increment_count\":2}",
         "200 {\"success\":true,\"count\":2}\n");
     ask(&w, "GET /count?counter=a+b%26%C3%a9", NULL, "200 {\"count\":2}\n");
-    ask(&w, "GET /count?x=y&counter=a%20b%26%C3%A9&z", NULL, "200 {\"count\":2}\n");
+    ask(&w, "GET /count?_=y&counter=a%20b%26%C3%A9&", NULL, "200 {\"count\":2}\n");
     ask(&w, "GET /count", NULL, "200 {\"count\":0}\n");
     ask(&w, "GET /count?counter=", NULL, REFUSED("400", "the counter's name is empty"));
     ask(&w, "GET /count?counter", NULL, REFUSED("400", "the counter's name is empty"));
@@ -785,9 +785,16 @@ static void test_increment_query_fills_in_for_the_body(void **state)
     ask(&w, "POST /increment?increment_count=2", "{\"increment_count\":3}", "200 {\"success\":true,\"count\":3}\n");
     ask(&w, "POST /increment?increment_count=x", "{}",
         REFUSED("400", "increment_count in the query must be one integer other than 0"));
-    ask(&w, "POST /increment?counter=&increment_count=&name=web1", "{}", "200 {\"success\":true,\"count\":4}\n");
-    ask(&w, "POST /increment?increment_count=2&delta=2", "{}", "200 {\"success\":true,\"count\":6}\n");
-    ask(&w, "GET /count?counter=a+b&name=web1&upper=5", NULL, "200 {\"count\":6}\n");
+    ask(&w, "POST /increment?increment_count=", "{}",
+        REFUSED("400", "increment_count in the query must be one integer other than 0"));
+    ask(&w, "POST /increment?counter=", "{}", REFUSED("400", "the counter's name is empty"));
+    ask(&w, "POST /increment?name=home", "{}",
+        REFUSED("400", "unknown query parameter \\\"name\\\"; allowed: counter, increment_count, node_id, ack, "
+                       "timeout_ms, _, consistency"));
+    ask(&w, "GET /count?db=1", NULL,
+        REFUSED("400", "unknown query parameter \\\"db\\\"; allowed: counter, _, consistency"));
+    ask(&w, "GET /count?counter=a+b&_=2", NULL, "200 {\"count\":6}\n");
+    ask(&w, "GET /count", NULL, "200 {\"count\":3}\n");
     assert_int_equal(keyspace_count(w.service.keyspace), 3);
     world_release(&w);
 }
