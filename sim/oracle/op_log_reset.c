@@ -69,6 +69,7 @@ static void parts_of_replica(const struct node_ops *l, uint32_t counter, uint32_
         const struct incarnation_ops *b = &l->s->op_log.incarnations[range->incarnation];
         const struct logged_op *op = logged_op_at(b, counter, range->to < seq ? range->to : seq);
         if (!op) continue;
+        const struct replicas *replicas = node_replicas(sim_node(l->s, l->node));
         const struct op_part part = { .incarnation = range->incarnation,
                                       .adds = op->adds,
                                       .replica = replica,
@@ -76,8 +77,8 @@ static void parts_of_replica(const struct node_ops *l, uint32_t counter, uint32_
                                       .to = range->to,
                                       .total = op->total,
                                       .is_own = replica == l->own,
-                                      .is_former =
-                                          seq <= replicas_former_to(node_replicas(sim_node(l->s, l->node)), replica),
+                                      .is_former = seq <= replicas_former_to(replicas, replica) ||
+                                                   replicas_is_inherited(replicas, replica),
                                       .cleared = op->cleared };
         latest = part_add(p, &part);
     }
@@ -272,7 +273,8 @@ void op_log_inherit_resets(struct sim *s, uint32_t node)
     for (uint32_t c = 0; c < machine->pending_cap && c < s->registry.counters_count; c++) {
         const struct counter_record *f = &s->registry.counters[c];
         const bool is_pending = machine->pending[c].changed || machine->pending[c].written;
-        if (is_pending) cell_visit(k, bytes_of(f->name, f->name_len), visit_inherit, &l);
+        if (is_pending && counter_record_holds_value(f))
+            cell_visit(k, bytes_of(f->name, f->name_len), visit_inherit, &l);
     }
     node_ops_end(&l);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Compares a node's cells, version vector and recovered state with its ledger. */
 #include "base/invariant.h"
+#include "keyspace/ops/handover_table.h"
 #include "sim/cell.h"
 #include "sim/world/world.h"
 
@@ -391,6 +392,9 @@ void oracle_take_recovered(struct sim *s, uint32_t node)
     while (keyspace_walk(node_keyspace(m->node), &walk, 1024, visit_recovered, &x)) continue;
     const bool is_same_disk = !lost && before.own != 0, has_new_id = is_same_disk && before.own != l->own;
     s->registry.origins[l->own].first = is_same_disk ? s->registry.origins[before.own].first : l->own;
+    const bool keeps_drains =
+        is_same_disk && !handover_table_has(node_keyspace(m->node), replicas_id(s->registry.replicas, before.own));
+    s->registry.origins[l->own].first_drained = keeps_drains ? s->registry.origins[before.own].first_drained : l->own;
     if (has_new_id) truncate_own_origin(s, node, before.own, killed);
     truncate_own_origin(s, node, l->own, killed);
     check_recovered_versions(s, node, killed ? before.versions : before.durable, lost ? 0 : before.origins_cap);

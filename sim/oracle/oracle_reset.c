@@ -307,10 +307,15 @@ void oracle_check_read(struct sim *s, uint32_t node, uint32_t counter, int64_t v
                     is_quiescent ? ", at quiescence" : "");
 }
 
-/* The node's current replica, or a former one of the same disk. */
-static bool is_local(const struct sim *s, uint32_t node, uint32_t origin)
+/* The node's current replica, a former one of the same disk, or one that it has inherited. When an heir takes over
+ * depends on what it has received, so the totals and SIM-65h check that each increment is drained once. */
+static bool is_local(struct sim *s, uint32_t node, uint32_t origin)
 {
-    return s->registry.origins[origin].first == s->registry.origins[sim_machine(s, node)->ledger.own].first;
+    const struct origin_log *origins = s->registry.origins;
+    const struct replicas *replicas = node_replicas(sim_node(s, node));
+    const uint32_t replica = replicas_find(replicas, replicas_id(s->registry.replicas, origin));
+    return origins[origin].first_drained == origins[sim_machine(s, node)->ledger.own].first_drained ||
+           (replica != REPLICA_NONE && replicas_is_inherited(replicas, replica));
 }
 
 void oracle_check_drained(struct sim *s, uint32_t node, uint32_t counter, int64_t taken)

@@ -68,6 +68,7 @@ struct origin_log {
     uint32_t incarnations_count, incarnations_cap;
     uint32_t owner;                   /* machine */
     uint32_t first;                   /* the first origin that was written on the same disk */
+    uint32_t first_drained;           /* the same, since that disk's last handover of its drains */
     bool is_unreplicated;             /* its owner was removed by a node that lacked some of its entries */
     struct command_log *command_logs; /* by counter; oracle_reset.c */
     uint32_t command_logs_cap;

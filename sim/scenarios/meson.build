@@ -9,6 +9,7 @@ sim_sources += files(
   'scenario_cluster.c',
   'scenario_crash_loop.c',
   'scenario_corruption.c',
+  'scenario_drains.c',
   'scenario_forgotten.c',
   'scenario_hash.c',
   'scenario_ids.c',

@@ -449,6 +449,7 @@ void sim_forget(struct sim *s, uint32_t node, const char *member)
 
 void sim_leave(struct sim *s, uint32_t node)
 {
+    s->ids_forced++; /* a node that runs on after its handover takes a new ID */
     send_admin_request(s, node, ADMIN_LEAVE, "");
 }
 

@@ -21,6 +21,7 @@ struct chunk {
     struct replica_version versions[CHUNK_SLOTS];
     struct incarnation_history histories[CHUNK_SLOTS];
     _Atomic(uint64_t) former_to[CHUNK_SLOTS];
+    atomic_bool is_inherited[CHUNK_SLOTS];
 };
 
 struct replicas {
@@ -302,6 +303,18 @@ void replicas_set_former_to(struct replicas *r, uint32_t index, uint64_t seq)
 {
     REQUIRE(index != REPLICA_NONE && index < count_relaxed(r));
     atomic_store_explicit(&chunk_of(r, index)->former_to[index % CHUNK_SLOTS], seq, memory_order_relaxed);
+}
+
+bool replicas_is_inherited(const struct replicas *r, uint32_t index)
+{
+    REQUIRE(index < replicas_count(r));
+    return atomic_load_explicit(&chunk_of(r, index)->is_inherited[index % CHUNK_SLOTS], memory_order_relaxed);
+}
+
+void replicas_set_inherited(struct replicas *r, uint32_t index, bool is_inherited)
+{
+    REQUIRE(index != REPLICA_NONE && index < count_relaxed(r));
+    atomic_store_explicit(&chunk_of(r, index)->is_inherited[index % CHUNK_SLOTS], is_inherited, memory_order_relaxed);
 }
 
 const char *replicas_check(const struct replicas *r, uint32_t index)

@@ -119,5 +119,8 @@ MUST_USE enum err replicas_reassign_last(struct replicas *r, uint32_t index, uin
  * that is unknown; 0 for any other replica. Any thread may read it. */
 uint64_t replicas_former_to(const struct replicas *r, uint32_t index);
 void replicas_set_former_to(struct replicas *r, uint32_t index, uint64_t seq);
+/* Whether a node that has left has handed the replica to this one (node/drain_handover.h). Any thread may read it. */
+bool replicas_is_inherited(const struct replicas *r, uint32_t index);
+void replicas_set_inherited(struct replicas *r, uint32_t index, bool is_inherited);
 
 #endif

@@ -208,7 +208,9 @@ enum err entry_observe_reset(struct entry *own, uint32_t own_replica, uint64_t p
 
 bool entry_is_former(const struct replicas *replicas, const struct replica_entry *writer)
 {
-    return writer->entry.seq > 0 && writer->entry.seq <= replicas_former_to(replicas, writer->replica);
+    const uint64_t seq = writer->entry.seq;
+    return seq > 0 &&
+           (seq <= replicas_former_to(replicas, writer->replica) || replicas_is_inherited(replicas, writer->replica));
 }
 
 struct contribution entries_local(const struct replicas *replicas, struct counter_view view, uint32_t own,

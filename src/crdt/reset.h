@@ -29,7 +29,7 @@ MUST_USE enum err entry_observe_reset(struct entry *own, uint32_t own_replica, u
                                       const struct replica_entry *others, uint32_t count,
                                       const struct assignment *assigned);
 
-/* Whether this node wrote the entry under a former replica ID. */
+/* Whether this node wrote the entry under a former replica ID, or has inherited it from a node that has left. */
 bool entry_is_former(const struct replicas *replicas, const struct replica_entry *writer);
 /* This node's increments that count, under its current and former IDs. Here the own entry may be at any index. */
 struct contribution entries_local(const struct replicas *replicas, struct counter_view view, uint32_t own,

@@ -31,6 +31,7 @@
     X(link_table) X(tunnels) X(roster) X(merge_guard) X(admin_requests) X(queries) X(readiness) /* peers */ \
     X(bootstrap) X(bootstrap_review) /* whether it knows its cluster */ \
     X(timekeeper) /* the clock */ \
+    X(drain_handover) /* the increments of nodes that have left */ \
     X(frame_cache) X(pull) X(initial_sync) X(merge_queue) X(history) X(divergences) /* replication */ \
     X(gc) X(stability) X(outage) X(checkpoints) X(resync) X(reconcile) X(retire) /* garbage collection */ \
     X(ack_marks) X(ack_peers) X(acks) /* acknowledgements */ \
@@ -72,8 +73,10 @@ struct wake_times {
 
 enum leave_stage {
     LEAVE_NONE,
-    LEAVE_WANTED, /* writes are refused until the peers have all of this node's data */
-    LEAVE_AGREED, /* they have it; the node announces that it leaves, and stops */
+    LEAVE_WANTED,      /* writes are refused until the peers have all of this node's data */
+    LEAVE_HANDED_OVER, /* they have it, and now get the handover of its drains */
+    LEAVE_FAILED,      /* they did not get that; writes are refused until the node has a new replica ID */
+    LEAVE_AGREED,      /* they have both; the node announces that it leaves, and stops */
 };
 
 struct node {

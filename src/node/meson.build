@@ -8,6 +8,7 @@ node_sources = files(
   'check.c',
   'commit.c',
   'disk_health.c',
+  'drain_handover.c',
   'flush.c',
   'identity.c',
   'journal_pause.c',

@@ -11,6 +11,7 @@
 #include "node/boot_marker.h"
 #include "node/context.h"
 #include "node/disk_health.h"
+#include "node/drain_handover.h"
 #include "node/gc/gc.h"
 #include "node/gc/reconcile.h"
 #include "node/identity.h"
@@ -370,6 +371,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     voter_step(n);
     demand = turns_seal(n, demand);
     begin_append(n, demand);
+    drain_handover_step(n, timed);
     admin_requests_step(n);
     readiness_step(n, timed);
     n->wake.acks |= timed;

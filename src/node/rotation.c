@@ -3,6 +3,7 @@
 
 #include "base/force.h"
 #include "base/little_endian.h"
+#include "keyspace/ops/handover_table.h"
 #include "keyspace/replica.h"
 #include "node/boot_marker.h"
 #include "node/context.h"
@@ -92,7 +93,15 @@ static bool is_contested(const struct node *n, uint32_t former)
 
 void rotation_end_chain(struct node *n)
 {
-    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) replicas_set_former_to(n->replicas, i, 0);
+    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
+        replicas_set_former_to(n->replicas, i, 0);
+        replicas_set_inherited(n->replicas, i, false);
+    }
+}
+
+bool rotation_has_handed_over(const struct node *n)
+{
+    return handover_table_has(n->keyspace, replicas_id(n->replicas, n->own));
 }
 
 void rotation_step(struct node *n)
@@ -143,8 +152,11 @@ static enum err rotate(struct node *n, uint64_t to)
     /* A cluster member's backup must not drain its old counts: the original may have drained them since. */
     const bool is_backup = former == n->rotation->restored.replica &&
                            last_seq(n, former) == n->rotation->restored.seq && n->members.members_count > 0;
-    const struct id128 id =
-        is_backup ? n->rotation->offered : successor_id(replicas_id(n->replicas, former), to, n->rotation->offered);
+    const bool has_handed_over = rotation_has_handed_over(n);
+    const struct id128 id = is_backup || has_handed_over
+                                ? n->rotation->offered
+                                : successor_id(replicas_id(n->replicas, former), to, n->rotation->offered);
+    if (has_handed_over) rotation_end_chain(n);
     const enum err err = replicas_intern(n->replicas, &id, &n->own);
     if (err != ERR_OK) return err;
     incarnations_truncate(replicas_history(n->replicas, former), last_seq(n, former));
@@ -156,7 +168,8 @@ enum err rotation_start(struct node *n)
 {
     n->has_new_id = id128_equal(replicas_id(n->replicas, n->own), &n->rotation->offered);
     const bool is_open = (boot_marker_is_stale(n) || acceptor_has_own_writes(n)) && !n->has_new_id;
-    const bool rotates = !n->config.keeps_id && (is_open || is_due(n) || is_lone_copy(n));
+    const bool rotates =
+        rotation_has_handed_over(n) || (!n->config.keeps_id && (is_open || is_due(n) || is_lone_copy(n)));
     const enum err err = rotates ? rotate(n, is_open ? OPEN_END : last_seq(n, n->own)) : ERR_OK;
     keyspace_set_own(n->keyspace, n->own);
     for (uint32_t replica = n->own; replica != REPLICA_NONE;) replica = mark_predecessor(n, replica);

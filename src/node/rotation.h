@@ -12,7 +12,9 @@
  * A node also takes a new id if it may have lost entries that it had sent (boot_marker.h), or has proposed entries
  * without learning the outcome (strict/turns.h). It cannot know the last sequence number then, so the hash leaves the
  * end open, and the node drains whatever its peers return of that replica. Such a link holds only while there is no
- * sign of a clone. */
+ * sign of a clone.
+ *
+ * A node that has handed its drains over (drain_handover.h) takes an id that is entirely random. */
 #ifndef QUIPU_NODE_ROTATION_H
 #define QUIPU_NODE_ROTATION_H
 
@@ -47,6 +49,8 @@ MUST_USE enum err rotation_switch(struct node *n, bool is_open);
 bool rotation_succeeds(const struct id128 *id, const struct id128 *former, uint64_t last);
 /* Stops draining the former ids, because a clone may have the same ones. rotation_step does so for an open end. */
 void rotation_end_chain(struct node *n);
+/* Whether the current ID has been handed over, so that the node must not accept writes under it. */
+bool rotation_has_handed_over(const struct node *n);
 void rotation_step(struct node *n);
 
 #endif

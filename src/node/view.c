@@ -3,6 +3,7 @@
 
 #include "node/cluster_id.h"
 #include "node/context.h"
+#include "node/drain_handover.h"
 #include "node/peers/bootstrap.h"
 #include "node/peers/timekeeper.h"
 #include "node/rotation.h"
@@ -24,6 +25,7 @@ void view_drop(const struct view *v)
     mem_free(mine->members);
     mem_free(mine->ring);
     mem_free(mine->replicas);
+    mem_free(mine->handovers);
     mem_free(mine->contacts);
     mem_free(mine->waits);
     mem_free(mine);
@@ -58,18 +60,21 @@ static const struct view_member *member_with_id(const struct view *v, const stru
 /* A member's current id is not among the replicas until it has written. */
 static const struct id128 *find_successor(const struct view *v, const struct id128 *replica)
 {
+    for (uint32_t i = 0; i < v->handovers_count; i++) {
+        if (id128_equal(&v->handovers[i].replica, replica)) return &v->handovers[i].heir;
+    }
     const struct view_replica *former =
         bsearch(&(struct view_replica){ .id = *replica }, v->replicas, v->replicas_count, sizeof *v->replicas, by_id);
-    for (uint32_t i = 0; former && i < v->ring_count + v->replicas_count; i++) {
+    for (uint32_t i = 0; i < v->ring_count + v->replicas_count; i++) {
         const struct id128 *id = i < v->ring_count ? &v->ring[i]->replica : &v->replicas[i - v->ring_count].id;
-        if (rotation_succeeds(id, &former->id, former->highest)) return id;
+        if (rotation_succeeds(id, replica, former ? former->highest : 0)) return id;
     }
     return NULL;
 }
 
 const struct view_member *view_replica_owner(const struct view *v, const struct id128 *replica)
 {
-    for (uint32_t steps = 0; replica && steps <= v->replicas_count; steps++) {
+    for (uint32_t steps = 0; replica && steps <= v->replicas_count + v->handovers_count + 1; steps++) {
         const struct view_member *owner = member_with_id(v, replica);
         if (owner) return owner;
         replica = find_successor(v, replica);
@@ -118,6 +123,10 @@ static void show_replicas(const struct node *n, struct view *v)
 {
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         const struct replica_version *version = replicas_version(n->replicas, i);
+        const uint32_t heir = drain_handover_heir(n, i);
+        if (heir != REPLICA_NONE)
+            v->handovers[v->handovers_count++] =
+                (struct view_handover){ *replicas_id(n->replicas, i), *replicas_id(n->replicas, heir) };
         if (version->known == 0) continue;
         v->replicas[v->replicas_count++] = (struct view_replica){ *replicas_id(n->replicas, i), version->known,
                                                                   version->durable, version_highest_seq(version) };
@@ -176,8 +185,9 @@ enum err node_view(const struct node *n, uint64_t now_ms, const struct view **re
     atomic_init(&v->holders, 1);
     v->members = mem_alloc_zero(n->members.members_count + 1, sizeof *v->members);
     v->replicas = mem_alloc_zero(replicas_count(n->replicas), sizeof *v->replicas);
+    v->handovers = mem_alloc_zero(replicas_count(n->replicas), sizeof *v->handovers);
     v->ring = mem_alloc_zero(n->members.members_count + 1, sizeof(struct view_member *));
-    if (!v->members || !v->ring || !v->replicas || show_contacts(n, v) != ERR_OK) {
+    if (!v->members || !v->ring || !v->replicas || !v->handovers || show_contacts(n, v) != ERR_OK) {
         view_drop(v);
         return ERR_NOMEM;
     }

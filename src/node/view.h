@@ -51,6 +51,11 @@ struct view_replica {
     uint64_t highest; /* the last seq that is held, by which its successor is recognized (rotation.h) */
 };
 
+/* A replica whose node has left, and the replica of the member that drains it instead (drain_handover.h). */
+struct view_handover {
+    struct id128 replica, heir;
+};
+
 /* An address from --peers, `join` or discovery. */
 struct view_contact {
     char address[ADDRESS_BYTES_MAX];
@@ -119,14 +124,16 @@ struct view {
     const struct view_member *self, *primary; /* primary is NULL if there is no candidate */
     struct view_replica *replicas;            /* by id */
     uint32_t replicas_count;
+    struct view_handover *handovers;
+    uint32_t handovers_count;
     struct view_contact *contacts;
     uint32_t contacts_count;
     uint32_t waits_count;
     struct view_wait *waits; /* added by the server before it shares the view */
 };
 
-/* The member that drains the replica's increments: it writes under that id, or did before a rotation. NULL if that
- * member has left, lost its disk or was restored. */
+/* The member that drains the replica's increments: it writes under that id, did so before a rotation, or has
+ * inherited it. NULL if that member was forgotten, lost its disk or was restored. */
 const struct view_member *view_replica_owner(const struct view *v, const struct id128 *replica);
 
 const struct view *view_hold(const struct view *v);

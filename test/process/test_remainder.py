@@ -25,7 +25,21 @@ def count_on_three(cluster):
     return nodes
 
 
-def test_remainder_is_what_left_or_lost_members_counted(cluster):
+def kill_and_forget(survivor, node):
+    node.kill()
+    eventually(lambda: quipu("forget", node.id, node=survivor).returncode == 0, 20)
+
+
+def leave(node):
+    assert out("leave", node=node) == f"{node.id} is no longer a member\n"
+    assert node.wait_end() == 0
+
+
+def drain_all(nodes):
+    return tuple(map(sum, zip(*map(drain, nodes))))
+
+
+def test_remainder_is_what_forgotten_or_lost_members_counted(cluster):
     first, second, third = count_on_three(cluster)
     second.kill()
     eventually(lambda: first.members()[second.id]["state"] == "down", 10)
@@ -34,9 +48,7 @@ def test_remainder_is_what_left_or_lost_members_counted(cluster):
     second.start()
     eventually(lambda: drain(first) == (0, 20), 10)
     wait_mesh([first, second, third])
-    third.redis(db=5).incr("other")
-    assert "no member can drain what the node added to 2 counters" in fails(0, "leave", node=third)
-    assert third.wait_end() == 0
+    kill_and_forget(first, third)
     eventually(lambda: drain(first) == (0, 23), 10)
 
     before = first.metric("quipu_drain_remainders_total")
@@ -49,13 +61,44 @@ def test_remainder_is_what_left_or_lost_members_counted(cluster):
     assert re.search(r"^remainder +23$", out("explain", "usage", node=first), re.MULTILINE)
 
 
-def test_leave_does_not_warn_once_the_node_is_drained(cluster):
-    first, _, third = count_on_three(cluster)
-    assert drain(third) == (3, 0)
-    assert out("leave", node=third) == f"{third.id} is no longer a member\n"
-    assert third.wait_end() == 0
-    eventually(lambda: first.members()[third.id]["state"] == "left", 10)
-    assert drain(first) == (100, 0)
+def test_members_drain_what_a_node_that_has_left_counted(cluster):
+    *staying, leaver = nodes = count_on_three(cluster)
+    assert drain(leaver) == (3, 0)
+    leaver.increment(4000, "usage")
+    leaver.redis(db=5).incr("other")
+    leave(leaver)
+    assert drain_all(staying)[0] == 4120
+    assert sum(node.redis(db=5).execute_command("QUIPU.DRAIN", "other")[3] for node in staying) == 1
+    assert staying[0].redis(db=1).dbsize() == 0 and staying[0].redis(db=1).keys() == []
+    leaver.start()
+    wait_mesh(nodes)
+    eventually(lambda: drain_all(nodes) == (0, 0) and leaver.count("usage") == 0, 10)
+
+
+def test_a_handover_survives_restarts_flushes_and_the_heirs_own_leave(cluster):
+    *staying, leaver = count_on_three(cluster)
+    leave(leaver)
+    assert staying[0].redis(db=1).flushdb() and staying[0].http("DELETE", "/v1/ledger?consistency=local").status == 204
+    for node in staying:
+        node.kill()
+        node.start()
+    wait_mesh(staying)
+    newcomer = cluster.new(*Cluster.QUICK, peers=staying).start()
+    newcomer.wait_ready()
+    for node in staying:
+        leave(node)
+    assert drain(newcomer) == (123, 0)
+
+
+def test_a_node_that_returns_does_not_drain_what_it_has_handed_over(cluster):
+    *staying, leaver = count_on_three(cluster)
+    leave(leaver)
+    for node in staying:
+        node.freeze()
+    assert drain(leaver.start())[0] == 0
+    for node in staying:
+        node.thaw()
+    assert drain_all(staying)[0] == 123
 
 
 def test_restore_warns_and_drains_report_the_whole_backup(cluster, tmp_path):
@@ -118,8 +161,8 @@ def test_explain_and_drain_know_decimals_and_other_types(cluster):
     client.pipeline().set("usage", "1.50").incrbyfloat("usage", 2).hset("h", "f", 1).set("s", "a\nb").execute()
     eventually(lambda: second.redis().get("usage") == b"3.5")
     second.redis().incrbyfloat("usage", -0.25)
-    assert out("leave", node=second)
-    assert second.wait_end() == 0
+    eventually(lambda: client.get("usage") == b"3.25")
+    kill_and_forget(first, second)
     eventually(lambda: first.http.get("/v1/counters/usage/explain").json.get("remainder") == "-0.25", 10)
     text = out("explain", "usage", node=first)
     assert re.match(r"value +3.25\nTTL +none\nset to +1.5\nremainder +-0.25\n", text), text

@@ -140,36 +140,6 @@ int subcommand_forget(const struct options *o, struct output *out)
     return is_forgotten ? show_removed(o, out, o->words[0]) : EXIT_FAILED;
 }
 
-#define UNDRAINED_UNKNOWN (-1) /* the node did not report it, or timed out */
-
-/* In all databases. */
-static int64_t count_undrained(const struct options *o)
-{
-    int64_t total = 0;
-    for (uint32_t db = 0; db < DATABASES; db++) {
-        char path[64];
-        int64_t count = 0;
-        snprintf(path, sizeof path, "/v1/top?sort=undrained&limit=1&db=%" PRIu32, db);
-        json_t *answer = ask_quietly(&o->node, &o->caller, path, CLIENT_TIMEOUT_MS, NULL);
-        const bool is_known = ask_integer(answer, "matched", &count);
-        json_decref(answer);
-        if (!is_known) return UNDRAINED_UNKNOWN;
-        total += count;
-    }
-    return total;
-}
-
-static void warn_of_undrained(const struct output *out, int64_t count)
-{
-    char counters[40] = "its counters";
-    if (count == 0) return;
-    if (count > 0) snprintf(counters, sizeof counters, "%" PRId64 " counter%s", count, output_plural((uint64_t)count));
-    output_error(out,
-                 "warning: no member can drain what the node added to %s; if you bill with drains, start it again, "
-                 "drain it and repeat leave",
-                 counters);
-}
-
 /* The ID, in `before`, of the only member that has left since; or NULL. */
 static const char *find_leaver(const json_t *before, const json_t *after)
 {
@@ -209,12 +179,10 @@ int subcommand_leave(const struct options *o, struct output *out)
                           .timeout_ms = LEAVE_TIMEOUT_MS,
                           .indeterminate_hint =
                               "the node may or may not have left; check quipu status on another node" };
-    const int64_t undrained = count_undrained(o);
     json_t *cluster = ask_quietly(&o->node, &o->caller, "/v1/cluster", CLIENT_TIMEOUT_MS, NULL);
     voters_warn_of_leave(out, cluster);
     int status = EXIT_FAILED;
     if (ask_done(o, out, &q)) {
-        warn_of_undrained(out, undrained);
         const bool is_own = !cluster || ask_text_is(cluster, "node", o->node.text);
         status =
             show_removed(o, out, is_own ? o->node.text : identify_leaver(o, out, json_object_get(cluster, "members")));

@@ -50,7 +50,7 @@ int subcommand_drain(const struct options *o, struct output *out)
     if (status == EXIT_OK && !o->json) buffer_printf(&out->text, "%" PRId64 "\n", drained);
     if (remainder)
         output_error(out,
-                     "warning: %s remains that no member can drain: it was counted on a node that has left, "
+                     "warning: %s remains that no member can drain: it was counted on a node that was forgotten, "
                      "lost its disk or was restored; see quipu explain",
                      remainder);
     else if (status == EXIT_OK && drained == 0 && strchr(o->words[0], '*'))

@@ -3,6 +3,7 @@ keyspace_sources += files(
   'bulk_reset.c',
   'change.c',
   'explain.c',
+  'handover_table.c',
   'key_type.c',
   'keyspace.c',
   'list.c',

@@ -6,17 +6,21 @@
  *  (2) `leave` refuses writes until the peers have all of this node's data on disk, then sends LEAVE and stops. If that
  *      takes over ten seconds, the node resumes normal operation.
  *  (3) A voter also waits until the others have dropped it, and does not begin to leave if they would have no
- *      majority. In a region without strict clients, it waits only briefly and leaves anyway. */
+ *      majority. In a region without strict clients, it waits only briefly and leaves anyway.
+ *  (4) When nothing else is left to wait for, the node hands its drains over (drain_handover.h), and waits for that
+ *      write too. If the leave fails after that, the node accepts writes again under a new replica ID. */
 #include "node/peers/admin_requests.h"
 
 #include "keyspace/proposal.h"
 #include "node/boot_marker.h"
 #include "node/commit.h"
 #include "node/context.h"
+#include "node/drain_handover.h"
 #include "node/meters/confirmation.h"
 #include "node/peers/heartbeat.h"
 #include "node/peers/query.h"
 #include "node/peers/roster.h"
+#include "node/replication/divergence.h"
 #include "node/rotation.h"
 #include "node/snapshots.h"
 #include "node/strict/electorate.h"
@@ -24,6 +28,7 @@
 #include "node/strict/vote_quorum.h"
 
 #define STOP_WITHIN_MS 1000u
+#define HANDOVER_WITHIN_MS 2000u /* at least, even if the leave has used up its time */
 
 /* A request that waits for its reply. */
 struct admin_request {
@@ -38,6 +43,7 @@ struct admin_requests {
     uint64_t leave_by_ms, leave_us; /* its deadline, and when it was announced to the peers */
     uint64_t retire_by_ms;          /* the stop waits for the vote until then; 0: it does not */
     uint64_t stop_by_ms;
+    link_id heir_link; /* in LEAVE_HANDED_OVER */
 };
 
 const char *admin_result_text(enum admin_result result)
@@ -52,7 +58,7 @@ const char *admin_result_text(enum admin_result result)
 static void begin_stop(struct node *n)
 {
     if (n->stopping) return;
-    if (n->leave == LEAVE_WANTED) n->leave = LEAVE_NONE;
+    if (n->leave != LEAVE_AGREED) n->leave = LEAVE_NONE;
     n->stopping = true;
     snapshots_cancel_requests(n);
     n->admin_requests->retire_by_ms = 0;
@@ -204,19 +210,24 @@ static bool is_current_owner(const struct node *n, const struct peer_link *l, ui
     return is_owner && replicas_version(n->replicas, replica)->incarnation_id == l->incarnation_id;
 }
 
-/* Whether a connected peer has the replica on disk up to seq, and stays: it knows that this node is leaving, and is not
- * leaving itself. Otherwise two nodes that leave together would each rely on the other. A diskless peer suffices only
- * for its own writes, or if this node is diskless too. */
+/* Whether the peer has the replica on disk up to seq, and stays: it knows that this node is leaving, and is not leaving
+ * itself. Otherwise two nodes that leave together would each rely on the other. A diskless peer suffices only for its
+ * own writes, or if this node is diskless too. */
+static bool is_held_by(const struct node *n, const struct peer_link *l, uint32_t replica, uint64_t seq)
+{
+    if (!l->digest.received_full) return false;
+    if (l->options & OPTION_LEAVING || l->answered_us < n->admin_requests->leave_us) return false;
+    struct digest_entry peer = digest_lookup(&l->digest, replica);
+    if (is_current_owner(n, l, replica) && peer.durable >= n->syncs[replica].unsynced_to) return true;
+    if (l->options & OPTION_DISKLESS && !n->config.is_diskless) return false;
+    if (resync_peer_is_stale(n, l, replica)) return false;
+    return digest_entry_matches(&peer) && peer.durable >= seq && has_same_entries(n, l, replica);
+}
+
 static bool is_held_elsewhere(const struct node *n, uint32_t replica, uint64_t seq)
 {
     FOR_EACH_PEER (n, l) {
-        if (!l->digest.received_full) continue;
-        if (l->options & OPTION_LEAVING || l->answered_us < n->admin_requests->leave_us) continue;
-        struct digest_entry peer = digest_lookup(&l->digest, replica);
-        if (is_current_owner(n, l, replica) && peer.durable >= n->syncs[replica].unsynced_to) return true;
-        if (l->options & OPTION_DISKLESS && !n->config.is_diskless) continue;
-        if (resync_peer_is_stale(n, l, replica)) continue;
-        if (digest_entry_matches(&peer) && peer.durable >= seq && has_same_entries(n, l, replica)) return true;
+        if (is_held_by(n, l, replica, seq)) return true;
     }
     return false;
 }
@@ -272,18 +283,66 @@ static bool ends_majority(const struct node *n)
     return serves_strict(n) && reconfiguration_needs_node(n);
 }
 
+/* A member of release 0.9.0 drains what it has inherited only after its upgrade. */
+static uint32_t heir_rank(const struct node *n, const struct peer_link *l)
+{
+    const struct member *m = &n->members.members[l->member];
+    return 2u * m->reads_format_8 + !m->coordination.is_foreign;
+}
+
+/* Rule (4). Since the leave is safe, some peer stays. */
+static void hand_over(struct node *n)
+{
+    struct admin_requests *a = n->admin_requests;
+    const struct peer_link *heir = NULL;
+    FOR_EACH_PEER (n, l) {
+        if (is_held_by(n, l, n->own, n->own_seq) && (!heir || heir_rank(n, l) > heir_rank(n, heir))) heir = l;
+    }
+    REQUIRE(heir);
+    drain_handover_write(n, &n->members.members[heir->member].replica);
+    n->leave = LEAVE_HANDED_OVER;
+    a->heir_link = heir->id;
+    n->wake.tick_ms = n->now_ms; /* for the commit */
+    a->leave_by_ms = greater(a->leave_by_ms, n->now_ms + HANDOVER_WITHIN_MS);
+}
+
+/* An heir that has failed gets the handover from another member when it returns. */
+static bool awaits_heir(struct node *n)
+{
+    const struct peer_link *heir = link_find(n, n->admin_requests->heir_link);
+    return heir && !(heir->options & OPTION_LEAVING) && !is_held_by(n, heir, n->own, n->own_seq) &&
+           n->now_ms < n->admin_requests->leave_by_ms;
+}
+
+static void leave_cancel(struct node *n)
+{
+    n->leave = LEAVE_NONE;
+    commit_update_write_refusal(n);
+    leave_announce(n);
+}
+
+static void leave_fail(struct node *n, enum admin_result result)
+{
+    if (n->leave == LEAVE_HANDED_OVER) {
+        n->leave = LEAVE_FAILED;
+        divergence_rotate(n);
+    } else {
+        leave_cancel(n);
+    }
+    node_notice(n, NOTICE_LEAVE_FAILED, n->name, 0, admin_result_text(result));
+    answer_all(n, ADMIN_LEAVE, UINT64_MAX, result);
+}
+
 static void leave_step(struct node *n)
 {
-    if (leave_is_safe(n) && !awaits_vote(n)) {
+    const bool is_safe = leave_is_safe(n);
+    if (n->leave == LEAVE_WANTED && is_safe && !awaits_vote(n) && !keyspace_is_proposing(n->keyspace)) {
+        hand_over(n);
+    } else if (n->leave == LEAVE_HANDED_OVER && is_safe && !awaits_heir(n)) {
         n->leave = LEAVE_AGREED;
         begin_stop(n);
     } else if (n->now_ms >= n->admin_requests->leave_by_ms) {
-        const enum admin_result result = leave_is_safe(n) ? ADMIN_RESULT_LAST_MAJORITY : ADMIN_RESULT_UNSAFE;
-        n->leave = LEAVE_NONE;
-        commit_update_write_refusal(n);
-        leave_announce(n);
-        node_notice(n, NOTICE_LEAVE_FAILED, n->name, 0, admin_result_text(result));
-        answer_all(n, ADMIN_LEAVE, UINT64_MAX, result);
+        leave_fail(n, is_safe ? ADMIN_RESULT_LAST_MAJORITY : ADMIN_RESULT_UNSAFE);
     }
 }
 
@@ -304,6 +363,8 @@ void admin_requests_take(struct node *n, const struct event *event)
         snapshots_request(n, request.ticket);
     } else if (request.kind != ADMIN_LEAVE) {
         sharing_request(n, event);
+    } else if (n->leave == LEAVE_FAILED) {
+        node_admin_reply(n, request.ticket, ADMIN_RESULT_UNSAFE);
     } else if (n->leave == LEAVE_NONE && ends_majority(n)) {
         node_admin_reply(n, request.ticket, ADMIN_RESULT_LAST_MAJORITY);
     } else {
@@ -319,9 +380,10 @@ bool admin_requests_are_pending(const struct node *n)
 
 void admin_requests_step(struct node *n)
 {
+    if (n->leave == LEAVE_FAILED && !rotation_has_handed_over(n)) leave_cancel(n);
     if (!admin_requests_are_pending(n)) return;
     answer_all(n, ADMIN_FORGET, n->commits.synced, ADMIN_RESULT_DONE);
-    if (n->leave == LEAVE_WANTED) leave_step(n);
+    if (n->leave == LEAVE_WANTED || n->leave == LEAVE_HANDED_OVER) leave_step(n);
     const uint64_t retire_by_ms = n->admin_requests->retire_by_ms;
     if (retire_by_ms > 0 && (n->now_ms >= retire_by_ms || !reconfiguration_is_awaited(n))) begin_stop(n);
 }

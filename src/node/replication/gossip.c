@@ -9,6 +9,7 @@
 #include "node/replication/gossip.h"
 #include "crdt/baselines.h"
 #include "node/context.h"
+#include "node/drain_handover.h"
 #include "node/gc/gc.h"
 #include "node/gc/horizon.h"
 #include "node/peers/format.h"
@@ -259,6 +260,7 @@ static void take_options(struct node *n, struct peer_link *l, uint64_t options)
     const bool ends_probation = l->options & ~options & OPTION_PROBATION;
     if (ends_probation && catch_up_state(n) != CATCH_UP_BLOCKING) catch_up_begin(n);
     if (l->options & ~options & OPTION_BOOTSTRAPPING && l->digest.received_full) initial_sync_peer_met(n, l);
+    if (options & OPTION_LEAVING) drain_handover_expect(n);
     const bool could_carry = relay_can_carry(n, l);
     l->options = n->config.gc_enabled ? options : options & ~(uint64_t)(OPTION_GC | OPTION_STRICT);
     l->digest.omits_tombstones = l->options & OPTION_GC;
