@@ -280,7 +280,7 @@ GC_MUTANTS = (
         "handover_to_stale_peer",
         "a node does not leave while its peers still hold collected entries",
         "src/node/peers/admin_requests.c",
-        "        if (resync_peer_is_stale(n, l, replica)) continue;\n",
+        "    if (resync_peer_is_stale(n, l, replica)) return false;\n",
         "",
         scenario="SIM-50q"),
     Mutant(
