@@ -12,6 +12,7 @@ sys.path.append(str(MODELS))
 
 import excusal  # noqa: E402
 import lifetime  # noqa: E402
+import rename  # noqa: E402
 import values  # noqa: E402
 
 
@@ -48,6 +49,11 @@ def test_the_sketch_model_fails_only_without_a_rule(removed):
     run = subprocess.run([sys.executable, MODELS / "sketch.py", "100", *removed], capture_output=True, text=True,
                          check=False)
     assert (run.stdout == "100 histories, 0 wrong\n", run.stderr) == (not removed, "")
+
+
+@pytest.mark.parametrize("mutation", ["", *rename.MUTATIONS])
+def test_the_rename_model_fails_only_without_a_rule(mutation):
+    assert any(rename.history(seed, mutation) for seed in range(1000)) == bool(mutation)
 
 
 @pytest.mark.parametrize("variant", excusal.VARIANTS)
