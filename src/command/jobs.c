@@ -19,7 +19,9 @@ static bool awaits_commit(const struct command_context *c)
 static enum err step(struct command_context *c)
 {
     if (!c->is_atomic) key_locks_take(c->service, LOCKS_ALL);
+    write_group_begin(c); /* a step can write to several keys */
     const enum err err = key_job_step(c->jobs);
+    write_group_end(c);
     if (!c->is_atomic) key_locks_release(c->service);
     command_depend_on(c, key_job_commit(c->jobs));
     if (err != ERR_OK) command_audit_refusal(c, err);
