@@ -9,6 +9,7 @@ fuzz_targets = {
   'block': keyspace,
   'budget': resp,
   'budget_file': cli,
+  'copy_intent': keyspace,
   'cursor': resp,
   'decimal': keyspace,
   'event_file': cli,

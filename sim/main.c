@@ -8,6 +8,7 @@
 #include "sim/application/boards.h"
 #include "sim/application/crash_loop.h"
 #include "sim/application/listings.h"
+#include "sim/application/renames.h"
 #include "sim/application/stalled_disk.h"
 #include "sim/application/stuck_disks.h"
 #include "sim/application/transfers.h"
@@ -135,6 +136,7 @@ static uint64_t run_once(const struct sim_arguments *a, uint64_t seed, const str
     if (transfers_has_seed(seed)) scenario_transfers(seed, tally);
     if (stuck_disks_have_seed(seed)) scenario_stuck_disks(seed, tally);
     if (boards_has_seed(seed)) scenario_boards(seed, tally);
+    if (renames_have_seed(seed)) scenario_renames(seed, tally);
     if (limits_have_seed(seed)) scenario_limits(seed, tally);
     if (operator_has_seed(seed)) scenario_operator(seed, tally);
     if (ledger_has_seed(seed)) run_with_ledger(seed, tally);

@@ -11,6 +11,7 @@ sim_sources += files(
   'client_history.c',
   'listings.c',
   'memory.c',
+  'renames.c',
   'sequential.c',
   'stalled_disk.c',
   'stuck_disks.c',

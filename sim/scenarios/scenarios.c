@@ -5,6 +5,7 @@
 #include "sim/application/boards.h"
 #include "sim/application/crash_loop.h"
 #include "sim/application/listings.h"
+#include "sim/application/renames.h"
 #include "sim/application/stalled_disk.h"
 #include "sim/application/stuck_disks.h"
 #include "sim/application/transfers.h"
@@ -318,6 +319,7 @@ static const struct scenario scenarios[] = {
     { "SIM-82d", "... and with the storing commands of sets and sorted sets, SPOP and SMOVE",
       scenario_types_with_stores },
     { "SIM-82e", "the clients of a node see a large key whole while others rebuild or rename it", scenario_boards },
+    { "SIM-82r", "an interrupted rename is finished, and later writes are kept", scenario_renames },
     { "SIM-82f", "a member that SMOVE adds again survives a concurrent SREM", scenario_move_beats_removal },
     { "SIM-83", "a listing has each name once, although its pages go to any node", scenario_listings },
     { "SIM-90", "budgets follow the reference and conserve credit, under all faults", scenario_budgets },

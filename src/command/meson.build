@@ -10,6 +10,7 @@ command_sources = files(
   'bucket_text.c',
   'connection.c',
   'context.c',
+  'copy_recovery.c',
   'counter.c',
   'cursor.c',
   'cursor_answer.c',

@@ -8,6 +8,7 @@
 
 #include "base/alloc.h"
 #include "keyspace/algebra/replacement.h"
+#include "keyspace/keys/copy_intent.h"
 #include "keyspace/sorted_set/open_set.h"
 #include "keyspace/sorted_set/range_snapshot.h"
 #include "keyspace/store/memory_usage.h"
@@ -387,6 +388,8 @@ enum err keyspace_combine_store(struct keyspace *k, const struct combination *wh
         err = start_store(c, what, ret_outcome, &job);
     }
     if (!job) combiner_free(c);
+    if (err == ERR_OK) err = intents_note_replaced(k, target, &ret_outcome->commit);
+    if (err != ERR_OK && job) key_job_pop(&job);
     if (ret_job) *ret_job = job;
     return err != ERR_OK || ret_job ? err : key_job_finish(job, &ret_outcome->commit);
 }

@@ -3,7 +3,11 @@
  *
  * Both are atomic on this node, except for a collection that exceeds a slice (slice.h). That one is handled by a job,
  * so that it stalls no other client. Each member is then deleted or moved atomically, and a concurrent write
- * takes effect either before or after that. Sessions hide the steps from other clients (command/key_claims.h). */
+ * takes effect either before or after that. Sessions hide the steps from other clients (command/key_claims.h).
+ *
+ * A step of a copy writes to several stripes, so one commit has to take it whole (command/write_group.h). A job that
+ * moves a key, or copies it without replacing the target, cannot simply start again. It stores an intent
+ * (copy_intent.h), from which the same command or the node (command/copy_recovery.h) finishes it after a crash. */
 #ifndef QUIPU_KEYSPACE_KEYS_KEY_JOB_H
 #define QUIPU_KEYSPACE_KEYS_KEY_JOB_H
 
@@ -34,7 +38,7 @@ void key_job_pop(struct key_job **list);
 /* Takes all remaining steps of a list, without waiting for commits, raises *commit and frees it. NULL is fine. */
 MUST_USE enum err key_job_finish(struct key_job *job, uint64_t *commit);
 
-/* Sets `to` to the value and TTL that `from` has on this node. */
+/* Sets `to` to the value and TTL that `from` has on this node. If the same copy is unfinished, it continues that. */
 struct key_copy {
     struct key_ref from, to;
     bool replaces; /* otherwise ERR_EXISTS if `to` exists */
@@ -44,6 +48,18 @@ struct key_copy {
  * ret_job NULL it finishes any job itself; otherwise *ret_job is the remaining work, or NULL. */
 MUST_USE enum err keyspace_copy(struct keyspace *k, const struct key_copy *copy, uint64_t *ret_commit,
                                 struct key_job **ret_job);
+
+/* A copy with an intent, of any node, whether or not its job is still running. */
+struct open_copy {
+    uint64_t id;
+    struct id128 writer; /* the replica that began it */
+    struct bytes from, to;
+};
+typedef void open_copy_visitor(void *context, const struct open_copy *copy);
+/* The visitor may call the keyspace. ERR_NOMEM. */
+MUST_USE enum err keyspace_visit_open_copies(struct keyspace *k, open_copy_visitor *visit, void *context);
+/* Creates the job that finishes it. ERR_NOT_FOUND if it has ended, ERR_NOMEM, or the reason for refusing writes. */
+MUST_USE enum err keyspace_resume_copy(struct keyspace *k, uint64_t id, struct key_job **ret_job);
 
 /* Private to the keyspace: a job of a type's own, which writes to `key`. */
 struct job_work {

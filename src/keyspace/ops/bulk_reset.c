@@ -2,6 +2,7 @@
 /* Observed resets of several counters at once (MSET, MSETNX), and of all (FLUSHALL). */
 #include "base/alloc.h"
 #include "keyspace/change.h"
+#include "keyspace/keys/copy_intent.h"
 #include "keyspace/keys/key_job.h"
 #include "keyspace/keys/open_key.h"
 #include "keyspace/store/cell_name.h"
@@ -47,7 +48,9 @@ static enum err flush_begin(struct keyspace *k, struct flush *flush)
 {
     keyspace_begin_work(k);
     flush->is_under_way = true;
-    return keyspace_may_write(k);
+    const enum err err = keyspace_may_write(k);
+    if (flush->takes_reserved) flush->spared_dbs |= 1u << INTENTS_DB;
+    return err != ERR_OK || flush->takes_reserved ? err : intents_note_flushed(k, flush->spared_dbs, &flush->commit);
 }
 
 static enum err flush_continue(struct keyspace *k, struct flush *flush, uint32_t cells_max)
@@ -236,6 +239,9 @@ enum err keyspace_set_all(struct keyspace *k, const struct named_amount *items, 
     }
     struct key_job *jobs = NULL;
     for (uint32_t i = 0; i < count; i++) key_job_push(ret_jobs ? ret_jobs : &jobs, settings[i].job);
+    for (uint32_t i = 0; i < count && done && !if_absent && err == ERR_OK; i++) {
+        if (settings[i].key.collection > 0) err = intents_note_replaced(k, &settings[i].key.key, &commit);
+    }
     mem_free(settings);
     *ret_done = done;
     *ret_commit = commit;

@@ -2,6 +2,7 @@
 #include "keyspace/change.h"
 
 #include "base/alloc.h"
+#include "keyspace/keys/copy_intent.h"
 #include "keyspace/keys/key_job.h"
 #include "keyspace/keys/open_key.h"
 #include "keyspace/receipts/effect.h"
@@ -333,9 +334,14 @@ enum err keyspace_change(struct keyspace *k, uint64_t hash, struct bytes name, c
     }
     struct stripe *s = keyspace_stripe(k, hash);
     spinlock_take(&s->lock);
-    const enum err err = change_locked(k, hash, name, change, ret_changed);
+    enum err err = change_locked(k, hash, name, change, ret_changed);
     spinlock_give(&s->lock);
-    return ret_changed->job && !change->leaves_job ? changed_finish(ret_changed) : err;
+    if (ret_changed->work.members > 0 && ret_changed->done) {
+        const struct key_ref key = key_of_counter(hash, name);
+        err = intents_note_replaced(k, &key, &ret_changed->after.commit);
+    }
+    const enum err finished = ret_changed->job && !change->leaves_job ? changed_finish(ret_changed) : ERR_OK;
+    return err != ERR_OK ? err : finished;
 }
 
 /* A replay shows the present value, or 0 if text has replaced the number. */

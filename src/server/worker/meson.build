@@ -8,6 +8,7 @@ server_sources += files(
   'connection_stall.c',
   'connection_tls.c',
   'connections.c',
+  'copy_resumer.c',
   'logins.c',
   'outbox.c',
   'request_timer.c',

@@ -10,6 +10,7 @@
 #include "os/loop.h"
 #include "resp/shared.h"
 #include "server/service.h"
+#include "server/worker/copy_resumer.h"
 #include "server/worker/scheduler.h"
 #include "server/worker/standby.h"
 #include "server/worker/verifier.h"
@@ -56,6 +57,7 @@ struct worker {
     struct connections connections;
     struct verifier verifier;
     struct scheduler scheduler;
+    struct copy_resumer resumer; /* runs on the first worker only */
     struct key_locks locks;
     struct wait_queue waits;
     struct dispatcher *values, *events; /* as in struct service */
@@ -102,6 +104,7 @@ static void on_sweep(uv_timer_t *timer);
 static void finish_begin(struct worker *w, uint64_t deadline_ms)
 {
     if (deadline_ms == 0 || w->finish_deadline_ms > 0) return;
+    copy_resumer_stop(&w->resumer);
     w->finish_since_ms = clock_ms();
     w->finish_deadline_ms = deadline_ms;
     REQUIRE(uv_timer_start(&w->sweep, on_sweep, FINISH_SWEEP_MS, FINISH_SWEEP_MS) == 0);
@@ -110,6 +113,7 @@ static void finish_begin(struct worker *w, uint64_t deadline_ms)
 
 static void quit(struct worker *w)
 {
+    copy_resumer_stop(&w->resumer);
     connections_close_all(&w->connections);
     wait_queue_close(&w->waits);
     uv_close((uv_handle_t *)&w->async, NULL);
@@ -484,6 +488,8 @@ failed:
 enum err worker_start(struct worker *w)
 {
     const uv_thread_options_t options = { UV_THREAD_HAS_STACK_SIZE, WORKER_STACK_BYTES };
+    const struct service service = service_of(w);
+    if (w->options.number == 0) copy_resumer_start(&w->resumer, &w->loop, &service, w->server->big_reader_lock, 0);
     if (uv_thread_create_ex(&w->thread, &options, run, w) != 0) return ERR_NOMEM;
     w->is_started = true;
     return ERR_OK;

@@ -8,6 +8,7 @@ unit_tests = {
   'expiry': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'field_encoding': { 'link': [keyspace_cluster, sim], 'threaded': false },
   'keys': { 'link': [keyspace_cluster, keyspace], 'threaded': true },
+  'copy_intent': { 'link': command, 'threaded': true },
   'like_redis': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'order_tree': { 'link': keyspace, 'threaded': false },
   'sorted_set': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
