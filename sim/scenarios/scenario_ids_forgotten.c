@@ -400,7 +400,7 @@ static void return_late(struct partition *p, enum loss loss, enum cargo cargo)
     }
     sim_run_ms(p->s, DOWN_MS);
     if (is_reported) check_report(p, p->requests[number].at_ms);
-    if (!is_reported) check_counts(p);
+    if (!is_reported || (cargo == EARLY_EVENT && loss == FOR_MEMORY)) check_counts(p);
     expect_unverified(p, (struct time_range){ 0 }, "no time is unverified without need");
 }
 

@@ -163,7 +163,7 @@ struct service {
     uint64_t input_delay_ms;             /* upper bound on the delay, with INPUT_DELAYED */
     bool may_be_behind;                  /* as of this feed: the node is catching up, or the input is late */
     uint64_t meter_retention_ms[3];      /* by enum resolution */
-    uint64_t meter_id_retention_ms;      /* for the events that have a time; 0: none is remembered */
+    uint64_t meter_id_retention_ms;      /* 0: no event is remembered */
     uint64_t budget_id_retention_ms;     /* 0: the default */
     uint64_t machine_bytes;              /* the memory of the machine or container; 0: unknown */
     struct stats *stats;

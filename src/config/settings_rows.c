@@ -283,8 +283,8 @@ const struct row settings_rows[ROW_COUNT] = {
                          "how long meters keep their sums by day; older usage is deleted",
                          NUMBER(meter_days_ms, 86400000, 3153600000000) },
     [ROW_METER_IDS] = { "--meter-id-retention", "QUIPU_METER_ID_RETENTION", "MS", "35d", "0 to 731d",
-                        "how long meters recognize a resent event that has an id and a time; with 0, only "
-                        "--id-window-ms applies",
+                        "how long meters recognize a resent event that has an id; without a time, a day at most. "
+                        "With 0, only --id-window-ms applies",
                         NUMBER(meter_ids_ms, 0, 63158400000) },
     [ROW_BUDGET_IDS] = { "--budget-id-retention", "QUIPU_BUDGET_ID_RETENTION", "MS", "1d", "1s to 731d",
                          "how long budgets recognize a resent step of a request that has ended",

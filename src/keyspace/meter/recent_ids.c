@@ -103,7 +103,7 @@ static enum verdict examine_item(struct examiner *e, uint32_t ref)
 {
     const struct receipts *r = e->receipts;
     const bool is_untimed = receipt_is_untimed(r, ref);
-    const enum verdict verdict = is_untimed && !r->keeps_untimed ? VERDICT_SKIP : classify(e, ref);
+    const enum verdict verdict = is_untimed && !untimed_ids_are_kept(e->key->k) ? VERDICT_SKIP : classify(e, ref);
     if (verdict != VERDICT_TAKE) return verdict;
     if (is_untimed) {
         const struct receipt_data data = receipt_read(r, ref);
@@ -120,7 +120,7 @@ static void examine_pending(void *examiner, uint32_t ref)
     if (classify(e, ref) != VERDICT_TAKE) return;
     if (receipt_at(e->receipts, ref)->has_event)
         take(e, receipt_pending_trailer(e->receipts, ref));
-    else if (e->receipts->keeps_untimed)
+    else if (untimed_ids_are_kept(e->key->k))
         take_untimed(e, receipt_read(e->receipts, ref).id, view_ms(e->key->by));
 }
 
@@ -149,7 +149,8 @@ static uint32_t cursor_item(const struct receipts *r, const struct event_list *l
     return &meter_receipts_of(r, receipt_at(r, ref)->counter)->events == list ? ref : 0;
 }
 
-/* If the cursor's item has been dropped, the older ones are in blocks too. */
+/* If the cursor's item has been dropped, the older ones are in blocks too. So a page does not end at the last item of a
+ * log, which may yet leave the list for another reason: rule (2) of event_list.h. */
 void recent_ids_read(const struct open_key *o, struct event_cursor *cursor, uint32_t count_max, struct buffer *events)
 {
     struct receipts *r = o->k->receipts;
@@ -160,9 +161,10 @@ void recent_ids_read(const struct open_key *o, struct event_cursor *cursor, uint
     const struct event_list *list = meter_events(o);
     const uint32_t last = cursor_item(r, list, *cursor);
     uint32_t ref = last > 0 ? event_list_links(r, last)->older : list && !cursor->log ? list->newest : 0;
-    for (; ref > 0 && count_max > 0; count_max--, ref = event_list_links(r, ref)->older) {
+    for (; ref > 0 && count_max > 0; ref = event_list_links(r, ref)->older) {
         (void)examine_item(&e, ref);
         *cursor = cursor_at(r, ref);
+        count_max -= cursor->position + 1 < cursor->log->end;
     }
     if (ref == 0) *cursor = (struct event_cursor){ 0 };
     spinlock_give(&r->lock);

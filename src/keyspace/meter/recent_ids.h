@@ -34,7 +34,7 @@ void id_transfer_release(struct id_transfer *t);
 uint32_t recent_ids_count(const struct open_key *o);
 /* Appends the selected ids of increments that no commit has taken yet. May set `failed`. */
 void recent_ids_read_pending(const struct open_key *o, const struct id_selection *selection, struct buffer *events);
-/* Appends the ids of up to count_max events, from the newest to the oldest. *cursor starts and ends as zeroes. */
+/* Appends the ids of about count_max events, from the newest to the oldest. *cursor starts and ends as zeroes. */
 void recent_ids_read(const struct open_key *o, struct event_cursor *cursor, uint32_t count_max, struct buffer *events);
 
 /* Adds the selected ids to the blocks of `to`, which may be `from`. ERR_PARTIAL once w->work has reached work_max.

@@ -7,6 +7,11 @@
 
 #define MARGIN_SHARE 64u /* of the limit; new blocks are exempt from it only once they have been measured */
 
+bool untimed_ids_are_kept(const struct keyspace *k)
+{
+    return !keyspace_receipts(k)->forgets_untimed && keyspace_may_use_format_8(k);
+}
+
 uint64_t untimed_ids_pressure_bytes(const struct keyspace *k)
 {
     struct receipts *r = keyspace_receipts(k);

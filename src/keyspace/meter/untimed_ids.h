@@ -32,6 +32,9 @@ static inline uint64_t untimed_retention_start_ms(uint64_t now_ms)
     return untimed_period_start_ms(now_ms - lesser(now_ms, UNTIMED_ID_MS));
 }
 
+/* Whether meters are to store such ids. It needs the lock of the receipts. */
+bool untimed_ids_are_kept(const struct keyspace *k);
+
 /* The memory that competes with these ids for the limit: the keys, and the receipts that are kept beside them. These
  * two take the lock of the receipts. */
 uint64_t untimed_ids_pressure_bytes(const struct keyspace *k);

@@ -30,7 +30,7 @@ static inline bool receipt_is_listed(const struct receipts *r, uint32_t ref)
 /* For how long after its date a sealed receipt makes a request a duplicate, whatever the request's time. */
 static inline uint64_t receipt_lifetime_ms(const struct receipts *r, uint32_t ref)
 {
-    return r->keeps_untimed && receipt_is_untimed(r, ref) ? UNTIMED_ID_MS : r->window_ms;
+    return !r->forgets_untimed && receipt_is_untimed(r, ref) ? UNTIMED_ID_MS : r->window_ms;
 }
 
 /* Of a listed item. */

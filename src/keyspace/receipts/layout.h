@@ -156,7 +156,7 @@ struct receipts {
     uint32_t trailers;
     uint64_t untimed_bytes;                /* of all untimed_links; not in stats.bytes */
     _Atomic(uint64_t) untimed_block_bytes; /* in meters, as last measured (meter/eviction.h) */
-    bool keeps_untimed; /* meters are to store the ids of untimed events; node/ids/handover_round.h sets it */
+    bool forgets_untimed;                  /* --meter-id-retention is 0; node/ids/handover_round.h sets it */
     struct handle_table chunks, counters, meter_receipts, counter_suspects;
     struct chain_table by_id, by_name;
     struct receipt_log pending_slots; /* only its list of chunks is used */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/ids/handover_round.h"
 
-#include "keyspace/format_gate.h"
 #include "keyspace/meter/handover.h"
+#include "keyspace/meter/untimed_ids.h"
 #include "node/context.h"
 
 #define INTERVAL_PERCENT 90u /* of the id window; the rest is for the pass itself */
@@ -33,18 +33,18 @@ static void release(struct node *n)
 
 void handover_round_configure(struct node *n)
 {
-    const bool is_off = n->status.usage.settings[SHARED_METER_IDS] == NO_RETENTION;
-    const bool keeps_untimed = !is_off && keyspace_may_use_format_8(n->keyspace);
-    if (n->receipts->keeps_untimed == keeps_untimed) return;
+    const bool forgets_untimed = n->status.usage.settings[SHARED_METER_IDS] == NO_RETENTION;
+    if (n->receipts->forgets_untimed == forgets_untimed) return;
     spinlock_take(&n->receipts->lock);
-    n->receipts->keeps_untimed = keeps_untimed;
+    n->receipts->forgets_untimed = forgets_untimed;
     spinlock_give(&n->receipts->lock);
 }
 
 static bool has_events(const struct node *n)
 {
     spinlock_take(&n->receipts->lock);
-    const bool has_any = n->receipts->trailers > 0 || (n->receipts->keeps_untimed && n->receipts->untimed_bytes > 0);
+    const bool has_any =
+        n->receipts->trailers > 0 || (n->receipts->untimed_bytes > 0 && untimed_ids_are_kept(n->keyspace));
     spinlock_give(&n->receipts->lock);
     return has_any;
 }

@@ -27,7 +27,6 @@ static enum err begin(struct fixture *f)
     struct receipts *r = keyspace_receipts(f->keyspace);
     r->own_writer = fixture_id(OWN);
     r->own_incarnation_id = 5;
-    r->keeps_untimed = true;
     keyspace_support_format_8(f->keyspace, true);
     keyspace_set_clock(f->keyspace, NOW_MS * 1000);
     return ERR_OK;
