@@ -899,6 +899,13 @@ MUTANTS = (
         "src/node/replication/ack_marks.c",
         "return marks->ring[commit % ACK_MARKS];",
         "return marks->ring[greater(commit - 1, 1) % ACK_MARKS];"),
+    Mutant(
+        "abort_lowers_chosen_mark",
+        "... and for a chosen proposal that it shows, although a later one is aborted",
+        "src/node/commit.c",
+        "lesser(commit_at(queue, i)->seq_shown, n->own_seq)",
+        "commit_at(queue, i)->seq_to",
+        scenario="SIM-92"),
 
     # --- Shutdown
 
