@@ -8,6 +8,7 @@
 #include "node/gc/resync.h"
 #include "sim/cell.h"
 #include "sim/world/lifecycle.h"
+#include "sim/world/session.h"
 #include "sim/world/world.h"
 
 #include <stdio.h>
@@ -197,6 +198,37 @@ void scenario_writes_during_a_resync(uint64_t seed, struct tally *tally)
     sim_run_ms(s, 5000);
     for (uint32_t i = 0; i < 3 * REUSED; i++)
         scenario_expect(s, sim_value(s, i % 3, reused_name(i / 3, name)) == 110, "only the stale versions are removed");
+    scenario_end(s);
+}
+
+/* Node 2 is partitioned or stalled while a counter is deleted and collected. Its `exact` client then keeps reading. */
+void scenario_exact_reads_during_a_resync(uint64_t seed, struct tally *tally)
+{
+    static const struct request_profile read = { .level = CONSISTENCY_EXACT, .use = USES_ALL_VALUES };
+    const bool is_stalled = seed % 4 == 0;
+    struct sim *s = begin(seed, 0, tally);
+    if (seed % 2 == 0) scenario_add(s, 1, DELETED, 1);
+    sim_run_ms(s, 1000);
+    (is_stalled ? sim_pause : sim_isolate)(s, 2);
+    delete_and_collect(s);
+    sim_heal_all(s);
+    if (is_stalled) sim_resume(s, 2);
+
+    struct sim_session client = { 0 };
+    sim_session_open(&client, s, 2);
+    (void)sim_session_send(&client, read);
+    uint32_t exact_reads = 0;
+    for (uint32_t ms = 0; ms < 10000; ms++) {
+        sim_run_ms(s, 1);
+        if (sim_session_poll(&client) == ADMIT_WAIT) continue;
+        const bool is_exact = !client.context.waits.fell_back;
+        scenario_expect(s, !is_exact || sim_value(s, 2, DELETED) == 0, "an exact read shows no deleted count");
+        exact_reads += is_exact;
+        sim_session_end_feed(&client);
+        (void)sim_session_send(&client, read);
+    }
+    scenario_expect(s, exact_reads > 0, "the node takes the lock again");
+    sim_session_close(&client);
     scenario_end(s);
 }
 
