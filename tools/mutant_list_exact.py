@@ -194,6 +194,9 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
            "#define TUNNEL_LINK_BIT",
            "#undef TUNNEL_MESSAGE_BYTES\n#define TUNNEL_MESSAGE_BYTES RELAY_DATA_BYTES_MAX\n#define TUNNEL_LINK_BIT",
            scenario="SIM-42h"),
+    Mutant("stale_node_takes_the_lock", "a node that has to reconcile is behind", LOCK,
+           "if (resync_is_due(n, true)) catch_up_fall_behind(n);", "if (n->failed) catch_up_fall_behind(n);",
+           scenario="SIM-41v"),
     Mutant("busy_link_is_replaced", "a link that moves a backlog is kept", MONITOR,
            "return in > 0 && out > 0 &&", "return in == UINT64_MAX && in > 0 && out > 0 &&", scenario="SIM-42e"),
 )
