@@ -16,6 +16,7 @@ fuzz_targets = {
   'events': node,
   'frame': node,
   'glob': resp,
+  'handovers': node,
   'http': http,
   'hyperloglog': keyspace,
   'import': cli,

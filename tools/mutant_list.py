@@ -709,8 +709,8 @@ MUTANTS = (
         "leave_before_it_is_safe",
         "a node leaves when peers have its entries on disk, not when they have heard of them",
         "src/node/peers/admin_requests.c",
-        "(digest_entry_matches(&peer) && peer.durable >= seq && has_same_entries(n, l, replica))",
-        "(digest_entry_matches(&peer) && peer.known >= seq && has_same_entries(n, l, replica))",
+        "return digest_entry_matches(&peer) && peer.durable >= seq && has_same_entries(n, l, replica);",
+        "return digest_entry_matches(&peer) && peer.known >= seq && has_same_entries(n, l, replica);",
         always=("LEAVE", "SYNC_STALLS"),
         nodes=2),
     Mutant(

@@ -23,6 +23,7 @@
 #include "sim/meters/renaming.h"
 #include "sim/operator/operator.h"
 #include "sim/scenarios/scenario_common.h"
+#include "sim/scenarios/scenario_drains.h"
 #include "sim/scenarios/scenario_ids.h"
 #include "sim/scenarios/scenario_relay.h"
 #include "sim/strict/strict.h"
@@ -295,6 +296,7 @@ static const struct scenario scenarios[] = {
       scenario_rejoin_after_finalization },
     { "SIM-65f", "a partitioned node is forgotten, serves clients and returns", scenario_forgotten_member_returns },
     { "SIM-65g", "what is kept for forgotten members is bounded", scenario_memory_for_forgotten_members },
+    { "SIM-65h", "the drains of nodes that leave are handed over", scenario_drains_of_leaving_nodes },
     { "SIM-66", "a script's writes survive and replicate whole or not at all", scenario_transfers },
     { "SIM-66b", "... also in a large delta that spans restarts of the writer", scenario_transfers_across_restarts },
     { "SIM-70", "expired and deleted entries of a replaced disk are freed", scenario_retirement },
