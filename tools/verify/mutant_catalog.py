@@ -25,6 +25,7 @@ from mutant_list_operator import OPERATOR_MUTANTS
 from mutant_list_pipelines import PIPELINE_MUTANTS
 from mutant_list_plans import PLAN_MUTANTS
 from mutant_list_read_gate import READ_GATE_MUTANTS
+from mutant_list_renames import RENAME_MUTANTS
 from mutant_list_strict import STRICT_MUTANTS
 from mutant_list_time import TIME_MUTANTS
 from mutant_list_types import TYPE_MUTANTS
@@ -34,7 +35,7 @@ from .tree import listed_lines
 MUTANTS = (CORE_MUTANTS + GC_MUTANTS + EXPIRY_MUTANTS + EXACT_MUTANTS + METER_MUTANTS + TYPE_MUTANTS + STRICT_MUTANTS
            + COMMIT_MUTANTS + ADMISSION_MUTANTS + BULK_MUTANTS + BUDGET_MUTANTS + LIMIT_MUTANTS + CURSOR_MUTANTS
            + TIME_MUTANTS + DISK_MUTANTS + OPERATOR_MUTANTS + PLAN_MUTANTS + LEDGER_MUTANTS + READ_GATE_MUTANTS
-           + DRAIN_MUTANTS + PIPELINE_MUTANTS)
+           + DRAIN_MUTANTS + PIPELINE_MUTANTS + RENAME_MUTANTS)
 CATCHES_FILE = "tools/mutant_catches.txt"
 CATCHES_HEADER = """\
 # Each line is `MUTANT SEED CHECK`: with that seed, the mutant makes that check of the simulator fail.
