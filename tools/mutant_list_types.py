@@ -154,6 +154,12 @@ TYPE_MUTANTS = (
         "n->commits.synced < s->after",
         scenario="SIM-82"),
     Mutant(
+        "save_accepts_a_running_snapshot",
+        "SAVE waits for a snapshot whose boundary follows the request",
+        "src/node/snapshots.c",
+        "answer_oldest(n, s->covered, ADMIN_RESULT_DONE);",
+        "answer_oldest(n, s->requests_count, ADMIN_RESULT_DONE);"),
+    Mutant(
         "sketch_reads_ended_chunks",
         "registers expire with their generation",
         "src/keyspace/hyperloglog/sketch.c",
