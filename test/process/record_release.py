@@ -41,7 +41,7 @@ PASSWORD_FILES = [BOM + PASSWORD + b"\r\n", PASSWORD + b" \n", BOM + PASSWORD + 
 # --- Scenarios. Each gets stopped nodes, leaves them stopped, and returns what their directories must contain.
 
 def force_snapshot(node, keys):
-    """SAVE only syncs the journal, so this increments long keys until the journal is large enough for a snapshot.
+    """Increments long keys until the journal is large enough for a snapshot, since up to 0.9.0 SAVE writes none.
     Returns their values."""
     client, filler = node.redis(), Counter({f"{number:-<1000}".encode(): 0 for number in range(keys)})
 

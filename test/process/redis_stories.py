@@ -636,7 +636,8 @@ NOT_COMPARED = {
 
 # What no single reply shows.
 ELSEWHERE = {
-    "bgsave": "does nothing, since every write is journaled",
+    "bgsave": "during a snapshot, it schedules another instead of failing",
+    "lastsave": "the current time, since writes are journaled; it stands still until `BGSAVE` has succeeded",
     "flushall": "replies when deletion is complete, also with `ASYNC`",
     "flushdb": "replies when deletion is complete, also with `ASYNC`",
     "rename": "a copy and a deletion: concurrent increments on other nodes stay under the old name",

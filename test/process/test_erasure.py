@@ -10,7 +10,7 @@ from support.guides import erasure_commands, shell
 from support.levels import wait_strict
 from waiting import eventually
 
-CUSTOMER = "customer-to-erase"  # too long to occur in the random filler
+CUSTOMER = "customer-to-erase"
 OTHER = "customer-to-keep"
 
 
@@ -43,7 +43,7 @@ def backup_of(node):
 
 def test_erased_names_leave_the_data_directories_and_new_backups(cluster):
     needs("redis-cli")
-    delete, force_snapshot = erasure_commands()
+    delete, save = erasure_commands()
     nodes = wait_strict(cluster.start(3, "--id-window-ms", "1s"))
     output_at(nodes[0], "ledger", "enable")
     for name in (CUSTOMER, OTHER):
@@ -59,9 +59,8 @@ def test_erased_names_leave_the_data_directories_and_new_backups(cluster):
         assert contains(node.data, CUSTOMER) and contains(backup_of(node), CUSTOMER)
 
     for node in nodes:
-        shell(force_snapshot.replace("8000", str(node.port)), node)
-    for node in nodes:
-        eventually(lambda: node.metric("quipu_snapshots_total") > 0 and contains(node.data, CUSTOMER) is False, 60)
+        shell(save.replace("8000", str(node.port)), node)
+        assert contains(node.data, CUSTOMER) is False
         backup = backup_of(node)
         assert contains(backup, CUSTOMER) is False and contains(backup, OTHER)
         assert output_at(node, "get", f"visits:{OTHER}") == "3\n"

@@ -39,14 +39,14 @@ def test_save_removes_deleted_values(cluster, durability):
     assert node.start().redis().mget("kept", "a", "c") == [b"value-to-keep", None, None]
 
 
-@pytest.mark.parametrize("level", ["exact", "strict"])
-def test_save_removes_what_another_node_deleted(cluster, level):
+def test_save_removes_what_another_node_deleted(cluster):
     nodes = wait_strict(cluster.start(3))
     writer = nodes[0].redis(single_connection_client=True)
-    writer.execute_command("QUIPU.CONSISTENCY", level)
-    writer.set("name-to-erase", SECRET)
+    for level in "exact", "strict":
+        writer.execute_command("QUIPU.CONSISTENCY", level)
+        writer.set(f"{level}-to-erase", SECRET)
     wait_digests(nodes)
-    assert nodes[1].redis().delete("name-to-erase") == 1
+    assert nodes[1].redis().delete("exact-to-erase", "strict-to-erase") == 2
     wait_digests(nodes)
     for node in nodes:
         eventually(lambda: node.metric("quipu_tombstones") == 0, 90)
