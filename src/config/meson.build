@@ -2,6 +2,7 @@
 config_sources = files(
   'config_file.c',
   'help_text.c',
+  'memory_defaults.c',
   'settings.c',
   'settings_help.c',
   'settings_rows.c',

@@ -4,9 +4,10 @@
 
 #include "base/alloc.h"
 #include "command/shard_table.h"
+#include "config/memory_defaults.h"
 #include "config/settings_sources.h"
 #include "config/spelling.h"
-#include "os/cpus.h"
+#include "os/machine.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -43,6 +44,17 @@ static enum err settings_apply(struct settings *s, const struct raw_settings *ra
     return ERR_OK;
 }
 
+static void complete_memory(struct settings *s, const struct raw_settings *raw)
+{
+    s->machine_bytes = machine_memory_bytes();
+    s->is_id_memory_default = !raw->items[ROW_ID_MEMORY].value;
+    s->is_max_memory_default = !raw->items[ROW_MAX_MEMORY].value;
+    if (s->is_id_memory_default) s->id_memory = memory_default_for_ids(s->machine_bytes);
+    if (!raw->items[ROW_MAX_CLIENT_MEMORY].value) s->max_client_memory = memory_default_for_clients(s->machine_bytes);
+    if (s->is_max_memory_default)
+        s->max_memory = memory_default_for_keys(s->machine_bytes, s->id_memory, s->max_client_memory);
+}
+
 static void settings_complete(struct settings *s, const struct raw_settings *raw)
 {
     if (!raw->items[ROW_LISTEN].value) s->listen = s->node;
@@ -53,10 +65,11 @@ static void settings_complete(struct settings *s, const struct raw_settings *raw
     if (s->data_dir_none) s->durability_sync = false;
     s->is_consistency_set = raw->items[ROW_CONSISTENCY].source != SOURCE_DEFAULT;
     if (!raw->items[ROW_WORKERS].value) {
-        unsigned cores = cpus_available();
+        unsigned cores = machine_cpus();
         s->workers = cores < WORKERS_MAX ? cores : WORKERS_MAX;
         s->balances_workers = s->workers > 1;
     }
+    complete_memory(s, raw);
     if (raw->items[ROW_METER_HOURS].source == SOURCE_DEFAULT && s->meter_hours_ms < s->meter_minutes_ms)
         s->meter_hours_ms = s->meter_minutes_ms;
     if (!raw->items[ROW_DISCOVER].value) {

@@ -49,8 +49,10 @@ struct settings {
     char region[REGION_BYTES]; /* empty: none was named */
     uint32_t barrier_timeout_ms;
     uint32_t workers;
-    bool balances_workers; /* --workers was not given */
-    uint64_t max_memory;   /* 0: no limit */
+    bool balances_workers;  /* --workers was not given */
+    uint64_t max_memory;    /* 0: no limit */
+    uint64_t machine_bytes; /* the memory of the machine or container; 0: unknown */
+    bool is_max_memory_default, is_id_memory_default;
     uint32_t id_window_ms;
     uint64_t id_memory;
     uint64_t meter_minutes_ms, meter_hours_ms, meter_days_ms, meter_ids_ms, budget_ids_ms; /* retention */

@@ -250,23 +250,25 @@ const struct row settings_rows[ROW_COUNT] = {
                       "a fixed number of worker threads, which share the connections evenly (default: grows with load, "
                       "up to the cores or cgroup CPU quota)",
                       NUMBER(workers, 1, WORKERS_MAX) },
-    [ROW_MAX_MEMORY] = { "--max-memory", "QUIPU_MAX_MEMORY", "BYTES", "0",
+    [ROW_MAX_MEMORY] = { "--max-memory", "QUIPU_MAX_MEMORY", "BYTES", NULL,
                          "a number of bytes or a size such as 2gb, 0 for no limit",
                          "memory for keys, 0 for no limit; at the limit, new keys are refused. `CONFIG SET maxmemory` "
-                         "overrides it until a restart",
+                         "overrides it until a restart (default: half of the machine's or container's memory, after "
+                         "that for ids, clients and the process)",
                          NUMBER(max_memory, 0, INT64_MAX) },
-    [ROW_MAX_CLIENT_MEMORY] = { "--max-client-memory", "QUIPU_MAX_CLIENT_MEMORY", "BYTES", "1GiB",
+    [ROW_MAX_CLIENT_MEMORY] = { "--max-client-memory", "QUIPU_MAX_CLIENT_MEMORY", "BYTES", NULL,
                                 "a number of bytes, at least 67108864 (64 MiB)",
-                                "memory for all client buffers; above it the largest clients are disconnected",
+                                "memory for all client buffers; above it the largest clients are disconnected "
+                                "(default: an eighth of the machine's or container's memory, from 64 MiB to 1 GiB)",
                                 NUMBER(max_client_memory, 64 << 20, INT64_MAX) },
     [ROW_ID_WINDOW] = { "--id-window-ms", "QUIPU_ID_WINDOW_MS", "MS", "10m", "1000 to 2592000000 (30 days)",
                         "how long an increment with an id can be retried; use the same value on all nodes",
                         NUMBER(id_window_ms, 1000, 2592000000) },
-    [ROW_ID_MEMORY] = { "--id-memory", "QUIPU_ID_MEMORY", "BYTES", "256MiB",
-                        "a number of bytes, at least 1048576 (1 MiB)",
+    [ROW_ID_MEMORY] = { "--id-memory", "QUIPU_ID_MEMORY", "BYTES", NULL, "a number of bytes, at least 1048576 (1 MiB)",
                         "memory for the whole cluster's ids, apart from --max-memory; at the limit, new ids are "
-                        "refused. An id takes 44 bytes, and its key 44 plus the name, so the defaults allow about "
-                        "10,000 ids a second",
+                        "refused. An id takes 44 bytes, and its key 44 plus the name, so 256 MiB allow about "
+                        "10,000 ids a second (default: an eighth of the machine's or container's memory, at most 256 "
+                        "MiB)",
                         NUMBER(id_memory, 1 << 20, INT64_MAX) },
     [ROW_IDEMPOTENCY_KEY] = { "--idempotency-key", "QUIPU_IDEMPOTENCY_KEY", "HOW", "strict", "strict",
                               "a request whose Idempotency-Key header cannot be honoured is refused",

@@ -49,6 +49,9 @@ typedef bool memory_probe(uint64_t bytes);
 void keyspace_cap_memory(struct keyspace *k, memory_probe *probe);
 bool keyspace_is_capped(const struct keyspace *k);
 
+/* Whether uncommitted writes, which take several times the memory of their keys, could exceed the limit. */
+bool keyspace_is_near_limit(const struct keyspace *k);
+
 /* Rules (1) and (2), also inside a section. */
 bool keyspace_can_store(const struct keyspace *k, uint64_t stored_bytes);
 bool keyspace_reserve(struct keyspace *k, uint64_t working_bytes);

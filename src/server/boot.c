@@ -162,15 +162,17 @@ static enum err recover(const struct settings *s, struct boot *b, char ret_error
 }
 
 /* `quipu restore` leaves a marker file, named after the backup's replica id and last sequence number. */
-static void find_restore_marker(void *node, const char *name, uint64_t bytes)
+static void find_restore_marker(void *context, const char *name, uint64_t bytes)
 {
+    struct boot *b = context;
     struct id128 replica;
     (void)bytes;
     if (strncmp(name, FILES_RESTORED, strlen(FILES_RESTORED)) != 0) return;
     const char *at = name + strlen(FILES_RESTORED);
     if (strspn(at, "0123456789abcdef") != 2 * sizeof replica || at[2 * sizeof replica] != '-') return;
     for (size_t i = 0; i < sizeof replica; i++, at += 2) replica.bytes[i] = (uint8_t)hex_value((const uint8_t *)at, 2);
-    node_was_restored(node, &replica, strtoull(at + 1, NULL, 10));
+    b->was_restored = true;
+    node_was_restored(b->node, &replica, strtoull(at + 1, NULL, 10));
 }
 
 static enum err detect_copy(const struct settings *s, const struct boot *b, char ret_error[BOOT_ERROR_BYTES])
@@ -206,7 +208,7 @@ enum err boot_open(const struct settings *settings, struct stats *stats, struct 
     if (err == ERR_OK) err = refuse_unfinished(settings, &b, ret_error);
     if (err == ERR_OK) err = make_node(settings, stats, &b, ret_error);
     if (err == ERR_OK) err = recover(settings, &b, ret_error);
-    if (err == ERR_OK && b.files) err = b.storage.ops->list(b.storage.disk, find_restore_marker, b.node);
+    if (err == ERR_OK && b.files) err = b.storage.ops->list(b.storage.disk, find_restore_marker, &b);
     if (err == ERR_OK && b.files) err = detect_copy(settings, &b, ret_error);
     if (err == ERR_OK && b.files) node_set_boot_id(b.node, boot_id_read(files_directory(b.files)));
     if (err != ERR_OK) {

@@ -15,6 +15,7 @@ struct boot {
     struct journal *journal;
     struct node *node;
     uint64_t incarnation_id;
+    bool was_restored; /* the directory comes from `quipu restore` */
 };
 
 /* On error, ret_error holds one line, and the disk is unchanged except that an empty directory may have been created.

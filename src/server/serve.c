@@ -26,6 +26,7 @@
 #include "resp/executor.h"
 #include "resp/shared.h"
 #include "server/boot.h"
+#include "server/memory_limit.h"
 #include "server/reload.h"
 #include "server/scaling.h"
 #include "server/service.h"
@@ -547,12 +548,13 @@ static enum err make_threads(struct serve *s)
 
 /* Under a cap, a node without a memory limit would store until its own allocations fail. Half of the room is left for
  * the growth of existing keys, and for clients. */
-static void apply_address_space_cap(struct keyspace *keyspace)
+static void apply_address_space_cap(const struct settings *settings, struct keyspace *keyspace)
 {
     if (!address_space_watch()) return;
     keyspace_cap_memory(keyspace, address_space_has_room);
-    if (keyspace_bytes_limit(keyspace) > 0) return;
+    const uint64_t limit = keyspace_bytes_limit(keyspace);
     const uint64_t mib = 1 + ((address_space_room() + keyspace_bytes(keyspace)) >> 21);
+    if (limit > 0 && (!settings->is_max_memory_default || limit <= mib << 20)) return;
     keyspace_limit_bytes(keyspace, mib << 20);
     log_line(LOG_INFO, "the address space is limited (ulimit -v), so --max-memory defaults to %llumb",
              (unsigned long long)mib);
@@ -567,7 +569,7 @@ static enum err start_threads(struct serve *s)
     startup_end(s->startup); /* only now, because starting the node may visit every key */
     s->startup = NULL;
     for (uint32_t i = 0; err == ERR_OK && i < server->workers_count; i++) err = worker_start(server->workers[i]);
-    if (err == ERR_OK) apply_address_space_cap(server->keyspace);
+    if (err == ERR_OK) apply_address_space_cap(server->settings, server->keyspace);
     return err;
 }
 
@@ -686,6 +688,7 @@ int serve_run(const struct settings *settings, const struct guards *guards, cons
     if (err != ERR_OK) {
         log_event(LOG_ERROR, "{detail}", log_kind("fatal"), log_text("detail", error));
     } else {
+        memory_limit_settle(settings, &s.boot);
         run(&s);
     }
     release(&s);

@@ -110,7 +110,8 @@ static void fingerprint_settings(const struct server *server, uint64_t ret_setti
     ret_settings[SHARED_SLOT_MAP] = 1u + s->has_slot_map;
     ret_settings[SHARED_SENTINEL] = member_name_hash(s->sentinel);
     ret_settings[SHARED_ID_WINDOW] = s->id_window_ms;
-    ret_settings[SHARED_ID_MEMORY] = s->id_memory;
+    /* Members that use the default agree, even if their machines differ. */
+    ret_settings[SHARED_ID_MEMORY] = s->is_id_memory_default ? ID_MEMORY_DEFAULT : s->id_memory;
     ret_settings[SHARED_FORGET_AFTER] = 1 + s->forget_after_ms;
     ret_settings[SHARED_BARRIER_TIMEOUT] = s->barrier_timeout_ms;
     ret_settings[SHARED_METER_MINUTES] = s->meter_minutes_ms;

@@ -58,12 +58,6 @@ extern const struct service_ops server_service_ops;
 void server_usage(const struct server *s, struct member_usage *ret_usage);
 query_responder server_answer_query;
 
-static inline uint64_t server_machine_bytes(void)
-{
-    const uint64_t machine = uv_get_total_memory(), container = uv_get_constrained_memory();
-    return container > 0 && container < machine ? container : machine;
-}
-
 /* The fields that are the same for all threads. */
 static inline struct service server_service(struct server *s)
 {
@@ -82,7 +76,7 @@ static inline struct service server_service(struct server *s)
         .meter_retention_ms = { settings->meter_minutes_ms, settings->meter_hours_ms, settings->meter_days_ms },
         .meter_id_retention_ms = settings->meter_ids_ms,
         .budget_id_retention_ms = settings->budget_ids_ms,
-        .machine_bytes = server_machine_bytes(),
+        .machine_bytes = settings->machine_bytes,
     };
 }
 /* Lets the node run its peers' budget steps. */

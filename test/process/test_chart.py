@@ -10,6 +10,7 @@ import pytest
 
 from cluster import QUIPU, ROOT
 from programs import needs_helm, needs_module
+from support.container import in_container, memory_limits
 from support.ledger_service import check_follower
 
 CHART = ROOT / "packaging" / "helm" / "quipu"
@@ -85,6 +86,14 @@ def test_the_servers_limits_fit_the_container(memory, size):
     keys, clients, ids = (int(re.search(rf"--{name}=(\d+)MiB", flags)[1]) << 20
                           for name in ("max-memory", "max-client-memory", "id-memory"))
     assert 0.8 * size < 1.5 * 1.25 * keys + clients + ids + 66e6 <= size  # the allowance in docs/OPERATING.md
+
+
+@pytest.mark.parametrize("mebibytes", [256, 1001, 2048])
+def test_the_servers_defaults_equal_the_charts_limits(cluster, mebibytes):
+    flags = " ".join(pod_of(render(f"resources.limits.memory={mebibytes}Mi"))["containers"][0]["args"])
+    node = cluster.new(prefix=in_container(cluster.folder, mebibytes << 20)).start()
+    assert memory_limits(node) == [int(re.search(rf"--{name}=(\d+)MiB", flags)[1]) << 20
+                                   for name in ("max-memory", "max-client-memory", "id-memory")]
 
 
 def test_a_node_accepts_the_flags_and_the_secret(cluster, tmp_path):

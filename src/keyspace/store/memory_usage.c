@@ -6,6 +6,7 @@
 #include "keyspace/store/table.h"
 
 #define ORDINARY_BUFFER_BYTES_MAX (4u << 20)
+#define NEAR_LIMIT_MARGIN_BYTES (32u << 20)
 
 struct memory_usage *memory_usage_new(const struct keyspace_options *options)
 {
@@ -73,6 +74,12 @@ bool stripe_changes_are_taken(const struct keyspace *k, struct stripe *s, uint64
 bool keyspace_is_capped(const struct keyspace *k)
 {
     return atomic_load_explicit(&k->usage->probe, memory_order_relaxed) != NULL;
+}
+
+bool keyspace_is_near_limit(const struct keyspace *k)
+{
+    const uint64_t limit = keyspace_bytes_limit(k);
+    return limit > 0 && keyspace_bytes_cached(k) + NEAR_LIMIT_MARGIN_BYTES > limit / 8;
 }
 
 bool keyspace_can_store(const struct keyspace *k, uint64_t stored_bytes)

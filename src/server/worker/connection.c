@@ -224,7 +224,7 @@ static size_t unread_bytes_max(const struct connection *c)
  * does not depend on the client. */
 static bool is_ahead_of_disk(const struct connection *c)
 {
-    return c->uncommitted_bytes > UNCOMMITTED_BYTES_MAX && keyspace_bytes_limit(c->set->options.service.keyspace) > 0;
+    return c->uncommitted_bytes > UNCOMMITTED_BYTES_MAX && keyspace_is_near_limit(c->set->options.service.keyspace);
 }
 
 /* Tracks when the current part of a request began to arrive. */

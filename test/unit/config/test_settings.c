@@ -150,7 +150,7 @@ static const struct {
       "1 to 64" },
     { "--max-memory",
       "QUIPU_MAX_MEMORY",
-      "0",
+      NULL,
       { "0", "1", "9223372036854775807" },
       { "-1", "1XB", "9223372036854775808", "9999999tb", "1,5gb", "1gb1" },
       "a number of bytes or a size such as 2gb, 0 for no limit" },

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 unit_tests = {
-  'cpus': { 'link': server, 'threaded': false },
+  'cgroup': { 'link': server, 'threaded': false },
   'log': { 'link': server, 'threaded': true },
   'tar': { 'link': server, 'threaded': false },
   'text': { 'link': server, 'threaded': false },

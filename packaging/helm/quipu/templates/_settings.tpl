@@ -12,7 +12,8 @@
 
 {{/*
 The server's limits for a container's memory, as YAML. The process needs 66 MiB besides them, and up to twice
-max-memory, including the meters' reserve (docs/OPERATING.md#memory).
+max-memory, including the meters' reserve (docs/OPERATING.md#memory). The server's defaults have the same formula
+(src/config/memory_defaults.c), but it cannot see a memory request, and caps the first two.
 */}}
 {{- define "quipu.memorySettings" -}}
 {{- with dig "limits" "memory" (dig "requests" "memory" "" .) . -}}

@@ -2,15 +2,15 @@
 #include "test/unit/testing.h"
 
 #include "base/random.h"
-#include "os/cpus.h"
+#include "os/cgroup.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* entries: pairs of a name and its contents, or "/" for a directory; then NULL. The machine has 64 processors. */
-static unsigned cpus_with(const char *const *entries)
+/* entries: pairs of a name and its contents, or "/" for a directory; then NULL. The machine's own limit is 64. */
+static uint64_t limit_with(uint64_t (*read)(struct cgroup_paths, uint64_t), const char *const *entries)
 {
     char root[] = "/tmp/quipu-cpus-XXXXXX";
     assert_non_null(mkdtemp(root));
@@ -24,11 +24,16 @@ static unsigned cpus_with(const char *const *entries)
         FILE *file = fopen(entries[at], "w");
         REQUIRE(file && fputs(entries[at + 1], file) >= 0 && fclose(file) == 0);
     }
-    const unsigned cpus = cpus_within_quota(64, "self", root);
+    const uint64_t limit = read((struct cgroup_paths){ "self", root }, 64);
     for (; at > 0; at -= 2) assert_int_equal(remove(entries[at - 2]), 0);
     assert_int_equal(chdir("/"), 0);
     assert_int_equal(rmdir(root), 0);
-    return cpus;
+    return limit;
+}
+
+static uint64_t cpus_with(const char *const *entries)
+{
+    return limit_with(cgroup_cpus, entries);
 }
 
 #define EXPECT(cpus, ...) assert_int_equal(cpus_with((const char *const[]){ __VA_ARGS__, NULL }), cpus)
@@ -58,6 +63,20 @@ static void test_absent_or_malformed_quota_sets_no_limit(void **state)
     EXPECT(64, "self", "0::/\n", "cpu.max", "max 100000\n");
     EXPECT(64, "self", "0::/\n", "cpu.max", "1000 0\n");
     EXPECT(64, "self", "1:cpu:/\n", "cpu", "/", "cpu/cpu.cfs_quota_us", "-1\n", "cpu/cpu.cfs_period_us", "1000\n");
+}
+
+#define EXPECT_BYTES(bytes, ...)                                                                                       \
+    assert_int_equal(limit_with(cgroup_memory_bytes, (const char *const[]){ __VA_ARGS__, NULL }), bytes)
+
+static void test_lowest_memory_limit_applies(void **state)
+{
+    (void)state;
+    EXPECT_BYTES(20, "self", "0::/a/b\n", "a", "/", "a/b", "/", "a/memory.max", "20\n", "a/b/memory.max", "max\n");
+    EXPECT_BYTES(10, "self", "0::/\n", "memory.max", "20\n", "memory.high", "10\n");
+    EXPECT_BYTES(10, "self", "0::/\n", "memory.max", "max\n", "memory.high", "10\n");
+    EXPECT_BYTES(30, "self", "4:memory:/docker/1f\n0::/\n", "memory", "/", "memory/memory.limit_in_bytes", "30\n");
+    EXPECT_BYTES(64, "self", "4:memory:/\n", "memory", "/", "memory/memory.limit_in_bytes", "9223372036854771712\n");
+    EXPECT_BYTES(64, "self", "0::/\n", "memory.max", "max\n");
 }
 
 /* The prefix, then random tokens; sometimes one line that exceeds PATH_MAX. */
@@ -109,6 +128,7 @@ int main(void)
         cmocka_unit_test(test_quota_is_rounded_up),
         cmocka_unit_test(test_smallest_ancestor_applies),
         cmocka_unit_test(test_absent_or_malformed_quota_sets_no_limit),
+        cmocka_unit_test(test_lowest_memory_limit_applies),
         cmocka_unit_test(test_random_files_give_a_usable_count),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
