@@ -309,7 +309,7 @@ local function check_credit(budget, step, amount, id)
   return earlier
 end
 
--- A granted hold can end at --max-memory, where a node refuses a script only if its first write can create a key.
+-- A granted hold can end at --max-memory: a script that first renews a TTL runs until the reserve is full.
 local function bypass_memory_limit(request)
   if request.reserve then redis.call('PEXPIRE', request.id, RETENTION_MS, 'GT') end
 end
