@@ -78,6 +78,12 @@ static inline bool ttl_is_cancelled(const struct ttl *ttl)
     return ttl->timestamp > 0 && ttl->at_ms == 0;
 }
 
+/* Ends the generations that it covers, and is followed by none that is born after its timestamp. */
+static inline struct ttl ttl_passed(generation_id since, uint64_t timestamp)
+{
+    return (struct ttl){ since, timestamp, .at_ms = timestamp < 1000 ? 1 : timestamp / 1000 };
+}
+
 /* The TTLs that one replica has set on a key. */
 struct ttl_record {
     struct ttl current;

@@ -160,6 +160,15 @@ struct ttl_record lifetime_record(const struct lifetime *l, const struct ttl_rec
     return record;
 }
 
+struct ttl_record ttl_record_with_passed(const struct ttl_record *own, struct ttl passed)
+{
+    if (own->current.timestamp == 0) return (struct ttl_record){ .current = passed };
+    if (own->ended.timestamp == 0) return (struct ttl_record){ own->current, passed };
+    struct ttl_record record = { own->current, *newer_of(&own->ended, &passed) };
+    record.ended.since = lesser(own->ended.since, passed.since);
+    return record;
+}
+
 uint64_t lifetime_after_ms(const struct lifetime *l, uint64_t length_ms)
 {
     /* Two writes in one microsecond can carry a birth into the next millisecond, which must not show in PTTL. */

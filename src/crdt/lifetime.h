@@ -93,6 +93,8 @@ static inline uint64_t survey_until_ms(const struct survey *s)
 generation_id lifetime_start(const struct lifetime *l, uint64_t timestamp);
 /* The writer's record after it has set `ttl`. */
 struct ttl_record lifetime_record(const struct lifetime *l, const struct ttl_record *own, struct ttl ttl);
+/* The writer's record with a TTL added that has passed. */
+struct ttl_record ttl_record_with_passed(const struct ttl_record *own, struct ttl passed);
 /* When a TTL of that length, set now, ends. */
 uint64_t lifetime_after_ms(const struct lifetime *l, uint64_t length_ms);
 

@@ -66,6 +66,8 @@ MUTATIONS: dict[str, tuple[Check, int]] = {
     "record-last": (promises.outage, 12),
     "cancel": (scripts.scripted, 0),
     "cancelled-runs": (scripts.scripted, 0),
+    "ttl-copy": (scripts.scripted, 0),
+    "copy-ends-at-once": (scripts.scripted, 0),
     "legacy-exempt": (migration.quiescent, 9),
     "legacy-stale": (migration.mid_replication, 408),
     "legacy-cleared": (migration.quiescent, 90),

@@ -3,13 +3,33 @@
 
 #include "crdt/reset.h"
 
+static bool ttl_includes(const struct ttl *ttl, const struct ttl *part)
+{
+    return ttl->timestamp >= part->timestamp && ttl->since <= part->since && !ttl_is_cancelled(ttl);
+}
+
+/* The timestamp of the newest TTL of `old` that has passed at that time and that `new` does not replace; or 0. */
+static uint64_t lost_ttl_timestamp(const struct extras *old, const struct extras *new, uint64_t now_ms)
+{
+    const struct ttl *const ttls[] = { &old->ttls.current, &old->ttls.ended };
+    uint64_t timestamp = 0;
+    for (size_t i = 0; i < sizeof ttls / sizeof ttls[0]; i++) {
+        const struct ttl *ttl = ttls[i];
+        if (ttl->timestamp <= timestamp || ttl->at_ms > now_ms || ttl_is_cancelled(ttl)) continue;
+        if (!new || (!ttl_includes(&new->ttls.current, ttl) && !ttl_includes(&new->ttls.ended, ttl)))
+            timestamp = ttl->timestamp;
+    }
+    return timestamp;
+}
+
 bool gc_may_lose_reset(const struct entry *before, const struct entry *after)
 {
     static const struct extras none;
     const struct extras *old = before->extras, *new = after->extras ? after->extras : &none;
     if (!old) return false;
     return old->assigned.timestamp.time > new->assigned.timestamp.time ||
-           (old->baselines.count > 0 && !baseline_list_equal(&old->baselines, &new->baselines));
+           (old->baselines.count > 0 && !baseline_list_equal(&old->baselines, &new->baselines)) ||
+           lost_ttl_timestamp(old, new, EXPIRY_NEVER - 1) > 0;
 }
 
 static const struct entry *entry_after(const struct replica_entry *writer, struct counter_view changes)
@@ -88,4 +108,42 @@ enum err gc_copy_needed_resets(const struct replicas *replicas, struct counter_v
     else if (none.timestamp.time > 0 && timestamp_is_later(replicas, none.timestamp, own->assigned.timestamp))
         own->assigned.timestamp = none.timestamp;
     return ERR_OK;
+}
+
+/* TTLs */
+
+struct ttl_copy ttl_copy_begin(const struct lifetime *l, struct counter_view changes)
+{
+    struct ttl_copy copy = { .lifetime = l };
+    for (const struct replica_entry *holder = l->holders; holder < l->holders + l->holders_count; holder++) {
+        const struct replica_entry *change = view_find(changes, holder->replica);
+        if (!change || !holder->entry.extras) continue;
+        copy.timestamp =
+            greater(copy.timestamp, lost_ttl_timestamp(holder->entry.extras, change->entry.extras, l->now_ms));
+    }
+    return copy;
+}
+
+void ttl_copy_add(struct ttl_copy *copy, generation_id g)
+{
+    const uint64_t born = generation_born(g);
+    if (lifetime_is_live(copy->lifetime, g))
+        copy->timestamp = lesser(copy->timestamp, born > 0 ? born - 1 : 0);
+    else if (copy->oldest_ended == 0 || g < copy->oldest_ended)
+        copy->oldest_ended = g;
+}
+
+void ttl_copy_add_counter(struct ttl_copy *copy, const struct replicas *replicas, struct counter_view view,
+                          struct counter_view changes)
+{
+    struct contents contents = contents_of(replicas, view);
+    for (struct holding h; copy->timestamp > 0 && contents_next(&contents, &h);) {
+        if (!view_find(changes, view.entries[h.entry_index].replica)) ttl_copy_add(copy, h.generation);
+    }
+}
+
+struct ttl ttl_copy_end(const struct ttl_copy *copy)
+{
+    if (copy->oldest_ended == 0 || generation_born(copy->oldest_ended) > copy->timestamp) return (struct ttl){ 0 };
+    return ttl_passed(copy->oldest_ended, copy->timestamp);
 }

@@ -43,6 +43,26 @@ static struct counter_view view_before(struct counter_view view, const struct re
     return before;
 }
 
+/* `before` is the cell's view without the changes. */
+static struct ttl needed_ttl(const struct stripe *s, const struct cell *c, struct reader_view by,
+                             struct counter_view before, struct counter_view changes)
+{
+    if (cell_is_member(c)) return (struct ttl){ 0 };
+    struct counter_room room;
+    const struct collection *coll = cell_is_in_collection(c) ? collection_of(s, c) : NULL;
+    struct lifetime l =
+        coll ? collection_lifetime(s, coll, by, &room) : counter_lifetime(by.replicas, before, view_ms(by));
+    l.holders = before.entries;
+    l.holders_count = before.count;
+    struct ttl_copy copy = ttl_copy_begin(&l, changes);
+    if (coll) {
+        FOR_EACH_GROUP (&coll->groups, group) ttl_copy_add(&copy, group->generation);
+    } else {
+        ttl_copy_add_counter(&copy, by.replicas, before, changes);
+    }
+    return ttl_copy_end(&copy);
+}
+
 /* If the change has been made already, `replaced` is the entry from before, and `room` as for view_before. */
 static enum err copy_resets(struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
                             struct counter_view changes, const struct replica_entry *replaced,
@@ -50,7 +70,8 @@ static enum err copy_resets(struct keyspace *k, struct stripe *s, uint32_t numbe
 {
     struct counter_room decoded;
     const struct counter_view before = view_before(stripe_view(s, number, &decoded), replaced, room);
-    if (!gc_loses_needed_reset(k->replicas, before, atomic_load(&k->own), changes)) return ERR_OK;
+    const struct ttl ttl = needed_ttl(s, stripe_cell(s, number), by, before, changes);
+    if (ttl.timestamp == 0 && !gc_loses_needed_reset(k->replicas, before, atomic_load(&k->own), changes)) return ERR_OK;
     const bool is_pending = stripe_cell(s, number)->pending != 0;
     struct own_change own;
     enum err err = stripe_begin_own(k, s, number, by, &own);
@@ -59,6 +80,8 @@ static enum err copy_resets(struct keyspace *k, struct stripe *s, uint32_t numbe
     own.has_changed = err == ERR_OK;
     /* The change feed has to report a pending write of a client, and that a value which had returned is gone. */
     own.is_quiet = !is_pending && !replaced;
+    if (err == ERR_OK && ttl.timestamp > 0)
+        own.entry->extras->ttls = ttl_record_with_passed(&own.entry->extras->ttls, ttl);
     if (err == ERR_OK) err = gc_copy_needed_resets(k->replicas, view_before(own.view, replaced, room), changes);
     stripe_end_own(k, s, number, &own);
     return err;

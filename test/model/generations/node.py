@@ -32,6 +32,7 @@ class Node:
         self.excused: set[int] = set()
         self.forgotten: set[int] = set()  # those of the excused members that a timer has removed
         self.behind: set[int] = set()  # peers whose transfer is unfinished
+        self.missed_collection = False  # otherwise a lost TTL has ended nothing that the real node still holds
         self.cached: tuple[int, Reader] | None = None
 
     @property
@@ -62,12 +63,34 @@ class Node:
         if entry != self.own(field):
             self.store(field, self.me, entry._replace(seq=next(self.world.numbers)))
 
+    def receive_record(self, replica: int, record: Record) -> None:
+        """A node keeps a passed TTL that its owner has collected, while it holds a generation that the TTL ended."""
+        old = self.records.get(replica, Record())
+        kept = [t for t in (record.current, record.ended) if t and t.at != CANCELLED]
+        lost = [t.stamp for t in (old.current, old.ended) if t and CANCELLED < t.at <= self.read.now
+                and not any(k.stamp >= t.stamp and k.since <= t.since for k in kept)]
+        if lost and self.missed_collection and rule("ttl-copy"):
+            self.keep_ended(max(lost))
+        self.store_record(replica, record)
+
+    def keep_ended(self, stamp: int) -> None:
+        """Adds a passed TTL to the own record, for the ended generations that are older than every live one."""
+        read, own = self.read, self.records.get(self.me, Record())
+        stamp = min([stamp] + [born(h.generation) - 1 for h in read.live])
+        since = min((h.generation for h in read.held if born(h.generation) <= stamp), default=None)
+        if not since:
+            return
+        passed = Ttl(stamp, stamp // TICKS if rule("copy-ends-at-once") else read.now, since)
+        ended = max(passed, own.ended or passed)._replace(since=min(since, (own.ended or passed).since))
+        own = own._replace(ended=ended) if own.current else own._replace(current=passed)
+        self.store_record(self.me, own._replace(seq=next(self.world.numbers)))
+
     def receive(self, other: Node, whole: bool = True) -> None:
         """An unfinished transfer delivers any subset of the sender's entries and records."""
         chance = self.world.rng.random
         for r, record in other.records.items():
             if record.seq > self.records.get(r, Record()).seq and (whole or chance() < 0.3):
-                self.store_record(r, record)
+                self.receive_record(r, record)
         for field, entries in other.fields.items():
             for r, e in entries.items():
                 known = self.fields.get(field, {})

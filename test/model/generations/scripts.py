@@ -34,6 +34,10 @@ SCRIPTS = {
     "a split keeps an expired part apart": "c backup; c add; c expire 9; wait 20; c add +; c expire 9; c split",
     "a collected TTL is not inherited":
         "a add; a expire 9; a del; sync; a drop; sync a b; b add +; c entries b; wait 20; c reads",
+    "a removed node gets the collection of a TTL first":
+        "b add; sync; a expire 9; sync; wait 20; remove c; c record a; c reads",
+    "a node's copy of a TTL spares a later key":
+        "b add; sync; a expire 9; sync; wait 1; a del; remove c; wait 1; b add +; wait 20; c record a",
     "a duplicate is being collected": "a duplicate; a expire 9; sync; wait 20; sync; a collect; a drop; b correct",
     "a duplicate only seems to have ended":
         "a add +; a expire 9; sync; c duplicate +; wait 8; a expire 9; wait 2; c correct; sync; c correct +",
@@ -61,6 +65,17 @@ def play(script: str) -> tuple[set[int], list[set[int]]]:
                 c.wait(int(seconds))
             case ["sync", *group]:
                 c.sync(*(nodes[n] for n in group))
+            case ["remove", "c"]:
+                for _ in range(3):
+                    for step_name in ("collect", "collect_stable"):
+                        c.sync(nodes["a"], nodes["b"])
+                        for node in (nodes["a"], nodes["b"]):
+                            node.heard = dict.fromkeys(node.heard, c.time)
+                            getattr(node, step_name)()
+                c.sync(nodes["a"], nodes["b"])
+                nodes["c"].missed_collection = True
+            case [n, "record", owner]:
+                nodes[n].receive_record(nodes[owner].me, nodes[owner].records[nodes[owner].me])
             case [n, "expire", seconds]:
                 nodes[n].expire(int(seconds))
             case [n, "del"]:

@@ -180,6 +180,19 @@ static void reassign(struct script_runner *p, const struct node *n)
     p->has_reassigned = true;
 }
 
+static void collect_without_last(struct cluster *c)
+{
+    c->count--;
+    for (uint32_t round = 0; round < 16; round++) {
+        struct node *n = &c->nodes[round % c->count];
+        cluster_sync(c);
+        (void)cluster_advance_clock(c, n);
+        cluster_collect(c, n);
+    }
+    cluster_sync(c);
+    c->count++;
+}
+
 static void run_on_node(struct script_runner *p, struct node *n, const struct step *s)
 {
     if (is(s->command, "skew")) n->skew_us = s->number * 1000000;
@@ -188,6 +201,8 @@ static void run_on_node(struct script_runner *p, struct node *n, const struct st
         const struct node *from = node_named(p, s->words[2]);
         cluster_receive(n, from, from->published[n->received[from->index]]->step);
         keyspace_set_catching_up(n->keyspace, true);
+    } else if (is(s->command, "takes")) {
+        cluster_receive(n, node_named(p, s->words[2]), UINT32_MAX);
     } else if (is(s->command, "backup")) {
         backup(p, n);
     } else if (is(s->command, "reassign")) {
@@ -209,6 +224,8 @@ static void run_step(struct script_runner *p, const struct step *s)
         cluster_sync_pair(c, node_named(p, s->words[1]), node_named(p, s->words[2]));
     } else if (is(s->words[0], "sync")) {
         cluster_sync(c);
+    } else if (is(s->words[0], "remove")) {
+        collect_without_last(c);
     } else if (is(s->words[0], "all")) {
         for (uint32_t i = 0; i < c->count; i++) run_on_node(p, &c->nodes[i], s);
     } else {
@@ -224,6 +241,7 @@ static void run_step(struct script_runner *p, const struct step *s)
 static void run_script(struct script_runner *p)
 {
     cluster_start_all(&p->cluster, 3);
+    for (uint32_t i = 0; i < p->cluster.count; i++) keyspace_end_recovery(p->cluster.nodes[i].keyspace);
     for (p->step = p->script; *p->step;) {
         struct step s = { 0 };
         const size_t len = strcspn(p->step, ";");

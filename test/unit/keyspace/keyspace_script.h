@@ -11,6 +11,8 @@
  *   X correct N             the node receives all receipts, and has then corrected N duplicates in all
  *   X skew S                its clock is that much ahead
  *   X pulls Y               it receives Y's next write, and is catching up until its next sync
+ *   X takes Y               the same with all of Y's writes
+ *   remove                  a and b collect garbage as if c were no member
  *   X backup                an incarnation begins that may diverge
  *   X reassign              all nodes move that incarnation to a new replica ID; no writes may follow
  *

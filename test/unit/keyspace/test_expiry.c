@@ -12,6 +12,24 @@ static void run(const char *script)
     script_check(KEY_HASH, script);
 }
 
+/* A removed node can receive the collection of a TTL before that of the increments which the TTL has ended. */
+
+static void test_a_returning_node_keeps_a_ttl_that_was_collected(void **state)
+{
+    (void)state;
+    run("b add 5; sync; a expire 10; sync; wait 20; remove; c takes a; c get -; sync; all get -");
+    run("b set 5; sync; a expire 10; sync; wait 20; remove; c takes a; c get -");
+    run("b add 5; sync; a expire 10; sync; wait 20; remove; a add 1; a expire 10; c takes a; c get 1; sync; all get 1");
+    run("c add 1; c expire 1; sync; wait 2; b add 5; sync; a expire 10; sync; wait 20; remove; c takes a; c get -");
+}
+
+static void test_the_copy_of_a_ttl_spares_a_key_that_was_created_after_a_del(void **state)
+{
+    (void)state;
+    run("b add 5; sync; a expire 10; sync; wait 1; a del; remove; wait 1; a add 2; wait 20; c takes a; c get 2; sync; "
+        "all get 2; all ttl -");
+}
+
 /* Extensions */
 
 static void test_a_node_that_missed_extensions_clears_nothing(void **state)
@@ -308,6 +326,8 @@ static void test_a_clock_that_is_wrong_by_over_a_ttl_ends_a_key_early(void **sta
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_returning_node_keeps_a_ttl_that_was_collected),
+        cmocka_unit_test(test_the_copy_of_a_ttl_spares_a_key_that_was_created_after_a_del),
         cmocka_unit_test(test_a_node_that_missed_extensions_clears_nothing),
         cmocka_unit_test(test_the_next_expire_after_a_partition_counts_all_writes),
         cmocka_unit_test(test_a_persist_that_arrives_late_loses_nothing),
