@@ -13,7 +13,8 @@ Check = Callable[[Random], None]
 CHECKS: tuple[Check, ...] = (
     scripts.scripted, scripts.many_windows, promises.as_redis, promises.sliding, promises.fixed, promises.mixed,
     promises.outage, promises.forgotten, promises.drains, promises.duplicates, promises.diverges,
-    promises.corrected_clock, promises.wrong_clock, migration.quiescent, migration.mid_replication,
+    promises.takes, promises.missed_key, promises.corrected_clock, promises.wrong_clock,
+    migration.quiescent, migration.mid_replication,
     migration.unheard_ttl, migration.released_hash, migration.mixed_period, migration.after_upgrade,
     migration.outliving_field, migration.superseded_ttl, migration.late_member)
 
@@ -68,6 +69,17 @@ MUTATIONS: dict[str, tuple[Check, int]] = {
     "cancelled-runs": (scripts.scripted, 0),
     "ttl-copy": (scripts.scripted, 0),
     "copy-ends-at-once": (scripts.scripted, 0),
+    "take-spares": (scripts.scripted, 0),
+    "take-spares-value": (scripts.scripted, 0),
+    "part-baseline": (scripts.scripted, 0),
+    "deferred-earlier": (scripts.scripted, 0),
+    "deferred-live": (scripts.scripted, 0),
+    "deferred-order": (scripts.scripted, 0),
+    "deferred-first": (scripts.scripted, 0),
+    "deferred-combines": (scripts.scripted, 0),
+    "deferred-stays": (scripts.scripted, 0),
+    "deferred-copy": (scripts.scripted, 0),
+    "deferred-kept": (promises.missed_key, 2),
     "legacy-exempt": (migration.quiescent, 9),
     "legacy-stale": (migration.mid_replication, 408),
     "legacy-cleared": (migration.quiescent, 90),

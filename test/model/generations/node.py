@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from random import Random
 
 from .reader import Reader
-from .state import (CANCELLED, DISCARDED, FIRST, LEGACY_PERSISTENT, NEVER, TICKS, UNRECORDED, Entries, Entry, Part,
-                    Record, Ttl, born, generation, rule)
+from .state import (CANCELLED, DISCARDED, FIRST, LEGACY_PERSISTENT, NEVER, TICKS, UNRECORDED, Deferred, Entries, Entry,
+                    Part, Record, Ttl, born, generation, rule)
 
 FIELDS, TTL, CLOSED_PARTS_GOAL = "xyz", 12, 8
 CONTACT_ERROR = 2 * TTL  # a removed member's absence may have begun this long before its contact time
@@ -50,7 +50,8 @@ class Node:
 
     def size(self) -> int:
         entries = [e for field in self.fields.values() for e in field.values()]
-        return len(self.read.ttls) + sum(len(e.parts) + len(e.bases) + bool(e.stamp or e.value) for e in entries)
+        return len(self.read.ttls) + len(self.read.deferred) + sum(
+            len(e.parts) + len(e.bases) + len(e.part_bases) + bool(e.stamp or e.value) for e in entries)
 
     # Storing. A Reader keeps the state that it was made from.
     def store(self, field: str, replica: int, entry: Entry) -> None:
@@ -69,6 +70,8 @@ class Node:
         kept = [t for t in (record.current, record.ended) if t and t.at != CANCELLED]
         lost = [t.stamp for t in (old.current, old.ended) if t and CANCELLED < t.at <= self.read.now
                 and not any(k.stamp >= t.stamp and k.since <= t.since for k in kept)]
+        if old.deferred and old.deferred != record.deferred and old.deferred.at <= self.read.now:
+            lost.append(old.deferred.stamp)
         if lost and self.missed_collection and rule("ttl-copy"):
             self.keep_ended(max(lost))
         self.store_record(replica, record)
@@ -164,6 +167,44 @@ class Node:
         for field in fields:
             self.reset(field)
 
+    def take(self, field: str = "x") -> set[int]:
+        """GETDEL. It spares what has ended, since a late extension would make that count again."""
+        read, own = self.read, self.own(field)
+        live = [h for h in read.live if h.field == field]
+        ended = [h for h in read.held if h.field == field and h not in live]
+        taken = {w for h in live for w in h.writes}
+        if not ended or not rule("take-spares"):
+            self.reset(field)
+            return taken
+        bases, part_bases = dict(own.bases), dict(own.part_bases)
+        for h in (h for h in live if h.replica != self.me and h.created is None):
+            if any(e.replica == h.replica and e.created is None for e in ended) and rule("part-baseline"):
+                part_bases[h.replica, h.generation] = h.writes[-1]
+            else:
+                bases[h.replica] = h.writes[-1]
+        self.discard(field, read.lives)
+        own = self.own(field)._replace(bases=bases, part_bases=part_bases)
+        spares_value = any(h.created is not None for h in ended) and all(h.created is None for h in live)
+        if not spares_value or not rule("take-spares-value"):
+            own = own._replace(stamp=self.stamp(), value=None, created=0)
+        self.put(field, own)
+        return taken
+
+    def defer(self, ttl: int, option: str = "") -> None:
+        """EXPIRE of a key that is absent here. An earlier one that still runs stands in for the key's TTL."""
+        now, old = self.read.now, self.records.get(self.me, Record()).deferred
+        self.hlc = max(self.hlc, now * TICKS)
+        new = Deferred(self.stamp(), min(now + ttl, NEVER), option)
+        if old and old.at <= now:
+            if not new.ends_persistent and rule("deferred-stays"):
+                return
+            if rule("deferred-copy"):
+                self.keep_ended(old.stamp)
+        elif old and old.ends_persistent and option and rule("deferred-combines"):
+            new = Deferred(new.stamp, new.at if new.holds(old.at) else old.at, old.option)
+        record = self.records.get(self.me, Record())
+        self.store_record(self.me, record._replace(seq=next(self.world.numbers), deferred=new))
+
     def expire(self, ttl: int = TTL) -> None:
         """PERSIST is the TTL NEVER."""
         read = self.read
@@ -180,14 +221,14 @@ class Node:
         read, since = self.read, ttl.since
         if since < FIRST and read.legacy and read.lives(read.legacy[0].since):
             since = min(since, read.legacy[0].since)
-        _, own, ended = self.records.get(self.me, Record())
+        _, own, ended, deferred = self.records.get(self.me, Record())
         if own and own.since < since:  # the TTL that this one replaces may cover writes that have not arrived
             passed = max((t for t in read.recorded if t >= own and t.at <= read.now), default=None)
             if not passed or not rule("subsume-safely") and own.at > read.now:
                 since = own.since if rule("subsume") else since
             elif rule("ended"):
                 ended = max(passed, ended or passed)._replace(since=min(own.since, (ended or own).since))
-        self.store_record(self.me, Record(next(self.world.numbers), ttl._replace(since=since), ended))
+        self.store_record(self.me, Record(next(self.world.numbers), ttl._replace(since=since), ended, deferred))
 
     def discard(self, field: str, selects: Callable[[int], bool]) -> None:
         """Neighbouring discarded parts become one, and a leading one becomes the self base."""
@@ -272,12 +313,17 @@ class Node:
                 e = e._replace(stamp=0, value=None, created=0)
             first = {r: o.parts[0].writes[0] for r, o in entries.items() if o.parts}
             needed = {r: b for r, b in e.bases.items() if first.get(r, NEVER) <= b or r in self.excused}
-            self.put(field, e._replace(bases=needed))
+            unrecorded = {(r, g): b for (r, g), b in e.part_bases.items() if r in self.excused or any(
+                p.generation == g and p.writes[0] <= b for p in entries[r].parts)}
+            self.put(field, e._replace(bases=needed, part_bases=unrecorded))
         contact = self.contact() if rule("record-contact") else 0
         if self.read.held if rule("record-last") else self.read.live:
             return
-        _, *ttls = self.records.get(self.me, Record())
-        if any(ttls) and not any(contact and self.spans_outage(t.since, t.at) for t in ttls if t):
+        _, current, ended, deferred = self.records.get(self.me, Record())
+        ttls = current, ended
+        is_awaited = deferred and contact and rule("deferred-kept")
+        if (any(ttls) or deferred) and not is_awaited and not any(
+                contact and self.spans_outage(t.since, t.at) for t in ttls if t):
             last, left = ttls[0], None
             if last and last.at > self.read.now and rule("cancel"):
                 left = Ttl(last.stamp, CANCELLED, generation(last.stamp, True))

@@ -4,7 +4,7 @@ from random import Random
 
 from .cluster import Cluster
 from .node import FIELDS, TTL, Node
-from .state import NEVER
+from .state import NEVER, Deferred
 
 
 def as_redis(rng: Random) -> None:
@@ -187,6 +187,66 @@ def drains(rng: Random) -> None:
     c.sync()
     assert a.read.value == written - drained, "the drains and the rest are not the writes"
     c.finish()
+
+
+def takes(rng: Random) -> None:
+    """As in `drains`, but one node collects all nodes' increments with GETDEL. It may miss extensions."""
+    c, taken = Cluster(rng), set[int]()
+    a, collector = c.nodes[0], rng.choice(c.nodes)
+    written = {a.assign("z"), rng.choice(c.nodes).assign() if rng.random() < 0.5 else a.add()}
+    a.expire()
+    c.sync()
+    a.expire()
+    c.sync()
+    for _ in range(30):
+        node = c.wait(1, 2)
+        a.expire()
+        if rng.random() < 0.2:
+            reply = collector.take() if any(h.field == "x" for h in collector.read.live) else set()
+            assert not reply & taken, "a write is collected twice"
+            assert not any(h.field == "x" for h in collector.read.live), "the counter remains"
+            taken |= reply
+        else:
+            written.add(node.add())
+            node.expire()
+        c.gossip()
+    c.sync()
+    a.expire()
+    assert a.read.value == written - taken, "the replies and the rest are not the writes"
+    c.finish()
+
+
+def missed_key(rng: Random) -> None:
+    """Node 2 creates the key and dies. The others then change its TTL, with the result that one Redis would have."""
+    c = Cluster(rng, 0)
+    a, b, dead = c.nodes
+    if rng.random() < 0.5:  # every node has an ended or deleted version
+        b.add()
+        b.expire(2)
+        b.delete(rng.choice(("", FIELDS)))
+        c.sync()
+        c.wait(3)
+    written, end = {dead.add(rng.choice(FIELDS))}, c.time + rng.choice((3, 30, 90)) if rng.random() < 0.5 else NEVER
+    if end < NEVER:
+        dead.expire(end - c.time)
+    for node in rng.sample((a, b), rng.randint(1, 2)):
+        c.wait(1, 5)
+        ttl, option = rng.choice((2, 20, 60, NEVER)), rng.choice(("", "NX", "XX", "GT", "LT"))
+        node.defer(ttl, option)
+        at = min(c.time + ttl, NEVER)
+        end = at if end > c.time and Deferred(0, at, option).holds(end) else end
+        c.sync(a, b)
+    for _ in range(rng.randrange(8)):
+        c.wait(5)
+        c.settle(a, b)
+    c.wait(1)
+    is_created_again = not dead.records.get(2) and rng.random() < 0.5  # or it would follow the TTL that node 2 set
+    later = {rng.choice((a, b)).add("y")} if is_created_again else set()
+    c.sync()
+    assert a.read.value == (written if end > c.time else set()) | later, "not as on one Redis"
+    assert a.read.expiry == (NEVER if later else end if end > c.time else None), "the TTL is wrong"
+    a.delete()
+    c.finish(90)
 
 
 def duplicates(rng: Random) -> None:

@@ -26,6 +26,7 @@ class Reader:
         self.fields, self.ends, self.is_of_hash = fields, dict[int, int](), bool(legacy_head)
         self.recorded = sorted(t for r in records.values() for t in (r.current, r.ended) if t)
         self.cancelled = [r.current for r in records.values() if r.current and r.current.at == CANCELLED]
+        self.deferred = sorted(r.deferred for r in records.values() if r.deferred)
         self.legacy = legacy.collection_ttls(legacy_head) if legacy_head else legacy.counter_ttls(fields["x"])
         self.ttls = sorted(self.recorded + self.legacy)
         newest = {p.generation for entries in fields.values() for e in entries.values()
@@ -63,7 +64,16 @@ class Reader:
     def end(self, g: int) -> int:
         if g not in self.ends:
             ttl = self.covering(g)
-            self.ends[g] = ttl.at if ttl else self.uncovered_end(g)
+            at = ttl.at if ttl else self.uncovered_end(g)
+            stamp = ttl.stamp if ttl else self.followed(g)[1] if g >= FIRST else 0
+            for d in self.deferred:
+                if born(g) > d.stamp and rule("deferred-earlier"):
+                    continue
+                if d.stamp <= stamp and rule("deferred-order"):
+                    at = min(at, d.at) if not ttl and d.ends_persistent and rule("deferred-first") else at
+                elif (at > d.stamp // TICKS or not rule("deferred-live")) and d.holds(at):
+                    at = d.at
+            self.ends[g] = at
         return self.ends[g]
 
     def lives(self, g: int) -> bool:
@@ -75,8 +85,10 @@ class Reader:
     def uncleared(self, field: str, replica: int) -> list[Part]:
         entries = self.fields[field]
         base = max(e.bases.get(replica, 0) for e in entries.values())
-        return [p if p.writes[0] > base else Part(p.generation, tuple(w for w in p.writes if w > base))
-                for p in entries[replica].parts if p.writes[-1] > base]
+        parts = [(p, max(base, *(e.part_bases.get((replica, p.generation), 0) for e in entries.values())))
+                 for p in entries[replica].parts]
+        return [p if p.writes[0] > last else Part(p.generation, tuple(w for w in p.writes if w > last))
+                for p, last in parts if p.writes[-1] > last]
 
     def values(self, field: str) -> Iterator[Holding]:
         """That of the latest SET, which hides earlier ones even after it has expired, and of every SET NX since."""
@@ -120,7 +132,8 @@ class Reader:
     def joined(self) -> int | None:
         """The generation that a write joins. One that only follows a TTL may have its own in transit."""
         g = self.longest()
-        return g and rule("join-covered") and self.certain(g) or g
+        joined = g and rule("join-covered") and self.certain(g)
+        return joined if g and joined and self.end(joined) == self.end(g) else g
 
     def certain(self, g: int) -> int | None:
         """A covered generation that ends with g: itself, or the last one of the TTL that it follows."""

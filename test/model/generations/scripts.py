@@ -38,6 +38,19 @@ SCRIPTS = {
         "b add; sync; a expire 9; sync; wait 20; remove c; c record a; c reads",
     "a node's copy of a TTL spares a later key":
         "b add; sync; a expire 9; sync; wait 1; a del; remove c; wait 1; b add +; wait 20; c record a",
+    "a deferred TTL spares a later key": "b defer 9; wait 1; c add +; wait 20",
+    "NX fails on a deleted version": "a add; a expire 90; sync; a del; a add; wait 1; b defer 9 NX; wait 20",
+    "a deferred TTL revives nothing": "a add; a expire 2; wait 5; b defer 90",
+    "a deferred TTL yields to a later one": "a add +; wait 1; b defer 5; wait 1; a expire 90; wait 20",
+    "a deferred TTL precedes the next window": "a add; wait 1; b defer 5; wait 20; b add +; b expire 90",
+    "NX and then GT are deferred": "a add; wait 1; b defer 5 NX; b defer 5 GT; wait 20",
+    "XX does not replace a deferred TTL that has passed": "a add; wait 1; b defer 5; wait 9; b defer 90 XX",
+    "a second deferred TTL revives nothing": "a add; wait 1; b defer 5; sync; wait 9; b defer 90",
+    "GETDEL spares what only seems to have ended":
+        "a add +; a expire 9; sync; wait 8; a expire 90; wait 2; c add; c take",
+    "GETDEL spares such a value": "a set +; a expire 9; sync; wait 8; a expire 90; wait 2; c add; c take",
+    "GETDEL clears one part of an entry":
+        "b add +; b expire 9; sync; wait 8; a expire 90; wait 2; b add; sync b c; c take; b add +",
     "a duplicate is being collected": "a duplicate; a expire 9; sync; wait 20; sync; a collect; a drop; b correct",
     "a duplicate only seems to have ended":
         "a add +; a expire 9; sync; c duplicate +; wait 8; a expire 9; wait 2; c correct; sync; c correct +",
@@ -78,6 +91,10 @@ def play(script: str) -> tuple[set[int], list[set[int]]]:
                 nodes[n].receive_record(nodes[owner].me, nodes[owner].records[nodes[owner].me])
             case [n, "expire", seconds]:
                 nodes[n].expire(int(seconds))
+            case [n, "defer", seconds, *option]:
+                nodes[n].defer(int(seconds), *option)
+            case [n, "take"]:
+                nodes[n].take()
             case [n, "del"]:
                 nodes[n].delete()
             case [n, "collect"]:

@@ -32,11 +32,26 @@ class Ttl(NamedTuple):
     since: int
 
 
+class Deferred(NamedTuple):
+    """An EXPIRE or PERSIST that did not find its key. It applies to the generations born up to `stamp`."""
+    stamp: int
+    at: int
+    option: str = ""  # NX, XX, GT or LT
+
+    def holds(self, end: int) -> bool:
+        return {"": True, "NX": end == NEVER, "XX": end < NEVER, "GT": self.at > end, "LT": self.at < end}[self.option]
+
+    @property
+    def ends_persistent(self) -> bool:
+        return self.at < NEVER and self.holds(NEVER)
+
+
 class Record(NamedTuple):
     """One for each replica and key."""
     seq: int = 0
     current: Ttl | None = None
     ended: Ttl | None = None  # the replica's earlier TTLs, which have passed, as one range
+    deferred: Deferred | None = None
 
 
 class Part(NamedTuple):
@@ -62,6 +77,7 @@ class Entry(NamedTuple):
     created: int = 0  # if the value is from SET NX: when
     legacy: LegacyTtl | None = None
     cleared_seq: int = 0  # the seq of the self base, which only legacy TTLs refer to
+    part_bases: dict[tuple[int, int], int] = {}  # as `bases`, by replica and generation
 
 
 Entries = dict[int, Entry]  # of one field, by replica
