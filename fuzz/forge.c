@@ -134,6 +134,24 @@ static void forge_legacy_ttl(struct random *r, uint32_t owner, uint32_t replicas
     if (one_in(r, 2)) forge_baselines(r, owner, replicas, &ret_ttl->observed);
 }
 
+static void forge_rare(struct random *r, uint32_t replicas, struct extras *x)
+{
+    REQUIRE(extras_reserve_rare(x, 0) == ERR_OK);
+    if (one_in(r, 2)) {
+        const struct ttl ttl = forge_ttl(r);
+        x->rare->deferred =
+            (struct deferred_ttl){ ttl.timestamp, ttl.at_ms, (uint8_t)random_below(r, TTL_CONDITIONS_ALL + 1) };
+    }
+    for (uint64_t left = random_below(r, 3); left > 0; left--) {
+        struct part_baseline item = { .replica = forge_timestamp(r, replicas).replica };
+        item.generation = forge_recorded_generation(r);
+        item.baseline.seq = greater(forge_seq(r), 1);
+        item.baseline.net = forge_net(r);
+        REQUIRE(extras_raise_part_baseline(x, item) == ERR_OK);
+    }
+    extras_trim_rare(x);
+}
+
 struct extras *forge_extras(struct random *r, uint64_t seq, uint32_t owner, uint32_t replicas)
 {
     if (seq == 0 || one_in(r, 2)) return NULL;
@@ -148,6 +166,7 @@ struct extras *forge_extras(struct random *r, uint64_t seq, uint32_t owner, uint
     if (one_in(r, 2)) x->ttls.current = forge_ttl(r);
     if (x->ttls.current.timestamp > 0 && one_in(r, 3)) x->ttls.ended = forge_ttl(r);
     if (one_in(r, 4)) forge_legacy_ttl(r, owner, replicas, &x->legacy);
+    if (one_in(r, 4)) forge_rare(r, replicas, x);
     return x;
 }
 

@@ -56,6 +56,13 @@ uint64_t entry_lifetime_sum(const struct entry *entry)
     uint64_t sum = XXH3_64bits_withSeed(&x->ttls, sizeof x->ttls, XXH3_64bits(facts, sizeof facts));
     for (uint32_t i = 0; i < x->parts.count; i++)
         sum = XXH3_64bits_withSeed(&x->parts.items[i], offsetof(struct part, is_decimal) + sizeof(bool), sum);
+    const struct deferred_ttl *deferred = extras_deferred_ttl(x);
+    if (deferred) sum = XXH3_64bits_withSeed(deferred, offsetof(struct deferred_ttl, conditions) + 1, sum);
+    for (uint32_t i = 0; i < extras_part_baselines_count(x); i++) {
+        const struct part_baseline *item = &x->rare->baselines[i];
+        const uint64_t numbers[] = { item->generation, item->baseline.seq, (uint64_t)item->baseline.net };
+        sum = XXH3_64bits_withSeed(numbers, sizeof numbers, sum);
+    }
     if (x->assigned.text) sum = XXH3_64bits_withSeed(x->assigned.text, x->assigned.text_len, sum);
     return sum;
 }

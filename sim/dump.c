@@ -64,6 +64,15 @@ static void print_extras(const struct dump *d, const struct extras *x)
     }
     print_ttl(d, "TTL", &x->ttls.current);
     print_ttl(d, "ended", &x->ttls.ended);
+    const struct deferred_ttl *deferred = extras_deferred_ttl(x);
+    if (deferred)
+        print_ttl(d, "deferred", &(struct ttl){ GENERATION_LEGACY_FIRST, deferred->timestamp, deferred->at_ms });
+    for (uint32_t i = 0; i < extras_part_baselines_count(x); i++) {
+        const struct part_baseline *b = &x->rare->baselines[i];
+        fprintf(stderr, "; baseline for %02x %" PRIu64 " in ", replicas_id(d->replicas, b->replica)->bytes[0],
+                b->baseline.seq);
+        print_generation(d, b->generation);
+    }
 }
 
 static void print_counter(void *context, const struct visit *visit)

@@ -364,8 +364,8 @@ GC_MUTANTS = (
         "baseline_outlives_retirement",
         "the baseline for a retired entry is collected",
         "src/crdt/gc/rules.c",
-        "return item->baseline.seq <= marks->horizons[item->replica] &&",
-        "return item->baseline.seq > marks->horizons[item->replica] &&",
+        "seq <= marks->horizons[replica] &&",
+        "seq > marks->horizons[replica] &&",
         scenario="SIM-70"),
     Mutant(
         "retirement_keeps_horizon",

@@ -239,10 +239,10 @@ static void record_ttl(struct client_history *h, struct client_history_operation
 }
 
 /* Exception (c): until one TTL after the first write, nothing can seem expired. */
-static void record_delete(struct client_history *h, write_set shown)
+static void record_delete(struct client_history *h, write_set shown, bool spares_ended)
 {
     const struct client *c = h->client;
-    h->promised &= c->now_ms + c->margin_ms < h->first_write_ms + h->ttl_ms ? ~shown : 0;
+    h->promised &= spares_ended || c->now_ms + c->margin_ms < h->first_write_ms + h->ttl_ms ? ~shown : 0;
     if (c->excused_ms == 0) return;
     /* Exception (b): the TTL goes with the key, and may be collected before it meets the writes it did not show. */
     for (uint32_t w = 0; w < h->writes_count; w++) h->writes[w].promised_ms = h->writes[w].shown_promised_ms;
@@ -272,12 +272,12 @@ void client_history_report(struct client_history *h, const struct operation_repo
     const uint32_t node = report->request.node;
     const write_set before = decode(h, node, &report->before).shown;
     struct client_history_operation o = { .request = report->request, .kind = report->kind, .ttl_ms = report->ttl_ms };
-    o.is_first_ttl = o.ttl_ms > 0 && report->before.expires_ms == 0;
+    o.is_first_ttl = o.ttl_ms > 0 && report->after.exists && report->before.expires_ms == 0;
     o.until_ms = h->ttl_ms == 0 ? UINT64_MAX
                  : o.ttl_ms > 0 ? o.request.sent_ms + o.ttl_ms
                                 : reported_until_ms(h, report);
     if (o.kind == OPERATION_REPLACE || o.kind == OPERATION_DELETE) o.cleared = before;
-    if (o.kind == OPERATION_DELETE) record_delete(h, before);
+    if (o.kind == OPERATION_DELETE) record_delete(h, before, report->spares_ended);
     if (o.kind == OPERATION_CREATE && h->replacing != 0 && has_second_window(h)) h->promised = 0;
     if (o.kind != OPERATION_REFRESH && o.kind != OPERATION_DELETE) record_write(h, &o, report->write);
     const struct decoded_read after = decode(h, node, &report->after);

@@ -44,8 +44,9 @@ enum operation_kind {
 struct operation_report {
     struct request request;
     enum operation_kind kind;
-    uint32_t write;  /* from client_history_new_write; of ADD, CREATE and REPLACE */
-    uint32_t ttl_ms; /* that it set; 0: none */
+    uint32_t write;    /* from client_history_new_write; of ADD, CREATE and REPLACE */
+    uint32_t ttl_ms;   /* that it set; 0: none */
+    bool spares_ended; /* the DELETE is a GETDEL, to which exception (c) does not apply */
     struct key_view before, after;
 };
 

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/application/workloads.h"
 
+#include "keyspace/format_gate.h"
+#include "node/counters.h"
 #include "sim/application/client_history.h"
 #include "sim/application/sequential.h"
 #include "sim/application/timeouts.h"
@@ -143,12 +145,23 @@ static void add_and_expire(struct transaction *t, bool is_negative, uint32_t con
     report(t, OPERATION_ADD);
 }
 
+/* An EXPIRE that misses its key promises nothing, but may extend the TTL of one that has not arrived. */
+static void refresh(struct transaction *t)
+{
+    const struct change change = {
+        .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = t->h->ttl_ms, .may_lack_writes = true
+    };
+    if (!send_command(t, &(struct client_command){ .change = change }) && t->report.before.exists) return;
+    t->report.ttl_ms = t->h->ttl_ms;
+    report(t, OPERATION_REFRESH);
+}
+
 static void slide(struct transaction *t)
 {
     if (draw(t->w, 8) > 0)
         add_and_expire(t, false, 0);
-    else if (expire(t, t->h->ttl_ms, 0))
-        report(t, OPERATION_REFRESH);
+    else
+        refresh(t);
 }
 
 /* Decrements do not extend the TTL. */
@@ -158,12 +171,25 @@ static void move_gauge(struct transaction *t, bool is_home)
     add_and_expire(t, is_negative, is_negative ? IF_NO_TTL : 0);
 }
 
+/* GETDEL of a counter, and otherwise a read and DEL. */
+static void collect(struct transaction *t)
+{
+    const struct client_history *h = t->h;
+    struct buffer text = { 0 };
+    struct client_command command = { .change = { .kind = CHANGE_DELETE, .may_lack_writes = true } };
+    if (!h->is_hash && h->key.encoding != ENCODING_MEMBERS) command.change.text_before = &text;
+    const struct keyspace *k = node_keyspace(sim_node(h->client->sim, t->report.request.node));
+    t->report.spares_ended = command.change.text_before && keyspace_may_use_format_8(k);
+    if (send_command(t, &command)) report(t, OPERATION_DELETE);
+    buffer_release(&text);
+}
+
 static void count_or_collect(struct transaction *t, bool is_home)
 {
     if (!is_home || draw(t->w, 3) > 0)
         add_and_expire(t, false, draw(t->w, 2) == 0 ? IF_NO_TTL : 0);
-    else if (send_command(t, &(struct client_command){ .change.kind = CHANGE_DELETE }))
-        report(t, OPERATION_DELETE);
+    else
+        collect(t);
 }
 
 static void add_with_id(struct transaction *t, uint64_t first_id)

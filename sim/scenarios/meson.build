@@ -19,6 +19,7 @@ sim_sources += files(
   'scenario_skew.c',
   'scenario_stalled_member.c',
   'scenario_standalone.c',
+  'scenario_missed_ttl.c',
   'scenario_outage.c',
   'scenario_outage_resets.c',
   'scenario_relay.c',

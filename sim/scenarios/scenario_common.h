@@ -39,6 +39,11 @@ void scenario_finalized_copies_meet(uint64_t seed, struct tally *tally);
 void scenario_finalized_copies_meet_indirectly(uint64_t seed, struct tally *tally);
 void scenario_own_history_lost(uint64_t seed, struct tally *tally);
 
+/* scenario_missed_ttl.c */
+void scenario_expire_misses_its_key(uint64_t seed, struct tally *tally);
+void scenario_getdel_misses_an_extension(uint64_t seed, struct tally *tally);
+void scenario_removed_member_keeps_ttl(uint64_t seed, struct tally *tally);
+
 /* scenario_acks.c */
 void scenario_wait_for_a_renamed_peer(uint64_t seed, struct tally *tally);
 

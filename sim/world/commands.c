@@ -153,6 +153,8 @@ bool command_runs(struct run *r, uint32_t node, const char *name)
         struct change change = change_of(r, node, command);
         /* The exact oracles do not model conditional creation. Runs with TTLs and sim/application cover it. */
         if (s->options.skew_ms == 0 && !sim_read(s, node, name).exists) change.conditions &= ~(uint32_t)IF_ABSENT;
+        const uint32_t counter = registry_counter(&s->registry, bytes_of_text(name));
+        change.may_lack_writes = change.kind == CHANGE_TTL && s->registry.counters[counter].may_expire;
         err = sim_change(s, node, name, &change);
     }
     const bool is_refused = err == ERR_FENCED || err == ERR_FULL || err == ERR_CLOSED;

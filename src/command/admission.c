@@ -117,7 +117,7 @@ bool command_needs_barrier(const struct command_context *c)
 
 bool command_await_barrier(struct command_context *c)
 {
-    if (!c->waits.covers_input) c->waits.fell_back = false;
+    if (!c->waits.covers_input && c->waits.hold == HOLD_NONE) c->waits.fell_back = false;
     if (!command_needs_barrier(c)) return false;
     c->waits.covers_input = true;
     stats_add(c->service->stats, STAT_barrier_waits, 1);

@@ -41,6 +41,7 @@ enum err command_range_remove(struct command_context *c, struct key key, const s
     if (err != ERR_OK) return err;
     uint64_t commit;
     struct key_job *job;
-    err = keyspace_range_remove(c->service->keyspace, &ref, range, pops, page, &commit, &job);
+    const enum range_removal kind = !pops ? RANGE_REMOVE : command_may_lack_writes(c) ? RANGE_POP_LIVE : RANGE_POP;
+    err = keyspace_range_remove(c->service->keyspace, &ref, range, kind, page, &commit, &job);
     return command_conclude_write(c, err, commit, job);
 }

@@ -37,6 +37,9 @@ enum extras_field {
     EXTRA_DECIMAL = 1 << 18,
     EXTRA_DECIMAL_PARTS = 1 << 19,
     EXTRA_POSITION = 1 << 20,
+    /* These need format version 8. */
+    EXTRA_DEFERRED_TTL = 1 << 21,
+    EXTRA_PART_BASELINES = 1 << 22,
 };
 
 /* An entry without extras in memory has them in a block if it has a position: these flags, and this mask. */
@@ -68,6 +71,8 @@ static const struct {
     { EXTRA_DECIMAL, 0 },
     { EXTRA_DECIMAL_PARTS, EXTRA_CLOSED_PARTS },
     { EXTRA_POSITION, 0 },
+    { EXTRA_DEFERRED_TTL, 0 },
+    { EXTRA_PART_BASELINES, 0 },
 };
 
 /* The subset of the fields that are defined and have a field that they require. */

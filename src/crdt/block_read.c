@@ -23,7 +23,8 @@ struct parsed {
     unsigned fields;      /* 0: there are no extras, and the members below are not set */
     struct extras extras; /* without lists or the replicas of timestamps; its text is in the block */
     struct id128 assigned_by, legacy_by;
-    struct parsed_list baselines, observed, closed;
+    struct parsed_list baselines, observed, closed, part_baselines;
+    struct deferred_ttl deferred;
     bool has_wide_part; /* with a net beyond half the range */
     struct parsed_list images;
 };
@@ -163,6 +164,35 @@ static void parse_lifetime(struct reader *in, struct parsed *p)
     if (p->fields & EXTRA_TTL_ENDED) x->ttls.ended = parse_ttl(in, &p->entry);
 }
 
+/* Leaves the item's replica unset. */
+static struct part_baseline read_part_baseline(struct reader *in, const struct entry *entry, struct id128 *ret_id)
+{
+    *ret_id = reader_id(in);
+    struct part_baseline item = { .generation =
+                                      parse_near(in, entry->generation, GENERATION_LEGACY_FIRST, GENERATION_MAX) };
+    item.baseline.seq = parse_count(in, UINT64_MAX);
+    item.baseline.net = reader_net(in);
+    reader_expect(in, !id128_is_zero(ret_id));
+    return item;
+}
+
+/* The fields of format version 8. */
+static void parse_rare(struct reader *in, struct parsed *p)
+{
+    p->deferred = (struct deferred_ttl){ 0 };
+    p->part_baselines = (struct parsed_list){ .count = 0 };
+    if (p->fields & EXTRA_DEFERRED_TTL) {
+        p->deferred.timestamp = parse_count(in, UINT64_MAX);
+        p->deferred.at_ms = reader_varint(in) - 1;
+        p->deferred.conditions = reader_u8(in);
+        reader_expect(in, p->deferred.conditions <= TTL_CONDITIONS_ALL);
+    }
+    if (!(p->fields & EXTRA_PART_BASELINES)) return;
+    const uint32_t count = (uint32_t)parse_count(in, reader_left(in) / BASELINE_BYTES_MIN);
+    p->part_baselines = (struct parsed_list){ *in, count };
+    for (uint32_t i = 0; i < count && !in->failed; i++) (void)read_part_baseline(in, &p->entry, &(struct id128){ 0 });
+}
+
 /* The fields that FLAG_VALUES announces. A value has one form, as in value.h. */
 static void parse_values(struct reader *in, struct parsed *p)
 {
@@ -177,9 +207,10 @@ static void parse_values(struct reader *in, struct parsed *p)
         const struct bytes text = reader_string(in, TEXT_BYTES_MAX);
         reader_expect(in, !in->failed && a->value == 0 && a->fraction == 0 && value_of_bytes(text).form == VALUE_TEXT);
         a->text = text.ptr;
-        a->text_len = (uint32_t)text.len;
+        a->text_len = text.len & TEXT_LEN_MASK;
     }
     if (p->fields & EXTRA_POSITION) p->entry.position = (uint32_t)parse_count(in, UINT32_MAX);
+    if (p->fields & (EXTRA_DEFERRED_TTL | EXTRA_PART_BASELINES)) parse_rare(in, p);
 }
 
 static void parse_extras(struct reader *in, const struct id128 *owner, uint8_t flags, struct parsed *p)
@@ -415,6 +446,22 @@ static enum err build_closed_parts(const struct parsed *p, struct part_list *ret
     return ERR_OK;
 }
 
+static enum err build_rare(const struct parsed *p, struct replicas *replicas, struct extras *x)
+{
+    if (extras_reserve_rare(x, p->part_baselines.count) != ERR_OK) return ERR_NOMEM;
+    struct rare_extras *rare = x->rare;
+    struct reader in = p->part_baselines.items;
+    enum err err = ERR_OK;
+    rare->deferred = p->deferred;
+    while (err == ERR_OK && rare->count < p->part_baselines.count) {
+        struct part_baseline *item = &rare->baselines[rare->count++];
+        struct id128 id;
+        *item = read_part_baseline(&in, &p->entry, &id);
+        err = replicas_intern(replicas, &id, &item->replica);
+    }
+    return err;
+}
+
 static enum err build_fields(const struct parsed *p, struct replicas *replicas, struct extras *x)
 {
     const struct value assigned = assignment_value(&p->extras.assigned);
@@ -427,6 +474,7 @@ static enum err build_fields(const struct parsed *p, struct replicas *replicas, 
     if (err == ERR_OK) err = build_list(p->baselines, replicas, &x->baselines);
     if (err == ERR_OK) err = build_list(p->observed, replicas, &x->legacy.observed);
     if (err == ERR_OK && p->closed.count > 0) err = build_closed_parts(p, &x->parts);
+    if (err == ERR_OK && p->fields & (EXTRA_DEFERRED_TTL | EXTRA_PART_BASELINES)) err = build_rare(p, replicas, x);
     return err;
 }
 

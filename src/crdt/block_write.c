@@ -129,6 +129,8 @@ static unsigned fields_of(const struct block_writer *w, const struct replicas *r
     if (x->parts.count > 0) fields |= EXTRA_CLOSED_PARTS;
     if (x->ttls.current.timestamp > 0) fields |= EXTRA_TTL;
     if (x->ttls.ended.timestamp > 0) fields |= EXTRA_TTL_ENDED;
+    if (extras_deferred_ttl(x)) fields |= EXTRA_DEFERRED_TTL;
+    if (extras_part_baselines_count(x) > 0) fields |= EXTRA_PART_BASELINES;
     REQUIRE(!(fields & EXTRA_CREATED) || (fields & EXTRA_VALUE && fields & EXTRA_VALUE_GENERATION));
     return fields_meaningful(fields);
 }
@@ -154,6 +156,22 @@ static uint8_t *put_closed_parts(uint8_t *to, const struct entry *entry, bool ha
         to = put_generation(to, entry, parts->items[i].generation);
         to = put_signed(varint_put(to, entry->seq - parts->items[i].seq), parts->items[i].net);
         if (has_units) *to++ = parts->items[i].is_decimal;
+    }
+    return to;
+}
+
+static uint8_t *put_rare(uint8_t *to, const struct replicas *replicas, const struct entry *entry)
+{
+    const struct rare_extras *rare = entry->extras->rare;
+    if (rare->deferred.timestamp > 0) {
+        to = varint_put(varint_put(to, rare->deferred.timestamp), rare->deferred.at_ms + 1);
+        *to++ = rare->deferred.conditions;
+    }
+    if (rare->count > 0) to = varint_put(to, rare->count);
+    for (const struct part_baseline *item = rare->baselines; item < rare->baselines + rare->count; item++) {
+        REQUIRE(is_recorded(item->generation) && item->baseline.seq > 0 && is_net(item->baseline.net));
+        to = put_generation(put_id(to, replicas_id(replicas, item->replica)), entry, item->generation);
+        to = put_signed(varint_put(to, item->baseline.seq), item->baseline.net);
     }
     return to;
 }
@@ -191,7 +209,7 @@ size_t block_version_bytes(const struct entry *version)
     const struct extras *x = version->extras;
     if (!x) return bytes;
     const size_t baselines = (size_t)x->baselines.count + x->legacy.observed.count,
-                 numbers = 20 + 4 * (size_t)x->parts.count;
+                 numbers = 20 + 4 * (size_t)x->parts.count + (x->rare ? 3 + 4 * (size_t)x->rare->count : 0);
     return bytes + 2 * sizeof(struct id128) + numbers * NUMBER_BYTES_MAX +
            baselines * sizeof(struct sortable_baseline) + x->assigned.text_len;
 }
@@ -269,7 +287,8 @@ static uint8_t *put_version(uint8_t *to, const struct block_writer *w, const str
     if (fields) to = little_endian_store(to, fields, sizeof(uint16_t));
     if (fields > UINT16_MAX) *to++ = (uint8_t)(fields >> 16);
     if (entry->extras) to = put_extras(to, w, replicas, entry, fields);
-    return entry->position > 0 ? varint_put(to, entry->position) : to;
+    if (entry->position > 0) to = varint_put(to, entry->position);
+    return entry->extras && entry->extras->rare ? put_rare(to, replicas, entry) : to;
 }
 
 static void count_put(struct block_writer *w, uint64_t seq)

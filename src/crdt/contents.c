@@ -27,6 +27,29 @@ bool view_has_ignored_baseline(struct counter_view view)
     return false;
 }
 
+struct baseline view_part_baseline(struct counter_view view, uint32_t replica, generation_id g)
+{
+    struct baseline best = { 0 };
+    for (const struct replica_entry *holder = view.entries; holder < view.entries + view.count; holder++) {
+        const uint32_t count = holder->replica != replica ? extras_part_baselines_count(holder->entry.extras) : 0;
+        for (uint32_t i = 0; i < count; i++) {
+            const struct part_baseline *item = &holder->entry.extras->rare->baselines[i];
+            if (item->replica != replica || item->generation != g || item->baseline.seq < best.seq) continue;
+            /* Divergent histories can have two nets at one seq, and all nodes must choose the same. */
+            if (item->baseline.seq > best.seq || item->baseline.net > best.net) best = item->baseline;
+        }
+    }
+    return best;
+}
+
+static bool view_has_part_baselines(struct counter_view view)
+{
+    for (uint32_t i = 0; i < view.count && view.count > 1; i++) {
+        if (extras_part_baselines_count(view.entries[i].entry.extras) > 0) return true;
+    }
+    return false;
+}
+
 generation_id entry_part_generation(struct counter_view view, uint32_t which, generation_id recorded)
 {
     return recorded == GENERATION_UNRECORDED ? legacy_part_generation(view.entries, view.count, which) : recorded;
@@ -61,6 +84,19 @@ static int128 net_before(const struct contents *c, const struct entry *entry, ui
     return c->baseline.seq > 0 ? c->baseline.net : 0;
 }
 
+/* Applies any part baseline that is at least as high as the entry's. False: it clears the whole part. */
+__attribute__((noinline)) static bool apply_part_baseline(const struct contents *c, const struct part *part,
+                                                          struct holding *holding)
+{
+    const struct replica_entry *writer = &c->view.entries[c->entry_index];
+    struct contents narrowed = *c;
+    narrowed.baseline = view_part_baseline(c->view, writer->replica, part->generation);
+    narrowed.is_foreign = true;
+    if (narrowed.baseline.seq == 0 || narrowed.baseline.seq < c->baseline.seq) return true;
+    holding->amount = part->net - net_before(&narrowed, &writer->entry, holding->part);
+    return !is_cleared(&narrowed, part->seq);
+}
+
 static inline bool take_part(const struct contents *c, uint32_t index, struct holding *ret_holding)
 {
     const struct entry *entry = &c->view.entries[c->entry_index].entry;
@@ -78,7 +114,7 @@ static inline bool take_part(const struct contents *c, uint32_t index, struct ho
                                      .amount = part.net - net_before(c, entry, index),
                                      .is_decimal = part.is_decimal,
                                      .seq = part.seq };
-    return true;
+    return !c->has_part_baselines || apply_part_baseline(c, &part, ret_holding);
 }
 
 static inline bool take_value(const struct contents *c, struct holding *ret_holding)
@@ -97,7 +133,9 @@ static inline bool take_value(const struct contents *c, struct holding *ret_hold
 
 struct contents contents_of(const struct replicas *replicas, struct counter_view view)
 {
-    struct contents c = { .view = view, .latest_reset = entries_latest_reset(replicas, view.entries, view.count) };
+    struct contents c = { .view = view,
+                          .latest_reset = entries_latest_reset(replicas, view.entries, view.count),
+                          .has_part_baselines = view_has_part_baselines(view) };
     enter_entry(&c, 0);
     return c;
 }
@@ -114,6 +152,21 @@ bool contents_next(struct contents *c, struct holding *ret_holding)
     return false;
 }
 
+struct contents contents_of_parts(struct counter_view view, uint32_t which)
+{
+    struct contents c = { .view = view, .has_part_baselines = view_has_part_baselines(view) };
+    enter_entry(&c, which);
+    return c;
+}
+
+bool contents_next_part(struct contents *c, struct holding *ret_holding)
+{
+    while (c->step <= closed_count(&c->view.entries[c->entry_index].entry)) {
+        if (take_part(c, c->step++, ret_holding)) return true;
+    }
+    return false;
+}
+
 /* Evaluating */
 
 struct lifetime counter_lifetime(const struct replicas *replicas, struct counter_view view, uint64_t wall_ms)
@@ -125,12 +178,12 @@ struct lifetime counter_lifetime(const struct replicas *replicas, struct counter
         lifetime_note_birth(&l, view.entries[i].entry.generation);
         if (!x) continue;
         lifetime_note_birth(&l, x->assigned.generation);
-        lifetime_note_record(&l, &x->ttls);
+        lifetime_note_holder(&l, x);
         has_legacy |= extras_are_legacy(x);
         has_ttl |= x->ttls.current.timestamp > 0;
     }
     if (has_legacy) legacy_counter_ttls(replicas, &l);
-    if (!has_legacy && !has_ttl) l.holders_count = 0; /* so that no query has to search them */
+    if (!has_legacy && !has_ttl && !l.has_deferred) l.holders_count = 0; /* so that no query has to search them */
     return l;
 }
 
@@ -175,7 +228,9 @@ __attribute__((flatten)) struct evaluation counter_evaluate_for(const struct rep
     const struct replica_entry *assigner = NULL;
     int128 decimals = 0;
     bool has_increments = false;
-    struct contents c = { .view = view, .latest_reset = entries_latest_reset(replicas, view.entries, view.count) };
+    struct contents c = { .view = view,
+                          .latest_reset = entries_latest_reset(replicas, view.entries, view.count),
+                          .has_part_baselines = view_has_part_baselines(view) };
     for (uint32_t i = 0; i < view.count; i++) {
         struct holding h;
         enter_entry(&c, i);
@@ -201,11 +256,9 @@ __attribute__((flatten)) struct evaluation counter_evaluate_for(const struct rep
 struct contribution entry_contribution(struct counter_view view, uint32_t which, const struct lifetime *l)
 {
     struct contribution sum = { 0 };
-    struct contents c = { .view = view };
-    enter_entry(&c, which);
-    for (uint32_t index = 0; index <= closed_count(&view.entries[which].entry); index++) {
-        struct holding h;
-        if (!take_part(&c, index, &h) || !lifetime_is_live(l, h.generation)) continue;
+    struct contents c = contents_of_parts(view, which);
+    for (struct holding h; contents_next_part(&c, &h);) {
+        if (!lifetime_is_live(l, h.generation)) continue;
         if (h.is_decimal || sum.fraction != 0)
             amount_add(&sum.amount, &sum.fraction, h.is_decimal ? 0 : h.amount, h.is_decimal ? h.amount : 0);
         else

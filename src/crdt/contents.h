@@ -2,7 +2,7 @@
 /* contents: what the entries of one counter hold, and what a read shows of that. A member of a collection is a counter
  * here. Everything is a pure function of the entries, which are in any order with each replica at most once.
  *
- *  (1) A part is held unless a reset observed it or its owner discarded it.
+ *  (1) A part is held unless a baseline, of all parts or of its generation, clears it, or its owner discarded it.
  *  (2) The value of the latest SET is held, and hides all earlier ones even after it has expired. So is the value of
  *      every SET NX since the latest SET or DEL.
  *  (3) A held part or value counts while its generation lives. Of several such values, the SET or the earliest SET NX
@@ -26,6 +26,8 @@ struct replica_entry *view_find(struct counter_view view, uint32_t replica);
 bool view_has_baselines(struct counter_view view);
 /* Whether baseline_list_ignore_divergent may have disabled a baseline since the counter was last evaluated. */
 bool view_has_ignored_baseline(struct counter_view view);
+/* The highest one that other replicas hold for the generation of that replica; seq 0 if there is none. */
+struct baseline view_part_baseline(struct counter_view view, uint32_t replica, generation_id g);
 
 enum holding_kind { HOLDING_CLOSED_PART, HOLDING_OPEN_PART, HOLDING_VALUE };
 
@@ -46,10 +48,14 @@ struct contents {
     uint32_t entry_index, step;
     struct baseline baseline; /* of the current entry */
     bool is_foreign;
+    bool has_part_baselines; /* some entry may have one */
 };
 
 struct contents contents_of(const struct replicas *replicas, struct counter_view view);
 bool contents_next(struct contents *c, struct holding *ret_holding);
+/* The same for the parts of one entry. */
+struct contents contents_of_parts(struct counter_view view, uint32_t which);
+bool contents_next_part(struct contents *c, struct holding *ret_holding);
 
 /* The lifetime of a counter that is a key, and so has the TTL records in its own entries. */
 struct lifetime counter_lifetime(const struct replicas *replicas, struct counter_view view, uint64_t wall_ms);

@@ -12,7 +12,7 @@ static enum err text_copy(struct bytes text, struct assignment *a)
     if (!copy) return ERR_NOMEM;
     if (text.len > 0) memcpy(copy, text.ptr, text.len);
     a->text = copy;
-    a->text_len = (uint32_t)text.len;
+    a->text_len = text.len & TEXT_LEN_MASK;
     return ERR_OK;
 }
 
@@ -50,7 +50,42 @@ void extras_free(struct extras *extras)
     if (extras->parts.items) mem_free(extras->parts.items);
     if (extras->legacy.observed.items) mem_free(extras->legacy.observed.items);
     if (extras->assigned.text) assignment_replace(&extras->assigned, (struct assignment){ 0 });
+    if (extras->rare) mem_free(extras->rare);
     mem_free(extras);
+}
+
+static size_t rare_bytes(uint32_t count)
+{
+    return sizeof(struct rare_extras) + count * sizeof(struct part_baseline);
+}
+
+enum err extras_reserve_rare(struct extras *x, uint32_t more)
+{
+    struct rare_extras *rare = mem_resize(x->rare, rare_bytes(extras_part_baselines_count(x) + more));
+    if (!rare) return ERR_NOMEM;
+    if (!x->rare) *rare = (struct rare_extras){ .count = 0 };
+    x->rare = rare;
+    return ERR_OK;
+}
+
+void extras_trim_rare(struct extras *x)
+{
+    if (!x->rare || x->rare->count > 0 || x->rare->deferred.timestamp > 0) return;
+    mem_free(x->rare);
+    x->rare = NULL;
+}
+
+enum err extras_raise_part_baseline(struct extras *x, struct part_baseline item)
+{
+    for (uint32_t i = 0; i < extras_part_baselines_count(x); i++) {
+        struct part_baseline *held = &x->rare->baselines[i];
+        if (held->replica != item.replica || held->generation != item.generation) continue;
+        if (item.baseline.seq > held->baseline.seq) held->baseline = item.baseline;
+        return ERR_OK;
+    }
+    if (extras_reserve_rare(x, 1) != ERR_OK) return ERR_NOMEM;
+    x->rare->baselines[x->rare->count++] = item;
+    return ERR_OK;
 }
 
 size_t extras_bytes(const struct extras *extras)
@@ -58,7 +93,7 @@ size_t extras_bytes(const struct extras *extras)
     if (!extras) return 0;
     const size_t baselines = (size_t)extras->baselines.count + extras->legacy.observed.count;
     return sizeof *extras + baselines * sizeof(struct replica_baseline) + extras->parts.count * sizeof(struct part) +
-           extras->assigned.text_len;
+           extras->assigned.text_len + (extras->rare ? rare_bytes(extras->rare->count) : 0);
 }
 
 static enum err part_list_copy(const struct part_list *list, struct part_list *ret_copy)
@@ -81,16 +116,19 @@ enum err extras_copy(const struct extras *extras, struct extras **ret_copy)
     copy->baselines.items = copy->legacy.observed.items = NULL;
     copy->parts.items = NULL;
     copy->assigned.text = NULL;
+    copy->rare = NULL;
     const struct baseline_list *observed = &extras->legacy.observed;
     enum err err = extras->baselines.count > 0 ? baseline_list_copy(&extras->baselines, &copy->baselines) : ERR_OK;
     if (err == ERR_OK && observed->count > 0) err = baseline_list_copy(observed, &copy->legacy.observed);
     if (err == ERR_OK && extras->parts.count > 0) err = part_list_copy(&extras->parts, &copy->parts);
     if (err == ERR_OK && extras->assigned.text)
         err = text_copy(assignment_value(&extras->assigned).text, &copy->assigned);
+    if (err == ERR_OK && extras->rare) err = extras_reserve_rare(copy, extras->rare->count);
     if (err != ERR_OK) {
         extras_free(copy);
         return err;
     }
+    if (extras->rare) memcpy(copy->rare, extras->rare, rare_bytes(extras->rare->count));
     *ret_copy = copy;
     return ERR_OK;
 }
@@ -99,7 +137,8 @@ bool entry_is_tombstone(const struct entry *entry)
 {
     const struct extras *x = entry->extras;
     return x && entry->net == 0 && x->self_baseline.seq == entry->seq && x->self_baseline.net == 0 && !x->after &&
-           !extras_have_assignment(x) && !extras_have_ttl(x) && x->baselines.count == 0 && x->parts.count == 0;
+           !extras_have_assignment(x) && !extras_have_ttl(x) && x->baselines.count == 0 && x->parts.count == 0 &&
+           !x->rare;
 }
 
 /* All entries of a counter */
@@ -198,6 +237,7 @@ uint64_t entries_latest_timestamp(const struct replica_entry *entries, uint32_t 
         for (uint32_t p = 0; p < x->parts.count; p++) youngest = greater(youngest, x->parts.items[p].generation);
         latest = greater(latest, greater(x->assigned.timestamp.time, x->assigned.created));
         latest = greater(latest, greater(x->ttls.current.timestamp, x->legacy.set.time));
+        if (x->rare) latest = greater(latest, x->rare->deferred.timestamp);
     }
     return greater(latest, generation_born(youngest));
 }

@@ -39,10 +39,14 @@ static inline bool timestamp_equal(struct timestamp a, struct timestamp b)
     return a.time == b.time && a.replica == b.replica;
 }
 
+#define TEXT_LEN_BITS 24
+#define TEXT_LEN_MASK ((1u << TEXT_LEN_BITS) - 1)
+_Static_assert(TEXT_BYTES_MAX <= TEXT_LEN_MASK, "an assignment can hold the longest text");
+
 struct assignment {
     struct timestamp timestamp; /* of the owner's last SET or DEL */
-    bool has_value;             /* false: "none", as a DEL writes it; the members below are then 0 */
-    uint32_t text_len;
+    bool has_value : 1;         /* false: "none", as a DEL writes it; the members below are then 0 */
+    uint32_t text_len : TEXT_LEN_BITS;
     const uint8_t *text; /* NULL unless the value is VALUE_TEXT; owned by the extras */
     int64_t fraction, value;
     generation_id generation;
@@ -85,6 +89,20 @@ struct legacy_ttl {
     struct baseline_list observed;
 };
 
+/* A baseline that clears only the increments of one generation (part_baselines.h). */
+struct part_baseline {
+    uint32_t replica;
+    generation_id generation;
+    struct baseline baseline;
+};
+
+/* What only a write on a node that may lack other writes leaves. It needs format version 8, and is never empty. */
+struct rare_extras {
+    struct deferred_ttl deferred;
+    uint32_t count;
+    struct part_baseline baselines[];
+};
+
 struct extras {
     uint64_t add_seq; /* seq of the commit of the last increment */
     bool after;       /* an increment followed the self baseline and the closed parts; false if there is neither */
@@ -95,6 +113,7 @@ struct extras {
     struct part_list parts;
     struct ttl_record ttls;
     struct legacy_ttl legacy;
+    struct rare_extras *rare; /* usually NULL */
 };
 /* Most writes allocate a few. jemalloc's next size class has slabs of only 16 items, which it keeps creating and
  * freeing. */
@@ -117,6 +136,11 @@ void extras_free(struct extras *extras);          /* accepts NULL */
 size_t extras_bytes(const struct extras *extras); /* in memory; 0 for NULL */
 /* A deep copy; accepts NULL. ERR_NOMEM leaves *ret_copy unchanged. */
 MUST_USE enum err extras_copy(const struct extras *extras, struct extras **ret_copy);
+/* Makes x->rare exist, with room for that many more baselines. Call extras_trim_rare after changing it. */
+MUST_USE enum err extras_reserve_rare(struct extras *x, uint32_t more);
+void extras_trim_rare(struct extras *x);
+/* Adds the item, or raises the one for the same replica and generation. ERR_NOMEM changes nothing. */
+MUST_USE enum err extras_raise_part_baseline(struct extras *x, struct part_baseline item);
 
 /* Whether they record a SET, SET NX or DEL. */
 static inline bool extras_have_assignment(const struct extras *x)
@@ -124,9 +148,20 @@ static inline bool extras_have_assignment(const struct extras *x)
     return x && (x->assigned.timestamp.time > 0 || x->assigned.has_value);
 }
 
+/* NULL if there is none. */
+static inline const struct deferred_ttl *extras_deferred_ttl(const struct extras *x)
+{
+    return x && x->rare && x->rare->deferred.timestamp > 0 ? &x->rare->deferred : NULL;
+}
+
+static inline uint32_t extras_part_baselines_count(const struct extras *x)
+{
+    return x && x->rare ? x->rare->count : 0;
+}
+
 static inline bool extras_have_ttl(const struct extras *x)
 {
-    return x && (x->ttls.current.timestamp > 0 || x->legacy.set.time > 0);
+    return x && (x->ttls.current.timestamp > 0 || x->legacy.set.time > 0 || extras_deferred_ttl(x));
 }
 
 /* For other replicas' entries. */

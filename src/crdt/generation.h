@@ -90,4 +90,28 @@ struct ttl_record {
     struct ttl ended; /* its earlier TTLs, which have passed, as one range. Only with `current` */
 };
 
+/* Flags, as the options of EXPIRE. No TTL counts as an infinite one. They are stored in blocks. */
+enum ttl_condition { TTL_IF_NONE = 1, TTL_IF_ANY = 2, TTL_IF_LATER = 4, TTL_IF_SOONER = 8, TTL_CONDITIONS_ALL = 15 };
+
+/* An EXPIRE or PERSIST that did not find its key, on a node that may have lacked writes. It applies to the generations
+ * born up to `timestamp`, whenever they arrive. */
+struct deferred_ttl {
+    uint64_t timestamp; /* HLC time; 0: there is none */
+    uint64_t at_ms;     /* Unix time, or EXPIRY_NEVER */
+    uint8_t conditions;
+};
+
+/* Whether its conditions hold for a key that ends at that time. */
+static inline bool deferred_ttl_accepts(const struct deferred_ttl *ttl, uint64_t end_ms)
+{
+    if (ttl->conditions & (end_ms == EXPIRY_NEVER ? TTL_IF_ANY : TTL_IF_NONE)) return false;
+    if (ttl->conditions & TTL_IF_LATER && ttl->at_ms <= end_ms) return false;
+    return !(ttl->conditions & TTL_IF_SOONER) || ttl->at_ms < end_ms;
+}
+
+static inline bool deferred_ttl_ends_persistent(const struct deferred_ttl *ttl)
+{
+    return ttl->timestamp > 0 && ttl->at_ms < EXPIRY_NEVER && deferred_ttl_accepts(ttl, EXPIRY_NEVER);
+}
+
 #endif

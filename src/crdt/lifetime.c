@@ -57,8 +57,9 @@ static const struct ttl *covering_ttl(const struct lifetime *l, generation_id g)
     return newest;
 }
 
-/* Rule (2). If it follows a TTL that ends, *joined becomes a generation that this TTL covers. */
-static uint64_t uncovered_end_ms(const struct lifetime *l, generation_id g, generation_id *joined)
+/* Rule (2). If it follows a TTL that ends, *joined becomes a generation that this TTL covers. *followed becomes the
+ * timestamp of the TTL that it follows, if any. */
+static uint64_t uncovered_end_ms(const struct lifetime *l, generation_id g, generation_id *joined, uint64_t *followed)
 {
     if (generation_is_legacy(g)) return g == GENERATION_LEGACY_PERSISTENT ? EXPIRY_NEVER : g;
     const uint64_t born = generation_born(g);
@@ -74,7 +75,44 @@ static uint64_t uncovered_end_ms(const struct lifetime *l, generation_id g, gene
         if (at_ms <= born / 1000) continue;
         oldest = ttl;
         end_ms = at_ms;
+        *followed = (extension ? extension : ttl)->timestamp;
         *joined = extension && at_ms < EXPIRY_NEVER ? last_covered : g;
+    }
+    return end_ms;
+}
+
+/* A total order, as for other TTLs. */
+static bool deferred_is_newer(const struct deferred_ttl *a, const struct deferred_ttl *b)
+{
+    if (a->timestamp != b->timestamp) return a->timestamp > b->timestamp;
+    return a->at_ms != b->at_ms ? a->at_ms > b->at_ms : a->conditions > b->conditions;
+}
+
+/* The oldest one after `previous`, which may be NULL; or NULL. */
+static const struct deferred_ttl *next_deferred(const struct lifetime *l, const struct deferred_ttl *previous)
+{
+    const struct deferred_ttl *next = NULL;
+    for (uint32_t i = 0; i < l->holders_count; i++) {
+        const struct deferred_ttl *ttl = extras_deferred_ttl(l->holders[i].entry.extras);
+        if (ttl && (!previous || deferred_is_newer(ttl, previous)) && (!next || deferred_is_newer(next, ttl)))
+            next = ttl;
+    }
+    return next;
+}
+
+/* Rule (4). */
+__attribute__((noinline)) static uint64_t deferred_end_ms(const struct lifetime *l, generation_id g)
+{
+    const struct ttl *covering = covering_ttl(l, g);
+    uint64_t timestamp = covering ? covering->timestamp : 0;
+    uint64_t end_ms = covering ? covering->at_ms : uncovered_end_ms(l, g, &(generation_id){ g }, &timestamp);
+    for (const struct deferred_ttl *ttl = NULL; (ttl = next_deferred(l, ttl));) {
+        if (generation_born(g) > ttl->timestamp) continue;
+        if (ttl->timestamp <= timestamp) {
+            if (!covering && deferred_ttl_ends_persistent(ttl)) end_ms = lesser(end_ms, ttl->at_ms);
+        } else if (end_ms > ttl->timestamp / 1000 && deferred_ttl_accepts(ttl, end_ms)) {
+            end_ms = ttl->at_ms;
+        }
     }
     return end_ms;
 }
@@ -82,8 +120,9 @@ static uint64_t uncovered_end_ms(const struct lifetime *l, generation_id g, gene
 uint64_t lifetime_end_ms(const struct lifetime *l, generation_id g)
 {
     REQUIRE(g >= GENERATION_LEGACY_FIRST);
+    if (l->has_deferred) return deferred_end_ms(l, g);
     const struct ttl *ttl = covering_ttl(l, g);
-    return ttl ? ttl->at_ms : uncovered_end_ms(l, g, &(generation_id){ g });
+    return ttl ? ttl->at_ms : uncovered_end_ms(l, g, &(generation_id){ g }, &(uint64_t){ 0 });
 }
 
 uint64_t survey_add(struct survey *s, const struct lifetime *l, generation_id g)
@@ -91,7 +130,9 @@ uint64_t survey_add(struct survey *s, const struct lifetime *l, generation_id g)
     REQUIRE(g >= GENERATION_LEGACY_FIRST);
     const struct ttl *ttl = covering_ttl(l, g);
     generation_id joined = g;
-    const uint64_t end_ms = ttl ? ttl->at_ms : uncovered_end_ms(l, g, &joined);
+    uint64_t end_ms = ttl ? ttl->at_ms : uncovered_end_ms(l, g, &joined, &(uint64_t){ 0 });
+    if (l->has_deferred) end_ms = deferred_end_ms(l, g);
+    if (l->has_deferred && deferred_end_ms(l, joined) != end_ms) joined = g;
     if (end_ms <= l->now_ms) {
         s->has_ended = true;
         return end_ms;
@@ -167,6 +208,17 @@ struct ttl_record ttl_record_with_passed(const struct ttl_record *own, struct tt
     struct ttl_record record = { own->current, *newer_of(&own->ended, &passed) };
     record.ended.since = lesser(own->ended.since, passed.since);
     return record;
+}
+
+/* A replica has only one, and a later command must not cost an unseen key the TTL that an earlier one gave it. So the
+ * conditions of the later one are tested against that TTL while it runs. */
+struct deferred_ttl lifetime_defer(const struct lifetime *l, const struct deferred_ttl *own, struct deferred_ttl ttl)
+{
+    if (!own) return ttl;
+    if (own->at_ms <= l->now_ms) return deferred_ttl_ends_persistent(&ttl) ? ttl : *own;
+    if (ttl.conditions == 0 || !deferred_ttl_ends_persistent(own)) return ttl;
+    return (struct deferred_ttl){ ttl.timestamp, deferred_ttl_accepts(&ttl, own->at_ms) ? ttl.at_ms : own->at_ms,
+                                  own->conditions };
 }
 
 uint64_t lifetime_after_ms(const struct lifetime *l, uint64_t length_ms)

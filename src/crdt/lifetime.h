@@ -7,6 +7,8 @@
  *  (3) A key's time is the wall clock, or a later time that one of its writers has seen pass: the birth of a
  *      generation, or the end of a record's passed TTLs. A write over CLOCK_ERROR_MS_MAX in the future, or a birth
  *      after its generation's end, comes from a wrong clock and is ignored.
+ *  (4) Deferred TTLs then apply in the order of their timestamps, to a generation that was born before and still lived.
+ *      One that is older than the covering TTL has no effect. One that is older than the followed TTL only shortens it.
  *
  * Queries are pure functions of the TTL records and the time. */
 #ifndef QUIPU_CRDT_LIFETIME_H
@@ -24,15 +26,18 @@ struct lifetime {
     uint32_t legacy_count;
     struct ttl legacy[LEGACY_TTLS_MAX]; /* these cover only legacy generations */
     bool legacy_only_extends;           /* ... and none that would end after them */
+    bool has_deferred;                  /* some holder has a deferred TTL */
     uint64_t wall_ms, now_ms;
 };
 
 /* Unix time in ms, or EXPIRY_NEVER. `g` is neither unrecorded nor discarded. */
 uint64_t lifetime_end_ms(const struct lifetime *l, generation_id g);
 
-/* Rule (3). Call these for the key's records and generations before any query that depends on the time. */
-static inline void lifetime_note_record(struct lifetime *l, const struct ttl_record *record)
+/* Rules (3) and (4). Call these for the key's holders and generations before any query. */
+static inline void lifetime_note_holder(struct lifetime *l, const struct extras *x)
 {
+    const struct ttl_record *record = &x->ttls;
+    l->has_deferred |= extras_deferred_ttl(x) != NULL;
     const uint64_t passed_ms = record->ended.at_ms, limit_ms = l->wall_ms + CLOCK_ERROR_MS_MAX;
     if (passed_ms > l->now_ms && passed_ms <= limit_ms && record->current.timestamp / 1000 <= limit_ms)
         l->now_ms = passed_ms;
@@ -95,6 +100,8 @@ generation_id lifetime_start(const struct lifetime *l, uint64_t timestamp);
 struct ttl_record lifetime_record(const struct lifetime *l, const struct ttl_record *own, struct ttl ttl);
 /* The writer's record with a TTL added that has passed. */
 struct ttl_record ttl_record_with_passed(const struct ttl_record *own, struct ttl passed);
+/* The writer's deferred TTL after a further one, `ttl`. `own` may be NULL. */
+struct deferred_ttl lifetime_defer(const struct lifetime *l, const struct deferred_ttl *own, struct deferred_ttl ttl);
 /* When a TTL of that length, set now, ends. */
 uint64_t lifetime_after_ms(const struct lifetime *l, uint64_t length_ms);
 

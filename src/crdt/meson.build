@@ -12,6 +12,7 @@ crdt_sources = files(
   'legacy/legacy_ttl.c',
   'lifetime.c',
   'name.c',
+  'part_baselines.c',
   'replicas.c',
   'reset.c',
   'incarnations.c',

@@ -295,7 +295,7 @@ bool entry_needs_extras(const struct entry *entry)
 {
     const struct extras *x = entry->extras;
     return x && (x->add_seq != entry->seq || extras_have_boundary(x) || extras_have_assignment(x) ||
-                 extras_have_ttl(x) || x->baselines.count > 0 || x->is_decimal);
+                 extras_have_ttl(x) || x->baselines.count > 0 || x->is_decimal || x->rare);
 }
 
 void entry_assign_seq(struct entry *own, uint64_t pending_seq, uint64_t seq)

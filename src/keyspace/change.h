@@ -62,6 +62,12 @@ struct change {
     uint32_t conditions;     /* if these fail, nothing changes */
     uint32_t ttl_conditions; /* if these fail, the TTL stays and the rest is applied */
     bool any_type;           /* SET, DELETE and TTL also apply to a collection; otherwise that is ERR_WRONG_TYPE */
+    /* This node may lack other nodes' writes. CHANGE_TTL then defers the TTL of a missing key (crdt/generation.h), and
+     * a reset with text_before, which returns the value, spares what has expired. */
+    bool may_lack_writes;
+    /* Since when a member is absent, or 0. It may have deleted an older key and created it again, so CHANGE_TTL also
+     * defers a TTL if such a key fails the conditions. */
+    uint64_t absent_since_ms;
     bool leaves_job;         /* the caller runs any changed.job */
     enum key_type only_type; /* with any_type, unless it is KEY_COUNTER: other types are ERR_WRONG_TYPE */
 };

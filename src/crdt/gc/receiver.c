@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "crdt/gc/receiver.h"
 
+#include "crdt/part_baselines.h"
 #include "crdt/reset.h"
 
 static bool ttl_includes(const struct ttl *ttl, const struct ttl *part)
@@ -19,6 +20,9 @@ static uint64_t lost_ttl_timestamp(const struct extras *old, const struct extras
         if (!new || (!ttl_includes(&new->ttls.current, ttl) && !ttl_includes(&new->ttls.ended, ttl)))
             timestamp = ttl->timestamp;
     }
+    const struct deferred_ttl *deferred = extras_deferred_ttl(old), *next = extras_deferred_ttl(new);
+    if (deferred && deferred->at_ms <= now_ms && (!next || next->timestamp != deferred->timestamp))
+        timestamp = greater(timestamp, deferred->timestamp);
     return timestamp;
 }
 
@@ -29,7 +33,7 @@ bool gc_may_lose_reset(const struct entry *before, const struct entry *after)
     if (!old) return false;
     return old->assigned.timestamp.time > new->assigned.timestamp.time ||
            (old->baselines.count > 0 && !baseline_list_equal(&old->baselines, &new->baselines)) ||
-           lost_ttl_timestamp(old, new, EXPIRY_NEVER - 1) > 0;
+           extras_part_baselines_count(old) > 0 || lost_ttl_timestamp(old, new, EXPIRY_NEVER - 1) > 0;
 }
 
 static const struct entry *entry_after(const struct replica_entry *writer, struct counter_view changes)
@@ -61,6 +65,35 @@ static bool loses_baseline(struct counter_view view, const struct replica_entry 
     return false;
 }
 
+/* The same for a part baseline of an entry that the changes replace. */
+static bool loses_part_baseline(struct counter_view view, const struct part_baseline *item, uint32_t own,
+                                struct counter_view changes)
+{
+    const struct replica_entry *target = view_find(view, item->replica);
+    if (!target || item->replica == own || entry_after(target, changes)->seq == 0 ||
+        entry_records_part_baseline(entry_after(target, changes), item->generation, item->baseline))
+        return false;
+    for (const struct replica_entry *other = view.entries; other < view.entries + view.count; other++) {
+        const struct counter_view alone = { &(struct replica_entry){ other->replica, *entry_after(other, changes) },
+                                            1 };
+        if (view_part_baseline(alone, item->replica, item->generation).seq >= item->baseline.seq) return false;
+    }
+    return true;
+}
+
+/* The first one that the changes take from the view although it is needed; or NULL. */
+static const struct part_baseline *lost_part_baseline(struct counter_view view, uint32_t own,
+                                                      struct counter_view changes)
+{
+    for (const struct replica_entry *holder = view.entries; holder < view.entries + view.count; holder++) {
+        const struct extras *x = holder->entry.extras;
+        for (uint32_t i = 0; i < extras_part_baselines_count(x) && view_find(changes, holder->replica); i++) {
+            if (loses_part_baseline(view, &x->rare->baselines[i], own, changes)) return &x->rare->baselines[i];
+        }
+    }
+    return NULL;
+}
+
 /* The latest timestamp of a value that the changes stop hiding; or time 0. It is used in place of the reset's own,
  * because an earlier timestamp is less likely to hide a later write from a slow clock. */
 static struct timestamp exposed_timestamp(const struct replicas *replicas, struct counter_view view,
@@ -90,7 +123,7 @@ bool gc_loses_needed_reset(const struct replicas *replicas, struct counter_view 
     for (const struct replica_entry *writer = view.entries; writer < view.entries + view.count; writer++) {
         if (loses_baseline(view, writer, own, changes)) return true;
     }
-    return exposed_timestamp(replicas, view, changes).time > 0;
+    return exposed_timestamp(replicas, view, changes).time > 0 || lost_part_baseline(view, own, changes);
 }
 
 enum err gc_copy_needed_resets(const struct replicas *replicas, struct counter_view view, struct counter_view changes)
@@ -101,6 +134,9 @@ enum err gc_copy_needed_resets(const struct replicas *replicas, struct counter_v
         if (!loses_baseline(view, writer, last->replica, changes)) continue;
         if (baseline_list_copy_from(&own->baselines, &writer->entry.extras->baselines, last->replica) != ERR_OK)
             return ERR_NOMEM;
+    }
+    for (const struct part_baseline *item; (item = lost_part_baseline(view, last->replica, changes));) {
+        if (extras_raise_part_baseline(own, *item) != ERR_OK) return ERR_NOMEM;
     }
     const struct assignment none = { .timestamp = exposed_timestamp(replicas, view, changes) };
     if (assignment_hides(replicas, &none, &own->assigned))

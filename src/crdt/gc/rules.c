@@ -2,6 +2,7 @@
 #include "crdt/gc/rules.h"
 
 #include "base/alloc.h"
+#include "crdt/part_baselines.h"
 #include "crdt/replicas.h"
 #include "crdt/reset.h"
 
@@ -37,18 +38,20 @@ enum age { AGE_LIVE = 1, AGE_ENDED = 2, AGE_FINAL = 4, AGE_NOT_FINAL = AGE_LIVE 
 struct census {
     unsigned parts, value, others; /* sets of enum age: the entry's increments and value, and those of other entries */
     bool exists;
-    uint64_t until_ms; /* as in struct gc_plan */
+    generation_id oldest; /* that the key holds; 0: there is none */
+    uint64_t until_ms;    /* as in struct gc_plan */
 };
 
 static struct census census_of(const struct gc_subject *g, uint32_t which)
 {
-    struct census c = { 0 };
+    struct census c = { .oldest = g->oldest_of_members };
     struct contents contents = contents_of(g->replicas, g->view);
     for (struct holding h; contents_next(&contents, &h);) {
         if (g->role != GC_HOLDS_DATA) { /* a legacy value, which is part of the TTL */
             if (h.entry_index == which) c.value = g->role == GC_HEAD_IN_USE ? AGE_LIVE : AGE_FINAL;
             continue;
         }
+        if (c.oldest == 0 || h.generation < c.oldest) c.oldest = h.generation;
         const uint64_t end_ms = lifetime_end_ms(g->lifetime, h.generation);
         const enum age age = end_ms > g->lifetime->now_ms ? AGE_LIVE : AGE_ENDED;
         if (h.entry_index != which) {
@@ -65,6 +68,22 @@ static struct census census_of(const struct gc_subject *g, uint32_t which)
 
 /* Rule (2): baselines and hidden values */
 
+/* For a replica without an entry here: whether its version up to that seq is gone on all members. */
+static bool is_collected(const struct watermarks *marks, uint32_t replica, uint64_t seq)
+{
+    return marks->horizons && replica < marks->count && seq <= marks->horizons[replica] &&
+           seq <= marks->replicated[replica];
+}
+
+static bool is_spare_part_baseline(const struct gc_subject *g, const struct part_baseline *item)
+{
+    const struct replica_entry *writer = view_find(g->view, item->replica);
+    if (!writer) return is_collected(g->marks, item->replica, item->baseline.seq);
+    return gc_is_replicated(g->marks, writer) &&
+           (entry_is_tombstone(&writer->entry) || writer->entry.seq >= item->baseline.seq) &&
+           entry_records_part_baseline(&writer->entry, item->generation, item->baseline);
+}
+
 /* The target's owner has recorded it on all members, and no observed incarnation can still be reassigned. */
 static bool is_spare_baseline(const struct gc_subject *g, const struct baseline_list *baselines, uint32_t at)
 {
@@ -72,10 +91,8 @@ static bool is_spare_baseline(const struct gc_subject *g, const struct baseline_
     const struct watermarks *marks = g->marks;
     if (!baseline_list_lacks_provenance(baselines, at)) return false;
     const struct replica_entry *writer = view_find(g->view, item->replica);
-    if (!writer && marks->horizons && item->replica < marks->count)
-        return item->baseline.seq <= marks->horizons[item->replica] &&
-               item->baseline.seq <= marks->replicated[item->replica];
-    return writer && gc_is_replicated(marks, writer) && entry_records_reset(&writer->entry, item->baseline);
+    if (!writer) return is_collected(marks, item->replica, item->baseline.seq);
+    return gc_is_replicated(marks, writer) && entry_records_reset(&writer->entry, item->baseline);
 }
 
 /* A baseline's provenance names a reassigned incarnation. Any rewrite makes it a plain baseline, which can be
@@ -153,12 +170,22 @@ static bool ttl_spans_outage(const struct watermarks *marks, const struct ttl *t
     return ttl->timestamp > 0 && spans_outage(marks, ttl->since, ttl->at_ms);
 }
 
+/* Rule (5). Removed members need not ever return, so only the commands from the start of their absence stay. */
+static bool keeps_deferred_ttl(const struct watermarks *marks, const struct extras *x)
+{
+    const struct deferred_ttl *ttl = extras_deferred_ttl(x);
+    if (!ttl || marks->contact_ms == 0) return false;
+    const uint64_t time_ms = ttl->timestamp / 1000;
+    return marks->kept_from_ms == 0 ||
+           (time_ms >= marks->kept_from_ms && time_ms < marks->contact_ms + marks->grace_ms);
+}
+
 /* An excused member may have added to a generation that they cover. */
 static bool ttls_predate_outage(const struct watermarks *marks, const struct extras *x)
 {
     const struct ttl legacy = { GENERATION_LEGACY_FIRST, x->legacy.set.time, x->legacy.at_ms };
     return ttl_spans_outage(marks, &legacy) || ttl_spans_outage(marks, &x->ttls.current) ||
-           ttl_spans_outage(marks, &x->ttls.ended);
+           ttl_spans_outage(marks, &x->ttls.ended) || keeps_deferred_ttl(marks, x);
 }
 
 bool gc_keeps_for_absent_member(const struct gc_subject *g, const struct entry *entry)
@@ -166,7 +193,7 @@ bool gc_keeps_for_absent_member(const struct gc_subject *g, const struct entry *
     return entry->extras && (keeps_reset(g, entry->extras) || ttls_predate_outage(g->marks, entry->extras));
 }
 
-/* Planning. These two add to p->removals, and return whether the entry has more that GC will remove later. */
+/* Planning. These three add to p->removals, and return whether the entry has more that GC will remove later. */
 
 static bool plan_reset(struct gc_plan *p, const struct gc_subject *g, const struct extras *x, const struct census *c,
                        const struct rivals *r)
@@ -177,12 +204,15 @@ static bool plan_reset(struct gc_plan *p, const struct gc_subject *g, const stru
     for (uint32_t i = 0; i < x->baselines.count && !is_kept; i++)
         spare_baselines += is_spare_baseline(g, &x->baselines, i);
     if (spare_baselines > 0) p->removals |= GC_BASELINES;
+    for (uint32_t i = 0; i < extras_part_baselines_count(x) && !is_kept; i++)
+        p->removals |= is_spare_part_baseline(g, &x->rare->baselines[i]) ? GC_BASELINES : 0;
     if (a->has_value && (c->value ? c->value == AGE_FINAL : r->hide_value)) p->removals |= GC_VALUE;
     const bool leaves_none = is_none(a) || (a->timestamp.time > 0 && p->removals & GC_VALUE);
     /* Retiring a replica without an owner needs the time of the reset that the remaining baselines are from. */
     const bool dates_baselines = spare_baselines < x->baselines.count && !c->exists && !r->hide_value;
     if (leaves_none && !is_kept && !dates_baselines && is_spare_none(g, c, r)) p->removals |= GC_TIMESTAMP;
-    return x->baselines.count > 0 || leaves_none || r->have_hidden_value || (a->has_value && !c->value);
+    return x->baselines.count > 0 || extras_part_baselines_count(x) > 0 || leaves_none || r->have_hidden_value ||
+           (a->has_value && !c->value);
 }
 
 /* Another entry's "none" stays until the writes that were concurrent with its DEL are on all members. */
@@ -196,15 +226,27 @@ static bool plan_ttls(struct gc_plan *p, const struct gc_subject *g, const struc
     return true;
 }
 
+static bool plan_deferred_ttl(struct gc_plan *p, const struct gc_subject *g, const struct extras *x,
+                              const struct census *c, const struct rivals *r)
+{
+    const struct deferred_ttl *ttl = extras_deferred_ttl(x);
+    if (!ttl || (c->oldest > 0 && generation_born(c->oldest) <= ttl->timestamp)) return false;
+    const bool is_oldest_known = g->role != GC_HEAD_IN_USE || c->oldest > 0;
+    if (r->are_stable && is_oldest_known && !keeps_deferred_ttl(g->marks, x)) p->removals |= GC_DEFERRED_TTL;
+    return true;
+}
+
 /* Whether the entry has yet to record that other replicas' resets cleared its increments, or that it has none left. */
 static bool is_outdated(struct counter_view view, const struct replica_entry *writer, bool is_empty)
 {
     const struct extras *x = writer->entry.extras;
     const struct baseline foreign = entries_foreign_baseline(view.entries, view.count, writer);
+    if (!entry_records_part_baselines(view, writer)) return true;
     if (!is_empty) return foreign.seq > 0 && !entry_covers(&writer->entry, foreign);
     const bool is_zeroed = x && writer->entry.net == 0 && x->self_baseline.net == 0 &&
                            x->self_baseline.seq >= foreign.seq && x->parts.count == 0 && !x->after;
-    const bool has_metadata = x && (x->baselines.count > 0 || extras_have_assignment(x) || extras_have_ttl(x));
+    const bool has_metadata =
+        x && (x->baselines.count > 0 || extras_have_assignment(x) || extras_have_ttl(x) || x->rare);
     return (foreign.seq > 0 && !is_zeroed) || (!has_metadata && !entry_is_tombstone(&writer->entry));
 }
 
@@ -230,9 +272,11 @@ struct gc_plan gc_plan(const struct gc_subject *g, uint32_t which)
         const struct rivals r = rivals_of(g, which);
         waits |= plan_reset(&p, g, x, &c, &r);
         waits |= plan_ttls(&p, g, x, &c, &r);
+        waits |= plan_deferred_ttl(&p, g, x, &c, &r);
         check_reset_plan(&p, &c, &r);
         awaits_member = !c.exists && c.until_ms == 0 && r.are_stable &&
-                        (predates_outage(g->marks, x->assigned.timestamp.time) || keeps_reset(g, x));
+                        (predates_outage(g->marks, x->assigned.timestamp.time) || keeps_reset(g, x) ||
+                         keeps_deferred_ttl(g->marks, x));
     } else {
         awaits_member = !c.exists && c.until_ms == 0; /* nothing else keeps its ended part from being final */
     }
@@ -261,6 +305,19 @@ static void drop_spare_baselines(const struct gc_subject *g, struct baseline_lis
     baselines->count = left;
 }
 
+static void drop_spare_rare(const struct gc_subject *g, unsigned removals, struct extras *x)
+{
+    struct rare_extras *rare = x->rare;
+    uint32_t left = 0;
+    for (uint32_t i = 0; i < rare->count; i++) {
+        if (!(removals & GC_BASELINES) || !is_spare_part_baseline(g, &rare->baselines[i]))
+            rare->baselines[left++] = rare->baselines[i];
+    }
+    rare->count = left;
+    if (removals & (GC_DEFERRED_TTL | GC_TTL_RECORD)) rare->deferred = (struct deferred_ttl){ 0 };
+    extras_trim_rare(x);
+}
+
 enum err gc_rewrite(const struct gc_subject *g, const struct gc_plan *plan, uint64_t pending_seq)
 {
     REQUIRE(plan->verdict == GC_REWRITE);
@@ -277,7 +334,9 @@ enum err gc_rewrite(const struct gc_subject *g, const struct gc_plan *plan, uint
     if (plan->removals & GC_ALL_INCREMENTS) entry_zero(own);
     if (plan->removals & GC_ALL_INCREMENTS && !x->assigned.has_value) own->position = 0;
     if (foreign.seq > 0 && !entry_covers(own, foreign)) entry_adopt_baseline(own, foreign);
+    if (entry_adopt_part_baselines(g->view) != ERR_OK) return ERR_NOMEM;
     if (plan->removals & GC_BASELINES) drop_spare_baselines(g, &x->baselines);
+    if (x->rare) drop_spare_rare(g, plan->removals, x);
     if (!(plan->removals & GC_TTL_RECORD)) return ERR_OK;
     mem_free(x->legacy.observed.items);
     x->legacy = (struct legacy_ttl){ 0 };
@@ -297,7 +356,7 @@ bool gc_is_idle(struct counter_view view)
         const struct extras *x = entry->extras;
         if (!entry_has_open_part(entry) && !extras_have_ttl(x) && !extras_have_assignment(x)) return false;
         if (!x) continue;
-        if (x->baselines.count > 0 || is_none(&x->assigned)) return false;
+        if (x->baselines.count > 0 || x->rare || is_none(&x->assigned)) return false;
         assigners += x->assigned.has_value;
     }
     return view.count > 0 && assigners <= 1;
@@ -307,6 +366,9 @@ bool gc_may_drop_entry(struct counter_view view, uint32_t which, uint32_t own, c
 {
     const struct replica_entry *writer = &view.entries[which], *own_entry = view_find(view, own);
     const struct extras *x = own_entry ? own_entry->entry.extras : NULL;
+    for (uint32_t i = 0; i < extras_part_baselines_count(x); i++) {
+        if (x->rare->baselines[i].replica == writer->replica) return false;
+    }
     return entry_is_tombstone(&writer->entry) && gc_is_replicated(marks, writer) &&
            !(x && baseline_list_find(&x->baselines, writer->replica));
 }

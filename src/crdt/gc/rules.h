@@ -7,6 +7,8 @@
  *  (3) "None" goes once it has no value to hide, and no write that is concurrent with it can still arrive.
  *  (4) The TTL record goes last, when the key holds nothing and no write to its generations can still arrive. A TTL
  *      that still runs is first cancelled, so that no member applies it to a generation that starts after the removal.
+ *  (5) A deferred TTL goes with the record, or earlier if the key has no generation from before it. It stays while a
+ *      member is excused, since it is meant for that member's writes.
  *
  * An entry with nothing left becomes a tombstone: net 0, cleared at its own seq. A reset after that has seen a net of
  * 0, so the owner can begin again at 0. A counter with only tombstones can be dropped. */
@@ -49,6 +51,7 @@ struct gc_subject {
     const struct watermarks *marks;
     bool is_pinned;       /* an excused member may write something that the own reset has to clear */
     bool may_be_reverted; /* a reassignment could restore an own assignment or TTL, which the entry has to outlast */
+    generation_id oldest_of_members; /* for a head: the oldest generation that its members hold; 0: none, or unknown */
 };
 
 bool gc_is_replicated(const struct watermarks *marks, const struct replica_entry *writer);
@@ -71,6 +74,7 @@ enum gc_removal {
     GC_VALUE = 8,
     GC_TIMESTAMP = 16,
     GC_TTL_RECORD = 32,
+    GC_DEFERRED_TTL = 64,
 };
 
 struct gc_plan {

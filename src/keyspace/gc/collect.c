@@ -6,6 +6,7 @@
 #include "crdt/replicas.h"
 #include "keyspace/merge/provenance.h"
 #include "keyspace/store/counter.h"
+#include "keyspace/store/memory_usage.h"
 #include "keyspace/store/table.h"
 
 bool keyspace_has_garbage(const struct keyspace *k)
@@ -242,6 +243,8 @@ enum err keyspace_collect(struct keyspace *k, struct gc_pass *pass)
     REQUIRE(!k->proposal.is_open);
     enum err err = ERR_OK;
     uint32_t stripes = 0; /* finished */
+    const bool has_excused_member = pass->marks.contact_ms > 0 && pass->marks.kept_from_ms == 0;
+    if (pass->marks.count > 0 && !has_excused_member) atomic_store(&k->usage->deferred_ttl_bytes, 0);
     pass->dropped = pass->dismissed = pass->written = pass->until_ms = 0;
     atomic_store_explicit(&k->has_garbage, false, memory_order_relaxed);
     while (err == ERR_OK && stripes < k->count && pass->cells_max > 0) {

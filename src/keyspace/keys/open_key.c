@@ -3,8 +3,14 @@
 
 #include "base/alloc.h"
 #include "base/force.h"
+#include "keyspace/format_gate.h"
+#include "keyspace/store/memory_usage.h"
 #include "keyspace/store/position.h"
 #include "keyspace/store/table.h"
+
+#define DEFERRED_TTL_BYTES 1024u /* of one key, with its counter and its head, but without its name */
+#define DEFERRED_TTLS_BYTES_MAX (32u << 20)
+#define DEFERRED_TTLS_SHARE 32u /* they take at most this fraction of the memory limit */
 
 struct open_key key_open(struct keyspace *k, const struct key_ref *key, struct reader_view by)
 {
@@ -92,15 +98,62 @@ enum err key_reserve_counter(struct open_key *o)
     return o->counter > 0 ? ERR_OK : create_cell(o, &name, o->key.hash, &o->counter);
 }
 
+static enum err reserve_head(struct open_key *o, uint32_t *ret_head)
+{
+    const struct name_parts name = { NAME_HEAD, o->key.db, o->key.name, { 0 } };
+    *ret_head = o->collection > 0 ? key_collection(o)->head : 0;
+    if (*ret_head > 0) return ERR_OK;
+    return create_cell(o, &name, keyspace_hash_member(o->key.hash, NAME_HEAD, name.field), ret_head);
+}
+
 enum err key_set_ttl(struct open_key *o, struct ttl_request ttl)
 {
     if (o->counter > 0 && cell_exists(stripe_cell(o->s, o->counter)))
         return stripe_set_ttl(o->k, o->s, o->counter, o->by, ttl);
-    uint32_t head = key_collection(o)->head;
-    const struct name_parts name = { NAME_HEAD, o->key.db, o->key.name, { 0 } };
-    const enum err err =
-        head > 0 ? ERR_OK : create_cell(o, &name, keyspace_hash_member(o->key.hash, NAME_HEAD, name.field), &head);
+    uint32_t head;
+    const enum err err = reserve_head(o, &head);
     return err == ERR_OK ? stripe_set_ttl(o->k, o->s, head, o->by, ttl) : err;
+}
+
+generation_id key_oldest_generation(const struct open_key *o)
+{
+    struct counter_room room;
+    const struct cell *c = o->counter > 0 ? stripe_cell(o->s, o->counter) : NULL;
+    if (!c || !cell_exists(c)) return collection_oldest_generation(key_collection(o));
+    return cell_evaluate(o->s, c, stripe_view(o->s, o->counter, &room), o->by).survey.oldest;
+}
+
+static bool has_own_deferred_ttl(const struct open_key *o)
+{
+    struct counter_room room;
+    const struct replica_entry *own =
+        o->counter > 0 ? view_find(stripe_view(o->s, o->counter, &room), atomic_load(&o->k->own)) : NULL;
+    return own && extras_deferred_ttl(own->entry.extras);
+}
+
+/* Takes the key's share of the allowance. Keys that exist get only its first half. */
+static bool admit_deferred_ttl(const struct open_key *o, bool key_exists)
+{
+    struct memory_usage *usage = o->k->usage;
+    const uint64_t bytes = DEFERRED_TTL_BYTES + 2 * o->key.name.len, limit = atomic_load(&usage->bytes_max);
+    const uint64_t allowance =
+        limit > 0 ? lesser(limit / DEFERRED_TTLS_SHARE, DEFERRED_TTLS_BYTES_MAX) : DEFERRED_TTLS_BYTES_MAX;
+    if (atomic_load(&usage->deferred_ttl_bytes) + bytes > (key_exists ? allowance / 2 : allowance)) return false;
+    if (!memory_usage_is_below_limit(o->k, bytes)) return false;
+    atomic_fetch_add(&usage->deferred_ttl_bytes, bytes);
+    return true;
+}
+
+enum err key_defer_ttl(struct open_key *o, const struct deferral *deferral)
+{
+    if (!keyspace_may_use_format_8(o->k)) return ERR_OK;
+    if (has_own_deferred_ttl(o) ? deferral->key_exists : !admit_deferred_ttl(o, deferral->key_exists)) return ERR_OK;
+    uint32_t head;
+    enum err err = key_reserve_counter(o);
+    if (err == ERR_OK) err = stripe_defer_ttl(o->k, o->s, o->counter, o->by, deferral->ttl, deferral->conditions);
+    if (err != ERR_OK || !deferral->any_type) return err;
+    err = reserve_head(o, &head);
+    return err == ERR_OK ? stripe_defer_ttl(o->k, o->s, head, o->by, deferral->ttl, deferral->conditions) : err;
 }
 
 enum err key_assign(struct open_key *o, const struct assign_request *request)
@@ -208,10 +261,21 @@ enum err key_member_assign(struct open_key *o, struct key_member *m, const struc
     return err == ERR_OK ? stripe_assign(o->k, o->s, m->cell, o->by, request) : err;
 }
 
+static enum err delete_member(struct open_key *o, struct key_member *m, bool spares_ended)
+{
+    const struct assign_request deletion = { .kind = key_types[m->type].add_wins ? ASSIGN_REMOVE : ASSIGN_DELETE,
+                                             .spares_ended = spares_ended };
+    return m->cell > 0 && cell_exists(stripe_cell(o->s, m->cell)) ? key_member_assign(o, m, &deletion) : ERR_OK;
+}
+
 enum err key_member_delete(struct open_key *o, struct key_member *m)
 {
-    const struct assign_request deletion = { .kind = key_types[m->type].add_wins ? ASSIGN_REMOVE : ASSIGN_DELETE };
-    return m->cell > 0 && cell_exists(stripe_cell(o->s, m->cell)) ? key_member_assign(o, m, &deletion) : ERR_OK;
+    return delete_member(o, m, false);
+}
+
+enum err key_member_delete_live(struct open_key *o, struct key_member *m)
+{
+    return delete_member(o, m, true);
 }
 
 static inline bool member_at(const struct open_key *o, uint32_t cell, struct key_member *ret_member)

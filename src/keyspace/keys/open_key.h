@@ -65,6 +65,18 @@ MUST_USE static inline enum err key_read_as(const struct open_key *o, enum key_t
 struct value key_value(const struct open_key *o, const struct read_result *reading);
 /* Sets or removes the TTL of a key that exists, in constant time. */
 MUST_USE enum err key_set_ttl(struct open_key *o, struct ttl_request ttl);
+/* Of a key that exists. */
+generation_id key_oldest_generation(const struct open_key *o);
+
+struct deferral {
+    struct ttl_request ttl;
+    uint8_t conditions; /* a set of enum ttl_condition */
+    bool any_type;      /* otherwise it is only for a counter */
+    bool key_exists; /* but fails the conditions. That is frequent, so it is recorded once, and has a lower priority */
+};
+/* Records a TTL for a key that another node may have created. It does nothing while the format gate is closed, or once
+ * such records have used up their allowance of memory, which is renewed while no member is excused. */
+MUST_USE enum err key_defer_ttl(struct open_key *o, const struct deferral *deferral);
 /* Writes the plain counter. Deleting one that does not exist does nothing. */
 MUST_USE enum err key_assign(struct open_key *o, const struct assign_request *request);
 /* Creates the plain counter's cell if there is none. */
@@ -95,6 +107,8 @@ MUST_USE enum err key_member_add_decimal(struct open_key *o, struct key_member *
                                          struct read_result *ret_reading);
 /* By the rule of its type. It also clears what has expired, which a late extension would otherwise bring back. */
 MUST_USE enum err key_member_delete(struct open_key *o, struct key_member *m);
+/* The same, but it spares what has expired. */
+MUST_USE enum err key_member_delete_live(struct open_key *o, struct key_member *m);
 MUST_USE enum err key_member_assign(struct open_key *o, struct key_member *m, const struct assign_request *request);
 /* Advances *cursor, which starts at 0, to the next stored member, whether or not it exists. After the last it returns
  * false, and the cursor is 0. The name is valid until the next write to the stripe. */

@@ -54,6 +54,7 @@ static struct ttl needed_ttl(const struct stripe *s, const struct cell *c, struc
         coll ? collection_lifetime(s, coll, by, &room) : counter_lifetime(by.replicas, before, view_ms(by));
     l.holders = before.entries;
     l.holders_count = before.count;
+    l.has_deferred = true; /* the replaced entry may have had one */
     struct ttl_copy copy = ttl_copy_begin(&l, changes);
     if (coll) {
         FOR_EACH_GROUP (&coll->groups, group) ttl_copy_add(&copy, group->generation);

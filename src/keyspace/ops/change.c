@@ -129,8 +129,9 @@ static enum err decide(struct changing *ch)
 /* Applying */
 
 /* The counter is written first, which hides a collection at once. */
-static enum err replace_key(struct changing *ch, const struct assign_request *request)
+static enum err replace_key(struct changing *ch, struct assign_request *request)
 {
+    request->spares_ended = ch->change->may_lack_writes && ch->change->text_before;
     const enum err err = key_assign(&ch->key, request);
     if (err != ERR_OK || ch->key.collection == 0 || request->kind == ASSIGN_IF_ABSENT) return err;
     return key_delete_members(&ch->key, &ch->changed->work, &ch->changed->job);
@@ -259,6 +260,36 @@ static enum err delete_metadata(struct changing *ch)
     return err;
 }
 
+/* The key may exist on a node whose writes have not arrived. Only a fence is reported, since the
+ * client waits for its end and gets no error. */
+static enum err defer_ttl(struct changing *ch)
+{
+    const struct change *change = ch->change;
+    struct open_key *o = &ch->key;
+    if (change->ttl == TTL_CHANGE_KEEP || keyspace_ttls_refused(o->k)) return ERR_OK;
+    const enum err refusal = keyspace_may_write(o->k);
+    if (refusal != ERR_OK) return refusal == ERR_FENCED ? refusal : ERR_OK;
+    const struct ttl_request ttl = change->ttl == TTL_CHANGE_AFTER ? (struct ttl_request){ TTL_AFTER, change->at_ms }
+                                                                   : (struct ttl_request){ TTL_AT, ch->at_ms };
+    const uint8_t conditions = (change->conditions & IF_NO_TTL ? TTL_IF_NONE : 0) |
+                               (change->conditions & IF_HAS_TTL ? TTL_IF_ANY : 0) |
+                               (change->conditions & IF_EXPIRES_LATER ? TTL_IF_LATER : 0) |
+                               (change->conditions & IF_EXPIRES_SOONER ? TTL_IF_SOONER : 0);
+    const enum err err =
+        key_defer_ttl(o, &(struct deferral){ ttl, conditions, change->any_type, ch->changed->before.exists });
+    key_read(o, &ch->changed->after);
+    return err;
+}
+
+/* After the conditions have failed: whether they would hold for a key that an absent member has created instead. */
+static bool may_be_replaced(const struct changing *ch)
+{
+    const struct change *change = ch->change;
+    return change->kind == CHANGE_TTL && change->absent_since_ms > 0 && ch->changed->before.exists &&
+           conditions_hold(change->conditions, &(struct read_result){ .exists = true }, ch->at_ms) &&
+           generation_born(key_oldest_generation(&ch->key)) / 1000 < change->absent_since_ms;
+}
+
 static enum err change_key(struct changing *ch)
 {
     const struct change *change = ch->change;
@@ -269,7 +300,9 @@ static enum err change_key(struct changing *ch)
     if (err != ERR_OK) return err;
     if (change->text.len > TEXT_BYTES_MAX) return ERR_VALUE_TOO_LONG;
     if (change->text_before && copy_text(&ch->key, &changed->before, change->text_before) != ERR_OK) return ERR_NOMEM;
-    if (!conditions_hold(change->conditions, &changed->before, ch->at_ms)) return ERR_OK;
+    if (change->kind == CHANGE_TTL && change->may_lack_writes && !changed->before.exists) return defer_ttl(ch);
+    if (!conditions_hold(change->conditions, &changed->before, ch->at_ms))
+        return may_be_replaced(ch) ? defer_ttl(ch) : ERR_OK;
     if (change->kind == CHANGE_NOTHING) {
         changed->done = true;
         return ERR_OK;

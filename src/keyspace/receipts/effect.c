@@ -70,6 +70,7 @@ generation_id receipt_generation(const struct receipts *r, uint32_t ref, struct 
     if (baseline.seq > data.seq || (baseline.seq == data.seq && (is_foreign || data.tag != baseline_tag(baseline))))
         return 0;
     const generation_id g = entry_part_generation(view, which, recorded_generation(&re->entry, &data));
+    if (view_part_baseline(view, re->replica, g).seq >= greater(data.seq, 1)) return 0;
     return g != GENERATION_DISCARDED ? g : 0;
 }
 

@@ -208,17 +208,18 @@ enum err scored_page_advance(struct scored_page *page)
 struct removal {
     struct range_snapshot *snapshot;
     struct scored_page *page;
-    bool pops;
+    enum range_removal kind;
 };
 
 static enum err remove_item(const struct removal *r, struct open_key *o, struct order_item item, uint64_t *commit)
 {
     double score;
     if (!member_score(o->s, item.id, o->by, &score, commit) || score != item.score) return ERR_OK;
-    if (r->pops) page_put(r->page, o->s, item);
+    if (r->kind != RANGE_REMOVE) page_put(r->page, o->s, item);
     if (r->page->bytes.failed) return ERR_NOMEM;
     r->page->count++;
-    return key_member_delete(o, &(struct key_member){ .type = KEY_SORTED_SET, .cell = item.id });
+    struct key_member member = { .type = KEY_SORTED_SET, .cell = item.id };
+    return r->kind == RANGE_POP_LIVE ? key_member_delete_live(o, &member) : key_member_delete(o, &member);
 }
 
 static enum err remove_some(const struct removal *r, struct open_key *o, uint32_t members_max, uint64_t *commit)
@@ -250,7 +251,7 @@ static void removal_free(void *state)
 
 static bool has_room_to_pop(const struct removal *r, const struct stripe *s)
 {
-    if (!r->pops || !keyspace_is_capped(s->keyspace)) return true;
+    if (r->kind == RANGE_REMOVE || !keyspace_is_capped(s->keyspace)) return true;
     size_t bytes = 0;
     for (uint32_t i = 0; i < r->snapshot->count; i++)
         bytes += sizeof(struct page_record) + cell_stored_bytes(stripe_cell(s, r->snapshot->items[i].id)).len;
@@ -276,7 +277,8 @@ static enum err start_removal(const struct removal *r, struct open_key *o, uint6
 }
 
 enum err keyspace_range_remove(struct keyspace *k, const struct key_ref *key, const struct sorted_range *range,
-                               bool pops, struct scored_page *page, uint64_t *ret_commit, struct key_job **ret_job)
+                               enum range_removal kind, struct scored_page *page, uint64_t *ret_commit,
+                               struct key_job **ret_job)
 {
     struct read_result set;
     struct rank_span span;
@@ -287,7 +289,7 @@ enum err keyspace_range_remove(struct keyspace *k, const struct key_ref *key, co
     if (err == ERR_OK) err = keyspace_may_write(k);
     if (err == ERR_OK) err = key_admit_removal(&o, span.count);
     if (err == ERR_OK && span.count > 0) {
-        const struct removal r = { snapshot_of(&o, span, range), page, pops };
+        const struct removal r = { snapshot_of(&o, span, range), page, kind };
         err = r.snapshot ? start_removal(&r, &o, ret_commit, &job) : ERR_NOMEM;
     }
     key_unlock(&o);

@@ -68,11 +68,17 @@ MUST_USE enum err keyspace_range_read(struct keyspace *k, const struct key_ref *
 /* Replaces the page with the next one. ERR_NOMEM. */
 MUST_USE enum err scored_page_advance(struct scored_page *page);
 
+enum range_removal {
+    RANGE_REMOVE,
+    RANGE_POP,      /* also puts the members on the page */
+    RANGE_POP_LIVE, /* ... and spares the expired increments of their scores, in case an extension is in transit */
+};
+
 /* Atomic on this node, except with thousands of members. It then leaves a job (keys/key_job.h), which goes on writing
- * to *page. With ret_job NULL it finishes that itself. With `pops`, it also puts the members on the page. A job spares
- * those whose score changes before it gets to them. */
+ * to *page. With ret_job NULL it finishes that itself. A job spares the members whose score changes before it gets to
+ * them. */
 MUST_USE enum err keyspace_range_remove(struct keyspace *k, const struct key_ref *key, const struct sorted_range *range,
-                                        bool pops, struct scored_page *page, uint64_t *ret_commit,
+                                        enum range_removal kind, struct scored_page *page, uint64_t *ret_commit,
                                         struct key_job **ret_job);
 
 #endif

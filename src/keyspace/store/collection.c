@@ -16,7 +16,7 @@ struct lifetime collection_lifetime(const struct stripe *s, const struct collect
     };
     FOR_EACH_GROUP (&coll->groups, g) lifetime_note_birth(&l, g->generation);
     for (uint32_t i = 0; i < head.count; i++) {
-        if (head.entries[i].entry.extras) lifetime_note_record(&l, &head.entries[i].entry.extras->ttls);
+        if (head.entries[i].entry.extras) lifetime_note_holder(&l, head.entries[i].entry.extras);
     }
     legacy_collection_ttls(by.replicas, &l);
     return l;
@@ -45,6 +45,13 @@ struct survey collection_survey(const struct collection *coll, const struct life
             (void)survey_add(&survey, l, g->generation);
     }
     return survey;
+}
+
+generation_id collection_oldest_generation(const struct collection *coll)
+{
+    generation_id oldest = 0;
+    FOR_EACH_GROUP (&coll->groups, g) oldest = oldest == 0 ? g->generation : lesser(oldest, g->generation);
+    return coll->is_ungrouped ? 0 : oldest;
 }
 
 bool collection_owns_generation(const struct collection *coll, const struct lifetime *l, generation_id generation)

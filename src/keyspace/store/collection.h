@@ -173,6 +173,8 @@ struct lifetime collection_lifetime(const struct stripe *s, const struct collect
                                     struct counter_room *room);
 /* Of the key's generations, by (5). */
 struct survey collection_survey(const struct collection *coll, const struct lifetime *l);
+/* Of those that its members hold, live or not; 0 if there is none or that is unknown. */
+generation_id collection_oldest_generation(const struct collection *coll);
 /* Whether a generation of its metadata is one of those. */
 bool collection_owns_generation(const struct collection *coll, const struct lifetime *l, generation_id generation);
 

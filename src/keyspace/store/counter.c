@@ -74,9 +74,8 @@ struct gc_subject stripe_gc_subject(struct stripe *s, uint32_t number, struct re
                                     const struct watermarks *marks, struct gc_room *room)
 {
     const struct cell *c = stripe_cell(s, number);
-    struct gc_subject subject = {
-        by.replicas, cell_view(s, c, &room->own), GC_HOLDS_DATA, &room->lifetime, marks, false, false
-    };
+    struct gc_subject subject = { by.replicas, cell_view(s, c, &room->own), GC_HOLDS_DATA, &room->lifetime,
+                                  .marks = marks };
     if (!cell_is_in_collection(c)) {
         room->lifetime = counter_lifetime(by.replicas, subject.view, view_ms(by));
     } else if (cell_is_member(c)) {
@@ -84,6 +83,7 @@ struct gc_subject stripe_gc_subject(struct stripe *s, uint32_t number, struct re
     } else {
         room->lifetime = (struct lifetime){ 0 };
         subject.role = cell_set_count(&collection_of(s, c)->members) > 0 ? GC_HEAD_IN_USE : GC_HEAD_NOT_IN_USE;
+        subject.oldest_of_members = collection_oldest_generation(collection_of(s, c));
     }
     return subject;
 }

@@ -9,13 +9,14 @@
 #include "keyspace/write_cost.h"
 
 struct memory_usage {
-    _Atomic(uint64_t) bytes, bytes_max; /* max 0: no limit */
-    _Atomic(uint64_t) exempt_bytes;     /* these do not count against the limit (meter/void_buckets.h) */
-    _Atomic(uint64_t) job_bytes;        /* the final stored size of the running jobs */
-    _Atomic(memory_probe *) probe;      /* NULL: the process has no cap */
-    _Atomic(uint64_t) grown_bytes;      /* by small writes of all threads, since the last probe that found room */
-    struct spinlock lock;               /* for the next three; may be taken inside a stripe's */
-    uint64_t writing_bytes;             /* working memory of the writes that are being applied */
+    _Atomic(uint64_t) bytes, bytes_max;   /* max 0: no limit */
+    _Atomic(uint64_t) exempt_bytes;       /* these do not count against the limit (meter/void_buckets.h) */
+    _Atomic(uint64_t) job_bytes;          /* the final stored size of the running jobs */
+    _Atomic(memory_probe *) probe;        /* NULL: the process has no cap */
+    _Atomic(uint64_t) grown_bytes;        /* by small writes of all threads, since the last probe that found room */
+    _Atomic(uint64_t) deferred_ttl_bytes; /* written since GC last ran without an excused member (keys/open_key.h) */
+    struct spinlock lock;                 /* for the next three; may be taken inside a stripe's */
+    uint64_t writing_bytes;               /* working memory of the writes that are being applied */
     struct {
         uint64_t bytes, commit;
     } reserved[2];      /* the same for applied writes, until that commit is published; by its parity */

@@ -88,7 +88,7 @@ static bool expanded_fits(const struct expanded *copy)
         const struct extras *x = entry->extras;
         if (entry->seq == 0 || !net_is_narrow(entry->net)) return false;
         if (!x) continue;
-        if (!net_is_narrow(x->self_baseline.net) || !list_is_narrow(&x->baselines) ||
+        if (x->rare || !net_is_narrow(x->self_baseline.net) || !list_is_narrow(&x->baselines) ||
             !list_is_narrow(&x->legacy.observed))
             return false;
         for (uint32_t p = 0; p < x->parts.count; p++) {
@@ -231,7 +231,7 @@ static inline uint8_t *put_entry(uint8_t *to, const struct entry_place *p, const
 
 static bool extras_have_lists(const struct extras *x)
 {
-    return x && (extras_have_baselines(x) || x->parts.count > 0 || x->assigned.text);
+    return x && (extras_have_baselines(x) || x->parts.count > 0 || x->assigned.text || x->rare);
 }
 
 bool entry_fits_in_place(const struct entry *entry)
@@ -352,7 +352,7 @@ __attribute__((noinline)) static const uint8_t *get_rare_fields(const uint8_t *a
     x->is_decimal = fields & IS_DECIMAL;
     if (fields & HAS_FRACTION) x->assigned.fraction = unzigzag(varint_get_trusted(&at));
     if (fields & HAS_TEXT) {
-        x->assigned.text_len = (uint32_t)varint_get_trusted(&at);
+        x->assigned.text_len = varint_get_trusted(&at) & TEXT_LEN_MASK;
         x->assigned.text = at;
         at += x->assigned.text_len;
     }

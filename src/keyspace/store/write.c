@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/store/write.h"
 
+#include "crdt/gc/receiver.h"
 #include "crdt/gc/rules.h"
+#include "crdt/part_baselines.h"
 #include "crdt/reset.h"
+#include "keyspace/format_gate.h"
 #include "keyspace/store/encoding.h"
 #include "keyspace/store/position.h"
 
@@ -131,6 +134,47 @@ enum err stripe_set_ttl(struct keyspace *k, struct stripe *s, uint32_t number, s
     return err;
 }
 
+/* The generations that the replaced one has ended must stay ended. */
+static void own_defer_ttl(const struct stripe *s, const struct cell *c, const struct own_change *own,
+                          const struct lifetime *l, struct deferred_ttl ttl)
+{
+    struct extras *x = own->entry->extras;
+    const struct deferred_ttl *old = &x->rare->deferred;
+    struct ttl_copy copy = { l, .timestamp = old->at_ms <= l->now_ms ? old->timestamp : 0 };
+    if (cell_is_in_collection(c)) {
+        FOR_EACH_GROUP (&collection_of(s, c)->groups, group) ttl_copy_add(&copy, group->generation);
+    } else {
+        ttl_copy_add_counter(&copy, own->by.replicas, own->view, (struct counter_view){ 0 });
+    }
+    const struct ttl passed = ttl_copy_end(&copy);
+    if (passed.timestamp > 0) x->ttls = ttl_record_with_passed(&x->ttls, passed);
+    x->rare->deferred = lifetime_defer(l, extras_deferred_ttl(x), ttl);
+}
+
+enum err stripe_defer_ttl(struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
+                          struct ttl_request ttl, uint8_t conditions)
+{
+    struct own_change own;
+    struct key_state state;
+    const struct cell *c = stripe_cell(s, number);
+    const bool is_quiet = !c->pending || stripe_pending_record(s, c->pending)->is_quiet;
+    enum err err = stripe_begin_own(k, s, number, by, &own);
+    if (err != ERR_OK) return err;
+    key_state_begin(&state, s, c, own.view, by);
+    /* With a timestamp before the key's time, it would revive what has ended since. */
+    const struct deferred_ttl deferred = { greater(state.timestamp, state.lifetime.now_ms * 1000),
+                                           ttl.kind == TTL_AFTER ? lifetime_after_ms(&state.lifetime, ttl.ms) : ttl.ms,
+                                           conditions };
+    keyspace_use_format_8(k);
+    err = entry_renew(own.entry, own.replica, own.pending_seq);
+    own.has_changed = err == ERR_OK;
+    own.is_quiet = is_quiet;
+    if (err == ERR_OK) err = extras_reserve_rare(own.entry->extras, 0);
+    if (err == ERR_OK) own_defer_ttl(s, c, &own, &state.lifetime, deferred);
+    stripe_end_own(k, s, number, &own);
+    return err;
+}
+
 /* Assignments */
 
 static enum err entry_create(struct entry *own, uint32_t own_replica, uint64_t pending_seq, struct assignment assigned)
@@ -149,6 +193,19 @@ static uint32_t position_assigned(const struct stripe *s, const struct cell *c, 
 {
     if (!cell_is_field(c) || request->kind == ASSIGN_DELETE || request->kind == ASSIGN_REMOVE) return 0;
     return request->position ? *request->position : position_after_write(s, c, view, l, FIELD_IS_ASSIGNED);
+}
+
+static enum err own_reset(const struct keyspace *k, const struct own_change *change, struct entry *entry,
+                          const struct lifetime *l, const struct assign_request *request,
+                          const struct assignment *assigned)
+{
+    const struct counter_view view = change->view;
+    if (request->kind == ASSIGN_IF_ABSENT) return entry_create(entry, change->replica, change->pending_seq, *assigned);
+    if (!request->spares_ended || !counter_evaluate(change->by.replicas, view, l).survey.has_ended)
+        return entry_observe_reset(entry, change->replica, change->pending_seq, view.entries, view.count - 1, assigned);
+    REQUIRE(entry == change->entry);
+    return entries_reset_live(change->by.replicas, view, change->pending_seq, l, assigned,
+                              keyspace_may_use_format_8(k));
 }
 
 enum err own_assign(const struct stripe *s, uint32_t number, const struct own_change *change, struct entry *entry,
@@ -175,10 +232,7 @@ enum err own_assign(const struct stripe *s, uint32_t number, const struct own_ch
     }
     struct ttl_record record;
     if (sets_ttl) record = record_with(s, &state, entry, assigned.generation, request->ttl);
-    const enum err err =
-        request->kind == ASSIGN_IF_ABSENT
-            ? entry_create(entry, change->replica, change->pending_seq, assigned)
-            : entry_observe_reset(entry, change->replica, change->pending_seq, view.entries, view.count - 1, &assigned);
+    const enum err err = own_reset(s->keyspace, change, entry, &state.lifetime, request, &assigned);
     if (err != ERR_OK) assignment_replace(&assigned, (struct assignment){ 0 });
     if (err == ERR_OK && sets_ttl) entry->extras->ttls = record;
     if (err == ERR_OK) entry->position = position;
@@ -227,6 +281,7 @@ enum err stripe_assign(struct keyspace *k, struct stripe *s, uint32_t number, st
     if (err != ERR_OK) return err;
     if (only_replaces_text(stripe_cell(s, number), &own, request)) return own_replace_text(k, s, number, &own, request);
     err = own_assign(s, number, &own, own.entry, request);
+    if (err == ERR_OK && own.entry->extras->rare) keyspace_use_format_8(k);
     own.has_changed = err == ERR_OK;
     stripe_end_own(k, s, number, &own);
     return err;

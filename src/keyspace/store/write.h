@@ -34,6 +34,7 @@ struct assign_request {
     generation_id generation; /* of the value; 0: rules (1) and (2) */
     const uint32_t *position; /* of a field that is copied; NULL: by the rules of position.h */
     uint64_t time;            /* the timestamp of the earlier write or DEL that this one continues; 0: now */
+    bool spares_ended;        /* the client gets the old value, so it clears only that (crdt/part_baselines.h) */
 };
 
 struct add_request {
@@ -51,6 +52,9 @@ static inline struct add_request add_request_of_decimal(decimal amount)
 
 MUST_USE enum err stripe_set_ttl(struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
                                  struct ttl_request ttl);
+/* `conditions` is a set of enum ttl_condition. It needs format version 8. */
+MUST_USE enum err stripe_defer_ttl(struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
+                                   struct ttl_request ttl, uint8_t conditions);
 MUST_USE enum err stripe_assign(struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
                                 const struct assign_request *request);
 /* The same within a change, applied to `entry`: the own one, or a copy. */

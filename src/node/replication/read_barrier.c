@@ -69,6 +69,18 @@ static bool start_round(struct node *n)
     return true;
 }
 
+static void publish_omitted_members(const struct node *n, struct barrier_rounds *rounds)
+{
+    bool has_other_regions = false, has_absent = false;
+    FOR_EACH_MEMBER (n, m) {
+        has_other_regions |= member_is_active(m) && !region_includes(m);
+        has_absent |= member_is_active(m) && !member_is_connected(m);
+    }
+    atomic_store(&rounds->has_other_regions, has_other_regions);
+    if (has_absent != (atomic_load(&rounds->absent_since_ms) > 0))
+        atomic_store(&rounds->absent_since_ms, has_absent ? n->clock_ms : 0);
+}
+
 void read_barrier_step(struct node *n, bool timed, bool is_suspended)
 {
     struct read_barrier *b = n->read_barrier;
@@ -77,6 +89,7 @@ void read_barrier_step(struct node *n, bool timed, bool is_suspended)
         const bool is_alone = n->links_count == 0 && membership_is_alone(&n->members);
         if (is_alone != atomic_load(&rounds->is_alone)) atomic_store(&rounds->is_alone, is_alone);
     }
+    if (timed) publish_omitted_members(n, rounds);
     if (b->deadline_ms > 0 || n->wake.barrier || timed) {
         n->wake.barrier = false;
         FOR_EACH_PEER (n, l) step_link(n, l);

@@ -17,6 +17,7 @@ static void change_and_reply(struct resp_session *s, const struct request *q, st
     struct buffer text = { 0 };
     struct changed changed;
     change.text_before = &text;
+    change.may_lack_writes = command_may_lack_writes(&s->context);
     const bool is_changed = counter_change(s, q, &change, &changed);
     if (is_changed && is_lookup) command_record_lookup(&s->context, changed.before.exists);
     if (is_changed) reply_value(s, &changed.before, &text);
@@ -116,8 +117,15 @@ void assign_getex(struct resp_session *s, const struct request *q)
     struct read_result reading;
     struct change change = { .kind = CHANGE_TTL };
     if (!counter_lookup(s, q, &reading)) return;
-    if (!reading.exists && !consistency_retries(s)) reply_null(&s->reply);
-    if (reading.exists && expiry_apply(s, q, &expiry, &change)) change_and_reply(s, q, change, false);
+    if (reading.exists) {
+        if (expiry_apply(s, q, &expiry, &change)) change_and_reply(s, q, change, false);
+    } else if (consistency_retries(s)) {
+        return;
+    } else if (command_may_lack_writes(&s->context) && expiry_try_apply(s, q, &expiry, &change)) {
+        change_and_reply(s, q, change, false); /* it leaves a deferred TTL */
+    } else {
+        reply_null(&s->reply);
+    }
 }
 
 /* MSET and MSETNX */

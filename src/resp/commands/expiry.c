@@ -70,21 +70,36 @@ bool expiry_take(struct expiry *e, const struct request *q, uint32_t *index)
     return false;
 }
 
-bool expiry_apply(struct resp_session *s, const struct request *q, const struct expiry *e, struct change *change)
+enum expiry_fault { EXPIRY_IS_VALID, EXPIRY_IS_NO_INTEGER, EXPIRY_IS_OUT_OF_RANGE };
+
+static enum expiry_fault expiry_read(struct resp_session *s, const struct request *q, const struct expiry *e,
+                                     struct change *change)
 {
     static const struct time_format *const formats[] = {
         [EXPIRY_EX] = &in_seconds, [EXPIRY_PX] = &in_ms, [EXPIRY_EXAT] = &at_second, [EXPIRY_PXAT] = &at_ms
     };
-    if (e->option == EXPIRY_NONE) return true;
+    if (e->option == EXPIRY_NONE) return EXPIRY_IS_VALID;
     if (e->option > EXPIRY_PXAT) {
         change->ttl = e->option == EXPIRY_PERSIST ? TTL_CHANGE_PERSIST : TTL_CHANGE_KEEP;
-        return true;
+        return EXPIRY_IS_VALID;
     }
     int64_t number;
-    if (!read_integer(s, e->time, &number)) return false;
-    if (number > 0 && set_expiry(s, q, *formats[e->option], number, change)) return true;
-    reply_bad_time(s, q);
-    return false;
+    if (bytes_to_int64(e->time, &number) != ERR_OK) return EXPIRY_IS_NO_INTEGER;
+    const bool is_valid = number > 0 && set_expiry(s, q, *formats[e->option], number, change);
+    return is_valid ? EXPIRY_IS_VALID : EXPIRY_IS_OUT_OF_RANGE;
+}
+
+bool expiry_try_apply(struct resp_session *s, const struct request *q, const struct expiry *e, struct change *change)
+{
+    return expiry_read(s, q, e, change) == EXPIRY_IS_VALID;
+}
+
+bool expiry_apply(struct resp_session *s, const struct request *q, const struct expiry *e, struct change *change)
+{
+    const enum expiry_fault fault = expiry_read(s, q, e, change);
+    if (fault == EXPIRY_IS_NO_INTEGER) reply_error(&s->reply, "ERR value is not an integer or out of range");
+    if (fault == EXPIRY_IS_OUT_OF_RANGE) reply_bad_time(s, q);
+    return fault == EXPIRY_IS_VALID;
 }
 
 /* EXPIRE */
@@ -119,10 +134,13 @@ static bool conditions_read(struct resp_session *s, const struct request *q, uin
     return true;
 }
 
-/* The key may have just been created through another node, and the client will not send this command again. */
-static inline void change_ttl(struct resp_session *s, const struct request *q, const struct change *change)
+/* The key may have just been created through another node, and the client will not send this command again. So a miss
+ * takes the read barrier, and if that cannot rule such a key out, it leaves a deferred TTL. */
+static inline void change_ttl(struct resp_session *s, const struct request *q, struct change *change)
 {
     struct changed changed;
+    change->may_lack_writes = command_may_lack_writes(&s->context) && !command_needs_barrier(&s->context);
+    if (change->conditions != 0) change->absent_since_ms = command_absent_since_ms(&s->context);
     if (!counter_change(s, q, change, &changed)) return;
     if (changed.done || changed.before.exists || !consistency_retries(s)) reply_integer(&s->reply, changed.done);
 }
@@ -161,7 +179,7 @@ void expiry_pexpireat(struct resp_session *s, const struct request *q)
 
 void expiry_persist(struct resp_session *s, const struct request *q)
 {
-    const struct change change = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_PERSIST, .any_type = true };
+    struct change change = { .kind = CHANGE_TTL, .ttl = TTL_CHANGE_PERSIST, .any_type = true };
     change_ttl(s, q, &change);
 }
 

@@ -25,5 +25,7 @@ struct expiry {
 bool expiry_take(struct expiry *e, const struct request *q, uint32_t *index);
 /* Sets the TTL fields of the change, unless no option was given. False after an error reply. */
 bool expiry_apply(struct resp_session *s, const struct request *q, const struct expiry *e, struct change *change);
+/* The same without an error reply. */
+bool expiry_try_apply(struct resp_session *s, const struct request *q, const struct expiry *e, struct change *change);
 
 #endif

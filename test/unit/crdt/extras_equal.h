@@ -34,6 +34,21 @@ static inline bool legacy_ttl_equal(const struct legacy_ttl *a, const struct leg
 }
 
 /* NULL equals only NULL, since its meaning depends on the entry's seq. */
+static inline bool rare_extras_equal(const struct rare_extras *a, const struct rare_extras *b)
+{
+    if (!a || !b) return a == b;
+    if (a->deferred.timestamp != b->deferred.timestamp || a->deferred.at_ms != b->deferred.at_ms ||
+        a->deferred.conditions != b->deferred.conditions || a->count != b->count)
+        return false;
+    for (uint32_t i = 0; i < a->count; i++) {
+        const struct part_baseline *p = &a->baselines[i], *q = &b->baselines[i];
+        if (p->replica != q->replica || p->generation != q->generation || p->baseline.seq != q->baseline.seq ||
+            p->baseline.net != q->baseline.net)
+            return false;
+    }
+    return true;
+}
+
 static inline bool extras_equal(const struct extras *a, const struct extras *b)
 {
     if (!a || !b) return a == b;
@@ -43,7 +58,7 @@ static inline bool extras_equal(const struct extras *a, const struct extras *b)
     if (a->is_decimal != b->is_decimal) return false;
     return assignment_equal(&a->assigned, &b->assigned) && parts_equal(&a->parts, &b->parts) &&
            memcmp(&a->ttls, &b->ttls, sizeof a->ttls) == 0 && legacy_ttl_equal(&a->legacy, &b->legacy) &&
-           baseline_list_equal(&a->baselines, &b->baselines);
+           baseline_list_equal(&a->baselines, &b->baselines) && rare_extras_equal(a->rare, b->rare);
 }
 
 #endif

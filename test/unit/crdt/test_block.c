@@ -115,6 +115,22 @@ static struct part_list random_parts(struct sample *s, uint64_t seq)
     return parts;
 }
 
+static void add_random_rare(struct sample *s, struct extras *x, uint32_t own)
+{
+    assert_ok(extras_reserve_rare(x, 0));
+    if (coin(s))
+        x->rare->deferred = (struct deferred_ttl){ 1 + number_up_to(s, UINT64_MAX - 1),
+                                                   coin(s) ? EXPIRY_NEVER : number_up_to(s, UINT64_MAX),
+                                                   (uint8_t)random_below(&s->random, TTL_CONDITIONS_ALL + 1) };
+    for (uint64_t left = random_below(&s->random, 3); left > 0; left--) {
+        const struct part_baseline item = { random_timestamp(s, own).replica,
+                                            random_generation(s),
+                                            { 1 + number_up_to(s, UINT64_MAX - 1), random_net(s) } };
+        assert_ok(extras_raise_part_baseline(x, item));
+    }
+    extras_trim_rare(x);
+}
+
 static struct extras *random_extras(struct sample *s, uint64_t seq, uint32_t own)
 {
     struct extras *x = mem_alloc_zero(1, sizeof *x);
@@ -132,6 +148,7 @@ static struct extras *random_extras(struct sample *s, uint64_t seq, uint32_t own
     if (coin(s)) x->parts = random_parts(s, seq);
     if (coin(s)) x->ttls.current = random_ttl(s);
     if (x->ttls.current.timestamp > 0 && coin(s)) x->ttls.ended = random_ttl(s);
+    if (random_below(&s->random, 4) == 0) add_random_rare(s, x, own);
     return x;
 }
 

@@ -23,7 +23,7 @@ static struct gc_plan collect_as(struct counter *c, uint32_t replica, enum gc_ro
     if (own->seq == 0) return (struct gc_plan){ 0 };
     const struct evaluation before = read_at(c, now_ms);
     const struct lifetime l = lifetime_at(c, now_ms);
-    const struct gc_subject subject = { c->replicas, view_of(c), role, &l, &marks, false, false };
+    const struct gc_subject subject = { c->replicas, view_of(c), role, &l, .marks = &marks };
     const struct gc_plan plan = gc_plan(&subject, ENTRY_COUNT - 1);
     if (plan.verdict != GC_REWRITE) return plan;
     assert_ok(gc_rewrite(&subject, &plan, own->seq + 1));

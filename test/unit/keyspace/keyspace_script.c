@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "test/unit/keyspace/keyspace_script.h"
 
+#include "keyspace/format_gate.h"
 #include "keyspace/keys/named_members.h"
 #include "keyspace/receipts/batch.h"
 #include "keyspace/receipts/duplicates.h"
@@ -52,7 +53,8 @@ static struct changed change(const struct node *n, struct change what)
 {
     const struct key_ref key = key_on(n);
     struct changed changed;
-    what.any_type = true;
+    what.any_type = what.may_lack_writes = true;
+    what.absent_since_ms = UINT64_MAX;
     assert_ok(keyspace_change(n->keyspace, key.hash, key.name, &what, &changed));
     return changed;
 }
@@ -72,6 +74,25 @@ static void write_value(const struct script_runner *p, const struct node *n, con
     else
         (void)change(
             n, (struct change){ write.kind, s->number, .ttl = TTL_CHANGE_PERSIST, .conditions = write.conditions });
+}
+
+static int64_t exchange(const struct node *n, enum change_kind kind)
+{
+    struct buffer text = { 0 };
+    const struct changed changed = change(n, (struct change){ kind, .ttl = TTL_CHANGE_PERSIST, .text_before = &text });
+    buffer_release(&text);
+    return changed.before.exists ? changed.before.value : NONE;
+}
+
+static void expire(const struct node *n, const struct step *s)
+{
+    const uint32_t conditions = is(s->field, "nx")   ? IF_NO_TTL
+                                : is(s->field, "xx") ? IF_HAS_TTL
+                                : is(s->field, "gt") ? IF_EXPIRES_LATER
+                                : is(s->field, "lt") ? IF_EXPIRES_SOONER
+                                                     : 0;
+    (void)change(n, (struct change){ CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 1000 * (uint64_t)s->number,
+                                     .conditions = conditions });
 }
 
 static void add_once(const struct node *n, int64_t amount)
@@ -126,7 +147,9 @@ static bool run_write(struct script_runner *p, struct node *n, const struct step
     else if (is(s->command, "del"))
         (void)change(n, (struct change){ .kind = CHANGE_DELETE });
     else if (is(s->command, "expire"))
-        (void)change(n, (struct change){ CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = 1000 * (uint64_t)s->number });
+        expire(n, s);
+    else if (is(s->command, "getdel") || is(s->command, "getset"))
+        expect(p, n, exchange(n, is(s->command, "getdel") ? CHANGE_DELETE : CHANGE_SET), s->number);
     else if (is(s->command, "persist"))
         (void)change(n, (struct change){ CHANGE_TTL, .ttl = TTL_CHANGE_PERSIST });
     else if (is(s->command, "drain"))
@@ -241,7 +264,10 @@ static void run_step(struct script_runner *p, const struct step *s)
 static void run_script(struct script_runner *p)
 {
     cluster_start_all(&p->cluster, 3);
-    for (uint32_t i = 0; i < p->cluster.count; i++) keyspace_end_recovery(p->cluster.nodes[i].keyspace);
+    for (uint32_t i = 0; i < p->cluster.count; i++) {
+        keyspace_end_recovery(p->cluster.nodes[i].keyspace);
+        keyspace_support_format_8(p->cluster.nodes[i].keyspace, true);
+    }
     for (p->step = p->script; *p->step;) {
         struct step s = { 0 };
         const size_t len = strcspn(p->step, ";");

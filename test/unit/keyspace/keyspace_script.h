@@ -6,7 +6,7 @@
  *   sync [X Y]              all nodes, or these two, exchange their writes
  *   X add|set|nx N [F]      INCRBY, SET, SET NX; for a hash HINCRBY, HSET, HSETNX of the field F, by default "f"
  *   X setex N S, X hdel F   SET EX, HDEL
- *   X del, X persist, X expire S
+ *   X del, X persist, X expire S [O]   O is nx, xx, gt or lt. A miss leaves a deferred TTL
  *   X once N                an increment with a fixed id
  *   X correct N             the node receives all receipts, and has then corrected N duplicates in all
  *   X skew S                its clock is that much ahead
@@ -18,7 +18,7 @@
  *
  * These assert a result. X may be "all", and N may be "-" for none.
  *
- *   X get N [F], X ttl S, X len N, X drain N */
+ *   X get N [F], X ttl S, X len N, X drain N, X getdel N, X getset N (which sets 0) */
 #ifndef QUIPU_TEST_UNIT_KEYSPACE_KEYSPACE_SCRIPT_H
 #define QUIPU_TEST_UNIT_KEYSPACE_KEYSPACE_SCRIPT_H
 

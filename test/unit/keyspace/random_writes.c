@@ -129,7 +129,7 @@ static enum err write_sorted_set(struct write *w)
     if (kind == 1) {
         struct scored_page page = { 0 };
         const struct sorted_range lowest = { .kind = RANGE_BY_RANK };
-        const enum err err = keyspace_range_remove(w->k, &w->key, &lowest, true, &page, &(uint64_t){ 0 }, NULL);
+        const enum err err = keyspace_range_remove(w->k, &w->key, &lowest, RANGE_POP, &page, &(uint64_t){ 0 }, NULL);
         scored_page_release(&page);
         return err;
     }

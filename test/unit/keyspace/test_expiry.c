@@ -30,6 +30,103 @@ static void test_the_copy_of_a_ttl_spares_a_key_that_was_created_after_a_del(voi
         "all get 2; all ttl -");
 }
 
+/* EXPIRE of a key that has not arrived, and resets that return the value */
+
+static void test_a_key_gets_the_ttl_that_missed_it(void **state)
+{
+    (void)state;
+    run("a add 1; wait 1; b expire 10; b get -; sync; all get 1; all ttl 10; wait 10; all get -");
+    run("a add 5; a expire 90; sync; a del; a add 1; b expire 10 nx; b ttl 90; sync; all get 1; all ttl 10");
+    run("a set 1; wait 1; b expire 10; wait 99; sync; all get -");
+    run("b add 5; b del; sync; a add 1; wait 1; b expire 10; sync; all get 1; all ttl 10");
+    run("b add 5; b expire 90; b del; sync; a add 1; wait 1; b expire 10; sync; all ttl 10");
+    run("b add 5; b expire 1; sync; wait 2; a add 1; wait 1; b expire 10; sync; all get 1; all ttl 10");
+}
+
+static void test_a_deferred_ttl_keeps_its_options(void **state)
+{
+    (void)state;
+    run("a add 1; b expire 10 nx; sync; all ttl 10");
+    run("a add 1; a expire 50; b expire 10 nx; sync; all ttl 50");
+    run("a add 1; b expire 10 xx; sync; all ttl -");
+    run("a add 1; a expire 50; b expire 10 xx; sync; all ttl 10");
+    run("a add 1; b expire 90 gt; sync; all ttl -");
+    run("a add 1; a expire 50; b expire 10 gt; sync; all ttl 50");
+    run("a add 1; a expire 50; b expire 90 gt; sync; all ttl 90");
+    run("a add 1; b expire 10 lt; sync; all ttl 10");
+    run("a add 1; a expire 50; b expire 90 lt; sync; all ttl 50");
+    run("a add 1; a expire 50; b expire 90; sync; all ttl 90");
+    run("a add 1; a expire 50; b persist; sync; all ttl -");
+}
+
+static void test_a_deferred_ttl_spares_later_keys(void **state)
+{
+    (void)state;
+    run("b expire 10; b add 1; sync; wait 20; all get 1; all ttl -");
+    run("b expire 10; c add 1; sync; wait 20; all get 1; all ttl -");
+    run("b expire 10; c skew -1; sync; c add 1; sync; wait 20; all get 1");
+    run("a add 1; b expire 10; b add 2; sync; all get 3; wait 20; all get 2");
+    run("a add 1; b expire 10; a expire 90; sync; all ttl 90");
+}
+
+static void test_a_deferred_ttl_revives_nothing(void **state)
+{
+    (void)state;
+    run("a add 1; a expire 2; wait 5; b expire 90; sync; all get -");
+    run("a add 1; a expire 2; sync; wait 5; b persist; sync; all get -");
+    run("a add 1; b expire 5; sync; wait 9; b expire 90; all get -; sync; all get -");
+    run("a add 1; b expire 5; wait 20; b add 2; b expire 90; sync; all get 2");
+}
+
+static void test_deferred_ttls_combine(void **state)
+{
+    (void)state;
+    run("a add 1; b expire 10 nx; b expire 20 gt; sync; all ttl 20");
+    run("a add 1; b expire 10 nx; wait 5; b expire 10 nx; sync; all ttl 5");
+    run("a add 1; b expire 10 nx; c expire 20 gt; sync; all ttl 20");
+    run("a add 1; b expire 5; wait 9; b expire 90 xx; sync; all get -");
+    run("a add 1; b expire 10; b persist; sync; all get 1; all ttl -");
+}
+
+static void test_getdel_clears_only_what_it_returns(void **state)
+{
+    (void)state;
+    script_check(KEY_COUNTER, "a add 100; sync; a expire 9; sync; wait 8; a expire 90; wait 2; c add 1; sync b c; c "
+                              "getdel 1; c get -; sync b c; b get -; sync; all get 100");
+    script_check(KEY_COUNTER, "c add 100; sync; a expire 9; sync; wait 8; a expire 90; wait 2; c add 1; sync b c; c "
+                              "getdel 1; c get -; sync b c; b get -; sync; all get 100");
+    script_check(KEY_COUNTER, "b add 100; sync; a expire 9; sync; wait 8; a expire 90; wait 2; b add 1; sync b c; c "
+                              "getdel 1; c get -; sync b c; b get -; sync; all get 100");
+    script_check(KEY_COUNTER, "a set 100; sync; a expire 9; sync; wait 8; a expire 90; wait 2; c add 1; sync b c; c "
+                              "getdel 1; c get -; sync b c; b get -; sync; all get 100");
+    script_check(KEY_COUNTER, "c set 100; sync; a expire 9; sync; wait 8; a expire 90; wait 2; b add 1; sync b c; c "
+                              "getdel 1; c get -; sync b c; b get -; sync; all get 100");
+    script_check(KEY_COUNTER, "b set 100; sync; a expire 9; sync; wait 8; a expire 90; wait 2; b add 1; sync b c; c "
+                              "getdel 1; c get -; sync b c; b get -; sync; all get 100");
+}
+
+static void test_getset_clears_only_what_it_returns(void **state)
+{
+    (void)state;
+    script_check(KEY_COUNTER,
+                 "b add 100; b expire 9; sync; wait 8; a expire 90; wait 2; c getset -; c get 0; sync; all get 100");
+    script_check(KEY_COUNTER, "b add 100; b expire 9; sync; wait 8; a expire 90; wait 2; b add 1; sync b c; c getset "
+                              "1; c get 0; sync; all get 100");
+}
+
+static void test_getdel_of_one_part_merges_with_other_writes(void **state)
+{
+    (void)state;
+    script_check(KEY_COUNTER, "b add 100; b expire 9; sync; wait 8; a expire 90; wait 2; b add 1; sync b c; c getdel "
+                              "1; b add 2; sync b c; c get 2; c getdel 2; sync; all get 100");
+    script_check(KEY_COUNTER, "b add 100; b expire 9; sync; wait 8; a expire 90; wait 2; b add 1; sync b c; c getdel "
+                              "1; a getdel 100; sync; all get -");
+    script_check(KEY_COUNTER, "b add 100; b expire 9; sync; wait 8; a expire 90; wait 2; b add 1; sync b c; c getdel "
+                              "1; sync b c; b add 2; sync b c; c getdel 2; sync b c; b add 4; sync; all get 104");
+    script_check(KEY_COUNTER, "b add 100; b expire 9; sync; wait 8; a expire 90; wait 2; b add 1; sync b c; c getdel "
+                              "1; b del; b add 2; sync; all get 2");
+}
+
 /* Extensions */
 
 static void test_a_node_that_missed_extensions_clears_nothing(void **state)
@@ -328,6 +425,14 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_returning_node_keeps_a_ttl_that_was_collected),
         cmocka_unit_test(test_the_copy_of_a_ttl_spares_a_key_that_was_created_after_a_del),
+        cmocka_unit_test(test_a_key_gets_the_ttl_that_missed_it),
+        cmocka_unit_test(test_a_deferred_ttl_keeps_its_options),
+        cmocka_unit_test(test_a_deferred_ttl_spares_later_keys),
+        cmocka_unit_test(test_a_deferred_ttl_revives_nothing),
+        cmocka_unit_test(test_deferred_ttls_combine),
+        cmocka_unit_test(test_getdel_clears_only_what_it_returns),
+        cmocka_unit_test(test_getset_clears_only_what_it_returns),
+        cmocka_unit_test(test_getdel_of_one_part_merges_with_other_writes),
         cmocka_unit_test(test_a_node_that_missed_extensions_clears_nothing),
         cmocka_unit_test(test_the_next_expire_after_a_partition_counts_all_writes),
         cmocka_unit_test(test_a_persist_that_arrives_late_loses_nothing),

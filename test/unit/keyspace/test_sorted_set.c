@@ -171,7 +171,7 @@ static void test_a_large_removal_spares_a_member_that_has_moved(void **state)
     struct scored_page page = { 0 };
     struct key_job *job;
     uint64_t commit;
-    assert_ok(keyspace_range_remove(a->keyspace, &key, &everything, true, &page, &commit, &job));
+    assert_ok(keyspace_range_remove(a->keyspace, &key, &everything, RANGE_POP, &page, &commit, &job));
     assert_ok(key_job_step(job));
     change(a, CHANGE_SET, LARGE - 1, 0.5);
     assert_ok(key_job_finish(job, &commit));
@@ -268,8 +268,9 @@ static enum err random_write(struct node *n, struct random *random, uint32_t mem
     const struct weighted_key twice[] = { { key, 1 }, { key, 0.5 } };
     const struct combination sum = { .kind = COMBINE_UNION, .type = KEY_SORTED_SET, .sources = twice, .count = 2 };
     struct combine_outcome outcome;
-    const enum err err = member % 8 > 0 ? keyspace_range_remove(n->keyspace, &key, &range, true, &page, &commit, NULL)
-                                        : keyspace_combine_store(n->keyspace, &sum, &key, &page, &outcome, NULL);
+    const enum err err = member % 8 > 0
+                             ? keyspace_range_remove(n->keyspace, &key, &range, RANGE_POP, &page, &commit, NULL)
+                             : keyspace_combine_store(n->keyspace, &sum, &key, &page, &outcome, NULL);
     scored_page_release(&page);
     return err;
 }

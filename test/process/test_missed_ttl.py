@@ -1,0 +1,125 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Commands on a node that lacks a key, or the extension of its TTL."""
+import pytest
+
+from cluster import wait_digests
+from support.hosts import isolated, start_hosts  # noqa: F401 (fixture)
+from support.levels import PATIENT, start, wait_exact
+from test_partition import network  # noqa: F401 (fixture)
+from waiting import eventually
+
+HOUR = 3600
+YEAR_2100 = 4102444800
+CREATORS = {"hash": ("HINCRBY", "f", 1), "set": ("SADD", "m"), "sorted": ("ZINCRBY", 1, "m"), "sketch": ("PFADD", "m"),
+            "meter": ("QUIPU.RECORD", 1), "text": ("SET", "value")}
+
+
+def in_transaction(client, key):
+    return client.pipeline().expire(key, HOUR).execute()[0]
+
+
+EXPIRES = {
+    "expire": lambda client, key: client.expire(key, HOUR),
+    "pexpire": lambda client, key: client.pexpire(key, 1000 * HOUR),
+    "expireat": lambda client, key: client.expireat(key, YEAR_2100),
+    "nx": lambda client, key: client.execute_command("EXPIRE", key, HOUR, "NX"),
+    "lt": lambda client, key: client.execute_command("EXPIRE", key, HOUR, "LT"),
+    "getex": lambda client, key: client.execute_command("GETEX", key, "EX", HOUR),
+    "script": lambda client, key: client.eval("return redis.call('EXPIRE', KEYS[1], 3600)", 1, key),
+    "transaction": in_transaction,
+}
+
+
+def connect(node, level):
+    client = node.redis(single_connection_client=True)
+    client.execute_command("QUIPU.CONSISTENCY", level)
+    return client
+
+
+@pytest.mark.parametrize("level", ["exact", "local"])
+def test_a_key_gets_its_ttl_when_its_node_returns(start_hosts, level):  # noqa: F811
+    nodes = lost, other, third = wait_exact(start_hosts(3, "--consistency", level))
+    client = other.redis()
+    client.set("replaced", 1, ex=2 * HOUR)
+    wait_digests(nodes)
+    with isolated(lost, nodes):
+        creator = lost.redis()
+        creator.delete("replaced")
+        for key in [*EXPIRES, "xx", "short", "replaced"]:
+            creator.incr(key)
+        for key, (command, *arguments) in CREATORS.items():
+            creator.execute_command(command, key, *arguments)
+        lost.kill()  # its sockets would still deliver the writes after the partition
+        for key, expire in EXPIRES.items():
+            assert not expire(client, key)
+        pipeline = client.pipeline(transaction=False)
+        for key in [*CREATORS, "later"]:
+            pipeline.expire(key, HOUR)
+        assert not any(pipeline.execute())
+        assert not client.execute_command("EXPIRE", "xx", HOUR, "XX")
+        assert not client.pexpire("short", 1)
+        assert client.execute_command("GETEX", "absent", "EX", "soon") is None
+        assert not client.execute_command("EXPIRE", "replaced", HOUR, "NX")
+        assert client.keys() == [b"replaced"]
+        client.incr("later")
+    lost.start()
+    wait_digests(nodes, within=30)
+    for node in lost, other, third:
+        ttls = {key: node.redis().ttl(key) for key in [*EXPIRES, *CREATORS, "xx", "later", "short", "replaced"]}
+        assert {key: ttl for key, ttl in ttls.items() if ttl <= 0} == {"xx": -1, "later": -1, "short": -2}
+
+
+@pytest.mark.parametrize("count, level", [(1, "exact"), (3, "exact"), (3, "local")])
+def test_expire_of_a_missing_key_writes_nothing_while_all_members_answer(cluster, count, level):
+    node, *_ = start(cluster, count, *PATIENT)
+    client = connect(node, level)
+    client.get("key")
+    before = client.info("memory")["used_memory_dataset"]
+    pipeline = client.pipeline(transaction=False)
+    for number in range(1000):
+        pipeline.expire(f"key:{number}", HOUR)
+    assert not any(pipeline.execute())
+    assert client.info("memory")["used_memory_dataset"] == before
+
+
+def test_deferred_ttls_take_a_bounded_share_of_the_memory(cluster):
+    node, peer = start(cluster, 2, "--max-memory", "8MiB")
+    peer.kill()
+    client = node.redis()
+    before = client.info("memory")["used_memory_dataset"]
+    pipeline = client.pipeline(transaction=False)
+    for number in range(20000):
+        pipeline.expire(f"key:{number}", HOUR)
+    assert not any(pipeline.execute())
+    assert client.info("memory")["used_memory_dataset"] < before + (2 << 20)
+    assert node.metric("quipu_tombstones") > 0
+    peer.start()
+    eventually(lambda: node.metric("quipu_tombstones") == 0, 60, "the deferred TTLs are collected")
+
+
+def test_a_reset_that_returns_the_value_clears_only_that(start_hosts):  # noqa: F811
+    nodes = wait_exact(start_hosts(3))
+    extender, writer, collector = (node.redis() for node in nodes)
+    counters = ["getdel", "getset", "set get"]
+
+    def add(amount):
+        for key in counters:
+            writer.incrby(key, amount)
+        writer.zincrby("pop", amount, "m")
+
+    add(100)
+    expires_ms = 1000 * (writer.time()[0] + 6)
+    for key in [*counters, "pop"]:
+        writer.pexpireat(key, expires_ms)
+    wait_digests(nodes)
+    with isolated(nodes[0], nodes):
+        assert all(extender.expire(key, HOUR) for key in [*counters, "pop"])
+        eventually(lambda: not writer.exists(*counters, "pop"), 15, "the old TTL passes")
+        add(1)
+        replies = [collector.getdel("getdel"), collector.getset("getset", 0), collector.set("set get", 0, get=True),
+                   collector.zpopmin("pop")[0][1]]
+        assert [int(reply) for reply in replies] == [1, 1, 1, 1]
+        assert not writer.exists("getdel", "pop")
+    wait_digests(nodes, within=30)
+    for client in extender, writer, collector:
+        assert [int(value) for value in [*client.mget(counters), client.zscore("pop", "m")]] == [100, 100, 100, 100]
