@@ -73,6 +73,7 @@ def test_data_of_0_9_0_above_the_default_has_no_limit_until_it_fits(cluster):
         node.stop()
         assert write(node.start(), 1) and node.redis().info()["maxmemory"] == 0
         assert [line.level for line in node.log_lines("runs without a limit")] == ["warn"] * start
-    node.redis().flushall()
-    node.stop()
-    assert not write(node.start(), 3)
+    for container in 4 * TINY, TINY:
+        node.stop()
+        node.prefix = in_container(cluster.folder, container)
+        assert node.start().redis().info()["maxmemory"] == container // 8
