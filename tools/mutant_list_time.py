@@ -74,7 +74,7 @@ TIME_MUTANTS += tuple(Mutant(*fields, scenario="SIM-14e") for fields in (
     ("time_worker_follows_step", "a small step does not move the time before the node thread has seen it", KEEPER,
      "? precision_ms(n) * 1000 : 0", "? CLOCK_TOLERANCE_MS * 1000 : 0"),
     ("time_follows_step_alone", "... nor while the node is cut off", KEEPER,
-     "t->steady_lead_ms) ? t->lead_ms : t->steady_lead_ms;", "t->steady_lead_ms) && n->failed ? 0 : t->steady_lead_ms;"),
+     "kept_ms = has_jumped ?", "kept_ms = has_jumped || !n->failed ?"),
     ("time_outvotes_restarted_peer", "... nor when its only peer has just restarted", KEEPER,
      "c->is_known && !t->is_provisional &&", "c->is_known && !t->has_started &&"),
     ("time_ignores_bounds", "the time may stay anywhere within the bounds of the medians", KEEPER,
@@ -90,6 +90,8 @@ TIME_MUTANTS += tuple(Mutant(*fields, scenario="SIM-14f") for fields in (
      "reached_ms = c->lead_ms_min;", "reached_ms = lead_ms_max;"),
     ("time_serves_by_slow_report", "a node with a wrong clock waits for a fast report", KEEPER,
      "age_ms <= CLOCK_ROUND_TRIP_MS_MAX", "age_ms <= CLOCK_ERROR_MS_MAX"),
-    ("time_awaits_fast_link", "... unless the link stays slow", KEEPER,
+    ("time_drops_large_correction", "a node that is cut off keeps a correction of about 2 s", KEEPER,
+     "kept_ms = has_jumped ?", "kept_ms = has_jumped || !agree(t->lead_ms, t->steady_lead_ms) ?"),
+    ("time_awaits_fast_link", "a node does not wait for ever on a slow link", KEEPER,
      "slow_reports > SLOW_REPORTS_MAX", "slow_reports > 1000 * SLOW_REPORTS_MAX"),
 ))

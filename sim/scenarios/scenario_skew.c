@@ -227,8 +227,23 @@ static void run_slow_start(struct sim *s, bool stays_slow)
     sim_free(s);
 }
 
+/* A skew of under 2 s and the error of a slow report add up to more. The node then loses its peer. */
+static void run_cut_off_after_slow_report(struct sim *s)
+{
+    const uint32_t delay_ms = 300;
+    sim_kill(s, 1);
+    sim_wall_offset(s, 1, 1800);
+    delay(s, 0, 1, delay_ms);
+    sim_start(s, 1);
+    sim_run_ms(s, SETTLE_MS);
+    sim_kill(s, 0);
+    expect_time(s, 0, delay_ms + ERROR_MS_MAX, SETTLE_MS, "a node keeps a correction that slightly exceeds its skew");
+    sim_free(s);
+}
+
 void scenario_slow_clock_reports(uint64_t seed, struct tally *tally)
 {
+    run_cut_off_after_slow_report(start(create(seed, tally, 2)));
     run_asymmetric_links(start(create(seed, tally, 2 + (uint32_t)(seed % 3))));
     run_late_heartbeat(start(create(seed, tally, 2)));
     run_slow_start(start(create(seed, tally, 2)), false);

@@ -198,11 +198,11 @@ static bool doubts_own_clock(const struct node *n)
 }
 
 /* Rules (4) and (5), for a node that has members but none of their clocks. */
-static struct median keep_time(const struct node *n)
+static struct median keep_time(const struct node *n, bool has_jumped)
 {
     const struct timekeeper *t = n->timekeeper;
     if (t->is_outvoted) return fixed_median(t->lead_ms);
-    const int64_t kept_ms = agree(t->lead_ms, t->steady_lead_ms) ? t->lead_ms : t->steady_lead_ms;
+    const int64_t kept_ms = has_jumped ? t->steady_lead_ms : t->lead_ms;
     return (struct median){ t->steady_lead_ms,
                             doubts_own_clock(n) ? t->stored_lead_ms : t->steady_lead_ms,
                             { kept_ms, kept_ms } };
@@ -243,8 +243,8 @@ static struct range find_medians(struct node *n, enum reading reading)
     return (struct range){ leads[(count - 1) / 2], leads[count / 2] };
 }
 
-/* Rules (3) to (5). */
-static struct median find_median(struct node *n)
+/* Rules (3) to (5). has_jumped: the steady clock has just followed a jump. */
+static struct median find_median(struct node *n, bool has_jumped)
 {
     const struct timekeeper *t = n->timekeeper;
     int64_t latest_ms = t->lead_ms;
@@ -255,7 +255,7 @@ static struct median find_median(struct node *n)
         if (c->is_confirmed && (!is_confirmed || c->lead_ms_min > latest_ms)) latest_ms = c->lead_ms_min;
         is_confirmed |= c->is_confirmed;
     }
-    if (!has_peers && membership_has_members(&n->members)) return keep_time(n);
+    if (!has_peers && membership_has_members(&n->members)) return keep_time(n, has_jumped);
     const struct range medians = find_medians(n, READING_ESTIMATE);
     const struct range least = find_medians(n, READING_MIN), most = find_medians(n, READING_MAX);
     const int64_t low_ms = medians.min_ms, high_ms = medians.max_ms;
@@ -337,9 +337,10 @@ static void choose_time(struct node *n)
     struct timekeeper *t = n->timekeeper;
     if (!t->has_stored) t->stored_lead_ms = t->lead_ms;
     t->has_stored = t->has_stored || keyspace_count(n->keyspace) > 0;
+    const int64_t steady_lead_ms = t->steady_lead_ms;
     if (t->steady_lead_ms != t->wall_lead_ms) review_jump(n);
     if (t->is_provisional) review_provisional(n);
-    const struct median median = find_median(n);
+    const struct median median = find_median(n, t->steady_lead_ms != steady_lead_ms);
     const int64_t tolerance_ms = t->is_outvoted ? CLOCK_TOLERANCE_MS / 2 : CLOCK_TOLERANCE_MS; /* against flapping */
     t->is_outvoted = llabs(t->steady_lead_ms - median.lead_ms) > tolerance_ms;
     if (t->is_outvoted) t->previous_lead_ms = median.lead_ms;

@@ -27,7 +27,8 @@
  *      that has started without its peers, for CLOCK_JUMP_HOLD_MS. The node then refuses strict commands, and beyond
  *      CLOCK_ERROR_MS_MAX everything else that stores the time. So does a node that awaits its peers' first report.
  *      A node without members serves by an implausible time, but confirms it only after CLOCK_JUMP_HOLD_MS.
- *  (5) A node that loses its peers keeps its correction.
+ *  (5) A node that loses its peers keeps its time. Unless its clock is outvoted, the time still follows that clock's
+ *      jumps, and moves as far as it must to agree with it.
  *  (6) A report only bounds the peer's clock, by when it may have been sent. Nothing but these bounds moves the time,
  *      so a slow or asymmetric link, or a stall, cannot. An estimate decides which clocks agree. It stays while the
  *      bounds allow it, and otherwise assumes as far as they do that the peer has this node's time.
