@@ -170,7 +170,7 @@ EXPIRY_MUTANTS = (
         "a node keeps a passed TTL while it holds what that has ended",
         "src/keyspace/merge/repairs.c",
         "if (cell_is_member(c)) return (struct ttl){ 0 };",
-        "if (c) return (struct ttl){ 0 };",
+        "if (!cell_is_free(c)) return (struct ttl){ 0 };",
         scenario="SIM-80k"),
     Mutant(
         "deferred_ttl_ends_later_key",

@@ -182,8 +182,7 @@ void scenario_removed_member_keeps_ttl(uint64_t seed, struct tally *tally)
     scenario_expect(s, !sim_stores(s, 0, NULL), "nothing is kept for a member that has shut down");
     for (uint32_t i = 0; i < 2; i++) {
         add(s, 0, names[i], 10);
-        scenario_expect(s, expire(s, 0, names[i], 1, 0), "EXPIRE finds the key");
-        add(s, 0, names[i], 10);
+        scenario_expect(s, expire(s, 0, names[i], LONG_TTL_MS, 0), "EXPIRE finds the key");
     }
     sim_start(s, LOST);
     for (uint32_t ms = 0; ms < 5000; ms++) {
