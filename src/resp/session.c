@@ -534,7 +534,8 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
                     latency_is_spike(&s->service->resp->latency, UINT64_MAX);
     s->is_monitored = monitors_exist(&s->service->resp->monitors);
     s->sample_limit = sample_limit(s->service->sample, SAMPLE_REQUESTS);
-    s->admits_all = status_is_loading(s->service) | s->service->may_be_behind | command_has_undecided_keys(&s->context);
+    s->admits_all = status_is_loading(s->service) | s->service->may_be_behind;
+    s->admits_all |= command_has_undecided_keys(&s->context);
     s->admits_all |= s->held.is_open; /* a strict command continues, and the next has to end its turn and reply */
     s->admits_all |= status_lacks_cluster(s->service);
     consistency_update_fast_path(s);
