@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* oracle_save: sends ADMIN_SNAPSHOT, as SAVE does. After a successful reply, no journal segment is left that had records
- * at the time of the request. */
+/* oracle_save: sends ADMIN_SNAPSHOT, as SAVE does. After a successful reply, no journal segment is left that had
+ * records at the time of the request. */
 #ifndef QUIPU_SIM_ORACLE_ORACLE_SAVE_H
 #define QUIPU_SIM_ORACLE_ORACLE_SAVE_H
 
