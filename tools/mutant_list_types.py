@@ -158,7 +158,8 @@ TYPE_MUTANTS = (
         "SAVE waits for a snapshot whose boundary follows the request",
         "src/node/snapshots.c",
         "answer_oldest(n, s->covered, ADMIN_RESULT_DONE);",
-        "answer_oldest(n, s->requests_count, ADMIN_RESULT_DONE);"),
+        "answer_oldest(n, s->requests_count, ADMIN_RESULT_DONE);",
+        scenario="SIM-92"),
     Mutant(
         "sketch_reads_ended_chunks",
         "registers expire with their generation",
