@@ -115,7 +115,7 @@ static void test_random_files_give_a_usable_count(void **state)
     for (unsigned i = 0; i < 2000; i++) {
         const char *self = random_text(&random, i % 3 ? "0::/" : "1:", &groups);
         const char *max = random_text(&random, i % 2 ? "20 " : " ", &quota);
-        const unsigned cpus = cpus_with((const char *const[]){ "self", self, "cpu.max", max, NULL });
+        const uint64_t cpus = cpus_with((const char *const[]){ "self", self, "cpu.max", max, NULL });
         assert_in_range(cpus, 1, 64);
     }
     buffer_release(&groups);
