@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Client commands other than increments and reads. Two runs in five have none, which keeps all checks exact. The others
  * use a random subset, each at its own rate. */
-#include "keyspace/ops/handover_table.h"
 #include "sim/run.h"
 
 #include "crdt/replicas.h"
@@ -202,13 +201,6 @@ static bool all_accept_writes(struct sim *s)
     return true;
 }
 
-/* No command deletes the handovers of drains, which are kept like the replica IDs that they list. */
-static void delete_handovers(struct sim *s)
-{
-    struct flush flush = { .takes_reserved = true, .spared_dbs = ~(1u << HANDOVER_TABLE_DB) };
-    while (!flush.has_ended) REQUIRE(keyspace_flush(node_keyspace(sim_node(s, 0)), &flush, 100) == ERR_OK);
-}
-
 void commands_end(struct run *r)
 {
     struct sim *s = r->sim;
@@ -223,7 +215,6 @@ void commands_end(struct run *r)
     if (old < s->options.nodes) sim_keep_image(s, old);
     if (!sim_run_until(s, all_accept_writes, WRITES_MS_MAX))
         oracle_fail(s, 0, "WRITES", "writes are refused at quiescence");
-    delete_handovers(s);
     REQUIRE(sim_flush(s, 0, 100) == ERR_OK);
     s->options.drains_only = false;
     const bool has_ended = sim_run_until(s, sim_stores_nothing, EMPTY_MS_MAX);

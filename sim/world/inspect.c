@@ -3,6 +3,7 @@
 #include "cluster/frame.h"
 #include "cluster/full_scan.h"
 #include "crdt/replicas.h"
+#include "keyspace/ops/handover_table.h"
 #include "sim/world/world.h"
 
 #include <stdio.h>
@@ -99,7 +100,9 @@ static void match_cell(void *context, const struct visit *visit)
 {
     struct cell_search *search = context;
     if (visit->name.len == 0) return;
-    search->is_found |= !search->key || bytes_equal(name_decode(visit->name).key, bytes_of_text(search->key));
+    const struct bytes key = name_decode(visit->name).key;
+    if (bytes_equal(key, bytes_of_text(HANDOVER_TABLE_KEY))) return; /* it is kept like the replica IDs that it lists */
+    search->is_found |= !search->key || bytes_equal(key, bytes_of_text(search->key));
 }
 
 bool sim_stores(struct sim *s, uint32_t node, const char *key)

@@ -23,6 +23,8 @@
 
 /* The keys that start with this are the server's own. Clients cannot name, list, count or flush them. */
 #define RESERVED_PREFIX "\xf5\xf5quipu:"
+/* Those of the ledger are in database 0, and are discarded together. The others are in this one. */
+#define UNFLUSHED_DB 1u
 
 static inline bool key_is_reserved(struct bytes key)
 {

@@ -86,7 +86,6 @@ enum err ledger_acknowledge(struct command_context *c, struct ledger_ack *ack)
 enum err ledger_discard_begin(struct command_context *c, struct flush *flush)
 {
     flush->takes_reserved = true;
-    flush->spared_dbs = ~1u; /* the ledger's keys are in database 0 */
     if (ledger_settings_read(c).is_enabled) return ERR_EXISTS;
     const struct bytes words[] = { bytes_of_text("discard the ledger") };
     command_audit(c, AUDIT_ADMIN_COMMAND, words, 1);

@@ -13,7 +13,7 @@ struct field_name {
 static struct open_key intents_lock(struct keyspace *k)
 {
     const struct bytes name = bytes_of_text(RESERVED_PREFIX "copies");
-    const struct key_ref key = key_in_db(name, keyspace_hash_key(k, name), INTENTS_DB);
+    const struct key_ref key = key_in_db(name, keyspace_hash_key(k, name), UNFLUSHED_DB);
     return key_lock(k, &key);
 }
 

@@ -12,8 +12,6 @@
 
 #include "keyspace/keys/copy_cutoff.h"
 
-#define INTENTS_DB 1u /* the ledger's reserved keys are in database 0, and are discarded together */
-
 enum intent_flag {
     INTENT_IS_OPEN = 1,       /* the record itself */
     INTENT_HAS_SOURCE = 2,    /* no client has deleted or replaced that key since */

@@ -49,7 +49,7 @@ static enum err flush_begin(struct keyspace *k, struct flush *flush)
     keyspace_begin_work(k);
     flush->is_under_way = true;
     const enum err err = keyspace_may_write(k);
-    if (flush->takes_reserved) flush->spared_dbs |= 1u << INTENTS_DB;
+    if (flush->takes_reserved) flush->spared_dbs |= 1u << UNFLUSHED_DB;
     return err != ERR_OK || flush->takes_reserved ? err : intents_note_flushed(k, flush->spared_dbs, &flush->commit);
 }
 

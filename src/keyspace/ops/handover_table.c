@@ -5,8 +5,8 @@
 
 static struct key_ref table_key(const struct keyspace *k)
 {
-    const struct bytes name = bytes_of_text(RESERVED_PREFIX "handovers");
-    return key_in_db(name, keyspace_hash_key(k, name), HANDOVER_TABLE_DB);
+    const struct bytes name = bytes_of_text(HANDOVER_TABLE_KEY);
+    return key_in_db(name, keyspace_hash_key(k, name), UNFLUSHED_DB);
 }
 
 static struct open_key lock_table(struct keyspace *k)

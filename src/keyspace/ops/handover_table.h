@@ -6,7 +6,7 @@
 
 #include "keyspace/keys/members.h"
 
-#define HANDOVER_TABLE_DB 1u /* discarding the ledger deletes all reserved keys of database 0 */
+#define HANDOVER_TABLE_KEY RESERVED_PREFIX "handovers"
 
 /* Adds the field of the leaving node's replica, even while the clients' writes are refused. ERR_NOMEM. */
 MUST_USE enum err handover_table_add(struct keyspace *k, const struct id128 *replica, struct bytes value);

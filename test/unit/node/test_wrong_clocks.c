@@ -258,8 +258,7 @@ static void test_persist_before_the_expiry_holds_on_a_skewed_node(void **state)
 
 static void count_cell(void *context, const struct visit *visit)
 {
-    (void)visit;
-    ++*(uint32_t *)context;
+    *(uint32_t *)context += !key_is_reserved(name_decode(visit->name).key); /* a node that leaves writes one */
 }
 
 /* An expired counter must be collected, even if one node has never written. */
