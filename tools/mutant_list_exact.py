@@ -197,6 +197,8 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
     Mutant("stale_node_takes_the_lock", "a node that has to reconcile is behind", LOCK,
            "if (resync_is_due(n, true)) catch_up_fall_behind(n);", "if (n->failed) catch_up_fall_behind(n);",
            scenario="SIM-41v"),
+    Mutant("revocations_cross_for_ever", "of two nodes that revoke a withdrawal, one pauses", LOCK,
+           "strcmp(n->name, link_name(n, l)) < 0 ||", "strcmp(n->name, link_name(n, l)) != 0 ||", scenario="SIM-41w"),
     Mutant("busy_link_is_replaced", "a link that moves a backlog is kept", MONITOR,
            "return in > 0 && out > 0 &&", "return in == UINT64_MAX && in > 0 && out > 0 &&", scenario="SIM-42e"),
 )

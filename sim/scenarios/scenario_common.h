@@ -171,6 +171,7 @@ void scenario_last_copy_returns(uint64_t seed, struct tally *tally);
 void scenario_incomplete_nodes_keep_tombstones(uint64_t seed, struct tally *tally);
 void scenario_writes_during_a_resync(uint64_t seed, struct tally *tally);
 void scenario_exact_reads_during_a_resync(uint64_t seed, struct tally *tally);
+void scenario_both_nodes_revoke_a_withdrawal(uint64_t seed, struct tally *tally);
 void scenario_resync_with_a_newcomer(uint64_t seed, struct tally *tally);
 
 /* scenario_cluster.c: members, links, time */

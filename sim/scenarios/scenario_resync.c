@@ -232,6 +232,30 @@ void scenario_exact_reads_during_a_resync(uint64_t seed, struct tally *tally)
     scenario_end(s);
 }
 
+/* Two nodes have been behind at the same time, as when both reconcile, and their withdrawals have crossed. */
+void scenario_both_nodes_revoke_a_withdrawal(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(seed, 0, tally);
+    struct sim_session client = { 0 };
+    sim_session_open(&client, s, 0);
+    (void)sim_session_send(&client, (struct request_profile){ .level = CONSISTENCY_EXACT, .use = USES_ALL_VALUES });
+    sim_run_ms(s, 1000);
+    scenario_expect(s, sim_session_poll(&client) == ADMIT_RUN, "the region has used the lock");
+    sim_session_end_feed(&client);
+    sim_session_close(&client);
+    sim_run_ms(s, 5000);
+    for (uint32_t node = 0; node < 2; node++) {
+        FOR_EACH_PEER (sim_node(s, node), l) l->barrier.lock.withdrawal = WITHDRAWAL_REVOKED;
+        sim_event(s, node, &(struct event){ .kind = EVENT_DIRTY });
+    }
+    sim_run_ms(s, 5000);
+    for (uint32_t node = 0; node < 2; node++) {
+        FOR_EACH_PEER (sim_node(s, node), l)
+            scenario_expect(s, l->barrier.lock.withdrawal == WITHDRAWAL_NONE, "idle nodes stop asking for the lock");
+    }
+    scenario_end(s);
+}
+
 /* Nodes 0 and 1 collect without the node. */
 static void remove_and_collect(struct sim *s, uint32_t node)
 {

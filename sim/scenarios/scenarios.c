@@ -174,6 +174,8 @@ static const struct scenario scenarios[] = {
     { "SIM-41u", "a node does not blame its peers for a stall of its disk", scenario_exact_with_short_disk_stalls },
     { "SIM-41v", "exact clients wait until their node has removed what was collected without it",
       scenario_exact_reads_during_a_resync },
+    { "SIM-41w", "two nodes that have both withdrawn from the lock return to it",
+      scenario_both_nodes_revoke_a_withdrawal },
     { "SIM-42", "a bad link is relayed, unnoticed by routing, and used again once healthy",
       scenario_bad_link_is_masked },
     { "SIM-42b", "a link that keeps failing stays relayed", scenario_flapping_link_stays_relayed },

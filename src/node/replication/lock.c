@@ -121,10 +121,14 @@ static void ask(struct node *n, struct peer_link *l)
     region_check_distance(n, l);
 }
 
-/* Rule (9). After the request, the peer waits for this node's grants again. */
+/* Rule (9). After the request, the peer waits for this node's grants again. If both revoke at once, each grant voids
+ * the granting node's request, and they would repeat that for ever. So the node with the greater name pauses. */
 static bool may_revoke_withdrawal(const struct node *n, const struct peer_link *l)
 {
-    return l->barrier.lock.withdrawal != WITHDRAWAL_NONE && n->ready && !outage_holds_link(n, l);
+    const struct barrier_lock_link *link = &l->barrier.lock;
+    if (link->withdrawal == WITHDRAWAL_NONE || !n->ready || outage_holds_link(n, l)) return false;
+    return link->withdrawal == WITHDRAWAL_STANDS || strcmp(n->name, link_name(n, l)) < 0 ||
+           n->now_ms - link->busy_ms >= timeout_ms(n, TIMEOUT_REPLY);
 }
 
 /* is_wanted: by waiters, or for a renewal. */
