@@ -130,7 +130,7 @@ static enum err handle(struct board_client *c)
         return keyspace_combine_store(k, &what, &key, &c->stored, &outcome, job);
     case BOARD_COPY:
     case BOARD_RENAME:
-        return keyspace_copy(k, &(struct key_copy){ sources[0].key, key, true, q->verb == BOARD_RENAME },
+        return keyspace_copy(k, &(struct key_copy){ sources[0].key, key, true, q->verb == BOARD_RENAME, true },
                              &outcome.commit, job);
     case BOARD_DELETE:
         err =

@@ -193,7 +193,8 @@ enum err command_copy(struct command_context *c, const struct copy_request *requ
     const struct key_copy copy = { .from = command_key_ref(c, request->from),
                                    .to = key_in_db(request->to.name, request->to.hash, request->to_db),
                                    .replaces = request->replaces,
-                                   .moves = request->moves };
+                                   .moves = request->moves,
+                                   .may_lack_writes = command_may_lack_writes(c) };
     uint64_t commit = 0;
     enum err err = command_check_key(c, RIGHT_WRITE, copy.from.name);
     if (err == ERR_OK) err = command_check_key(c, RIGHT_WRITE, copy.to.name);

@@ -100,26 +100,30 @@ def test_deferred_ttls_take_a_bounded_share_of_the_memory(cluster):
 def test_a_reset_that_returns_the_value_clears_only_that(start_hosts):  # noqa: F811
     nodes = wait_exact(start_hosts(3))
     extender, writer, collector = (node.redis() for node in nodes)
-    counters = ["getdel", "getset", "set get"]
+    counters = ["getdel", "getset", "set get", "rename"]
 
     def add(amount):
         for key in counters:
             writer.incrby(key, amount)
         writer.zincrby("pop", amount, "m")
+        writer.hincrby("hash", "f", amount)
 
     add(100)
     expires_ms = 1000 * (writer.time()[0] + 6)
-    for key in [*counters, "pop"]:
+    for key in [*counters, "pop", "hash"]:
         writer.pexpireat(key, expires_ms)
     wait_digests(nodes)
     with isolated(nodes[0], nodes):
-        assert all(extender.expire(key, HOUR) for key in [*counters, "pop"])
-        eventually(lambda: not writer.exists(*counters, "pop"), 15, "the old TTL passes")
+        assert all(extender.expire(key, HOUR) for key in [*counters, "pop", "hash"])
+        eventually(lambda: not writer.exists(*counters, "pop", "hash"), 15, "the old TTL passes")
         add(1)
         replies = [collector.getdel("getdel"), collector.getset("getset", 0), collector.set("set get", 0, get=True),
                    collector.zpopmin("pop")[0][1]]
         assert [int(reply) for reply in replies] == [1, 1, 1, 1]
-        assert not writer.exists("getdel", "pop")
+        assert collector.rename("rename", "renamed") and collector.rename("hash", "renamed hash")
+        assert (collector.get("renamed"), collector.hget("renamed hash", "f")) == (b"1", b"1")
+        assert not writer.exists("getdel", "pop", "rename", "hash")
     wait_digests(nodes, within=30)
     for client in extender, writer, collector:
-        assert [int(value) for value in [*client.mget(counters), client.zscore("pop", "m")]] == [100, 100, 100, 100]
+        rest = [*client.mget(counters), client.zscore("pop", "m"), client.hget("hash", "f")]
+        assert [int(value) for value in rest] == [100] * 6

@@ -36,6 +36,7 @@ struct progress {
     void *metadata;             /* the state of metadata_hooks.copy */
     struct copy_intent *intent; /* the job's; NULL if the work is atomic, or safe to repeat */
     enum copy_attempt attempt;
+    bool spares_ended;     /* key_copy.may_lack_writes */
     bool has_skipped;      /* a member stays in the source */
     bool replaces_counter; /* the target was a plain counter when the command arrived */
 };
@@ -197,7 +198,9 @@ static enum err copy_member(struct progress *p, struct open_key *from, struct op
     const enum err err = is_copied ? write_copy(p, from, to, m, &reading) : ERR_OK;
     p->has_skipped |= err == ERR_EXISTS;
     if (err == ERR_EXISTS) return ERR_OK;
-    return err == ERR_OK && p->moves ? key_member_delete(from, m) : err;
+    if (err != ERR_OK || !p->moves) return err;
+    const bool spares_ended = p->spares_ended && (m->type == KEY_HASH || m->type == KEY_SORTED_SET);
+    return spares_ended ? key_member_delete_live(from, m) : key_member_delete(from, m);
 }
 
 /* The client that has replaced the target could not see the job's last commits, and still saw their members in the
@@ -374,7 +377,8 @@ static enum err begin_copy(struct progress *p, struct key_pair *pair)
     struct assign_request value = { .kind = ASSIGN_SET, .value = key_value(&pair->from, &source) };
     if (source.expires_ms > 0) value.ttl = (struct ttl_request){ TTL_AT, source.expires_ms };
     err = key_assign(&pair->to, &value);
-    return err == ERR_OK && p->moves ? key_assign(&pair->from, &deletion) : err;
+    const struct assign_request removal = { .kind = ASSIGN_DELETE, .spares_ended = p->spares_ended };
+    return err == ERR_OK && p->moves ? key_assign(&pair->from, &removal) : err;
 }
 
 /* Finds the cutoff, and then stores the intent. ERR_PARTIAL: call again. */
@@ -630,7 +634,11 @@ static enum err copy_key(const struct key_copy *copy, struct key_pair *pair, str
         err = key_admit_replacement(&pair->to, (uint64_t)source.value, key_copy_cost(&pair->from, copy->to.name.len),
                                     copy->moves, &budget);
     if (err != ERR_OK) return err;
-    struct progress p = { CLEARING_TARGET, is_collection, copy->moves, .type = source.type,
+    struct progress p = { CLEARING_TARGET,
+                          is_collection,
+                          copy->moves,
+                          .type = source.type,
+                          .spares_ended = copy->may_lack_writes,
                           .replaces_counter = pair->to.counter > 0 };
     err = start_copy(copy, &p, pair, ret_job);
     if (*ret_job)

@@ -41,8 +41,9 @@ MUST_USE enum err key_job_finish(struct key_job *job, uint64_t *commit);
 /* Sets `to` to the value and TTL that `from` has on this node. If the same copy is unfinished, it continues that. */
 struct key_copy {
     struct key_ref from, to;
-    bool replaces; /* otherwise ERR_EXISTS if `to` exists */
-    bool moves;    /* deletes `from`, unless it is `to` */
+    bool replaces;        /* otherwise ERR_EXISTS if `to` exists */
+    bool moves;           /* deletes `from`, unless it is `to` */
+    bool may_lack_writes; /* as in struct change: a move then spares what only seems to have expired */
 };
 /* ERR_NOT_FOUND if `from` does not exist, and the error of key_type_row.may_copy. *ret_commit is always set. With
  * ret_job NULL it finishes any job itself; otherwise *ret_job is the remaining work, or NULL. */

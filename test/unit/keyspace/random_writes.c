@@ -199,7 +199,8 @@ static enum err write_any_type(struct write *w)
     if (kind < 14)
         return apply(
             w, &(struct change){ CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = some_ttl_ms(w), .any_type = true });
-    if (kind < 18) return keyspace_copy(w->k, &(struct key_copy){ w->key, w->other, true, kind < 16 }, &commit, NULL);
+    if (kind < 18)
+        return keyspace_copy(w->k, &(struct key_copy){ w->key, w->other, true, .moves = kind < 16 }, &commit, NULL);
     if (kind == 18) {
         const struct named_amount items[] = { { w->key.name, .amount = 1 }, { w->other.name, .amount = 2 } };
         return keyspace_set_all(w->k, items, 2, false, &(bool){ false }, &commit, NULL);

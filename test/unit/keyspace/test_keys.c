@@ -501,8 +501,8 @@ static struct key_job *start_rename(struct fixture *f, const char *from, const c
 {
     struct key_job *job;
     uint64_t commit;
-    assert_ok(
-        keyspace_copy(f->keyspace, &(struct key_copy){ key_of(f, from), key_of(f, to), true, true }, &commit, &job));
+    assert_ok(keyspace_copy(f->keyspace, &(struct key_copy){ key_of(f, from), key_of(f, to), true, .moves = true },
+                            &commit, &job));
     assert_non_null(job);
     return job;
 }

@@ -168,7 +168,7 @@ static void command_copy(const struct command *c)
     const bool replaces = draw(c->h, 2), moves = draw(c->h, 2);
     uint64_t commit;
     const enum err err = keyspace_copy(
-        c->k, &(struct key_copy){ key_on(c->k, c->index), key_on(c->k, to), replaces, moves }, &commit, NULL);
+        c->k, &(struct key_copy){ key_on(c->k, c->index), key_on(c->k, to), replaces, .moves = moves }, &commit, NULL);
     const bool is_taken = !replaces && length(&c->h->keys[to]) > 0;
     expect(c->h, err, length(c->model) == 0 ? ERR_NOT_FOUND : is_taken ? ERR_EXISTS : ERR_OK);
     if (err != ERR_OK) return;
