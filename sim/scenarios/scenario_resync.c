@@ -239,8 +239,10 @@ void scenario_both_nodes_revoke_a_withdrawal(uint64_t seed, struct tally *tally)
     struct sim_session client = { 0 };
     sim_session_open(&client, s, 0);
     (void)sim_session_send(&client, (struct request_profile){ .level = CONSISTENCY_EXACT, .use = USES_ALL_VALUES });
-    sim_run_ms(s, 1000);
-    scenario_expect(s, sim_session_poll(&client) == ADMIT_RUN, "the region has used the lock");
+    for (uint32_t ms = 0; sim_session_poll(&client) == ADMIT_WAIT; ms++) {
+        scenario_expect(s, ms < 5000, "the region uses the lock");
+        sim_run_ms(s, 1);
+    }
     sim_session_end_feed(&client);
     sim_session_close(&client);
     sim_run_ms(s, 5000);

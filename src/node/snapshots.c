@@ -200,11 +200,11 @@ static const char *snapshots_check(const struct node *n)
     return is_early ? "a snapshot starts after its sync and merge" : NULL;
 }
 
-static void release(struct node *n)
+static void snapshots_release(struct node *n)
 {
     mem_free(n->snapshots->requests);
 }
 
 const struct node_part snapshots_part = { .size = sizeof(struct snapshots),
-                                          .release = release,
+                                          .release = snapshots_release,
                                           .check = snapshots_check };

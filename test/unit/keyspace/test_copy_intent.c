@@ -57,7 +57,7 @@ static struct read_result read_key(struct fixture *f, const char *name)
 static struct key_job *start_rename(struct fixture *f)
 {
     struct key_job *job;
-    const struct key_copy copy = { key_of(f, "from"), key_of(f, "to"), true, true };
+    const struct key_copy copy = { key_of(f, "from"), key_of(f, "to"), true, .moves = true };
     assert_ok(keyspace_copy(f->keyspace, &copy, &(uint64_t){ 0 }, &job));
     assert_non_null(job);
     return job;
