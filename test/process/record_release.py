@@ -24,9 +24,10 @@ from power import read_directory
 from programs import needs_build
 from releases import build, git, listed_commits, listed_versions
 from support.levels import STRICT, TOLERANT, wait_strict
+from support.meter_events import pass_window
 from support.public_names import KNOWN, help_text, parse_result, paths_of, public_names, start_with_peer
 from support.recordings import LIBCLOCK, RECORDINGS, START_S, Clock, format_of, has_backups, has_strict, nodes_at
-from support.stored_values import COUNTERS, HASHES, SHORT_MS, read, write
+from support.stored_values import COUNTERS, EXPIRY, HASHES, SHORT_MS, read, write
 from test_versions import run_on, wait_one_primary
 from waiting import eventually, pass_time
 
@@ -83,6 +84,25 @@ def strict_region(name, nodes):
     for node in nodes:
         node.kill()
     return expected
+
+
+def missed_writes(name, nodes):
+    """The third node leaves. Then each of the others runs alone, and the first misses a key of the second."""
+    first, second, leaver = start_together(nodes)
+    for node in nodes:
+        node.wait_ready()
+    eventually(lambda: first.redis().execute_command("QUIPU.RECORD", "QUIPU.RECORD", 1, "ID", "untimed"), 30)
+    pass_window(nodes)
+    leaver.increment(7, "undrained")
+    subprocess.run([leaver.program, "leave", "--node", leaver.id], check=True, env=clean_environment())
+    assert leaver.wait_end() == 0
+    first.kill()
+    second.increment(5, "missed")
+    second.kill()
+    first.start().wait_ready(30)
+    assert not first.redis().expireat("missed", EXPIRY)
+    first.kill()
+    return {(0, b"QUIPU.RECORD"): (b"1", -1), (0, b"undrained"): (b"7", -1), (0, b"missed"): (b"5", EXPIRY * 1000)}
 
 
 def two_nodes(name, nodes):
@@ -281,6 +301,8 @@ def record(name, folder):
         record_scenario(name, folder, single_node, 1)
     if has_strict(name):
         record_scenario(name, folder, strict_region, 3, *Cluster.QUICK, *STRICT, *TOLERANT)
+    if format_of(name) >= 8:
+        record_scenario(name, folder, missed_writes, 3, *Cluster.QUICK, "--id-window-ms", 1000)
     if name == "0.1.0":
         record_scenario(name, folder, two_nodes, 2)
     if name == "0.2.0":

@@ -68,6 +68,17 @@ def test_directories_and_backups_with_strict_votes_open_whole(cluster, name, whe
         check_contents(start_restored(cluster, recording), name, when, recording.expected)
 
 
+@pytest.mark.parametrize("name", [name for name in listed_commits() if format_of(name) >= 8])
+def test_deferred_ttls_untimed_ids_and_handovers_open_whole(cluster, name, when):
+    with open_recording(cluster, name, "missed_writes", when, *Cluster.QUICK) as recording:
+        nodes = recording.nodes[:2]
+        run_on([QUIPU] * 2, nodes)
+        wait_shown(nodes, recording.expected, 10)
+        assert sum(node.redis().execute_command("QUIPU.DRAIN", "undrained")[3] for node in nodes) == 7
+        is_new = nodes[1].redis().execute_command("QUIPU.RECORD", "QUIPU.RECORD", 1, "ID", "untimed")
+        assert is_new == (when == "now")
+
+
 def test_directories_of_the_first_release_open_whole(cluster, when):
     with open_recording(cluster, "0.1.0", "two_nodes", when) as recording:
         assert len(recording.expected) >= 100
