@@ -11,7 +11,8 @@ void oracle_save_request(struct sim *s, uint32_t node)
     const struct segment_info *active = journal_active(m->journal);
     const bool is_empty = active->bytes == SEGMENT_HEADER_BYTES; /* a rotation reuses such a segment */
     const uint64_t ticket = SAVE_TICKET_FIRST + active->number - is_empty;
-    sim_event(s, node, &(struct event){ .kind = EVENT_ADMIN_REQUEST, .as.admin = { ADMIN_SNAPSHOT, ticket } });
+    sim_event(s, node,
+              &(struct event){ .kind = EVENT_ADMIN_REQUEST, .as.admin = { .kind = ADMIN_SNAPSHOT, .ticket = ticket } });
 }
 
 void oracle_save_ended(struct sim *s, uint32_t node, uint64_t ticket, enum admin_result result)

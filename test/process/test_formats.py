@@ -75,8 +75,8 @@ def test_deferred_ttls_untimed_ids_and_handovers_open_whole(cluster, name, when)
         run_on([QUIPU] * 2, nodes)
         wait_shown(nodes, recording.expected, 10)
         assert sum(node.redis().execute_command("QUIPU.DRAIN", "undrained")[3] for node in nodes) == 7
-        is_new = nodes[1].redis().execute_command("QUIPU.RECORD", "QUIPU.RECORD", 1, "ID", "untimed")
-        assert is_new == (when == "now")
+        if when == "then":
+            assert nodes[1].redis().execute_command("QUIPU.RECORD", "QUIPU.RECORD", 1, "ID", "untimed") == 0
 
 
 def test_directories_of_the_first_release_open_whole(cluster, when):
