@@ -218,11 +218,10 @@ static void store_lines(struct caller *c, struct bytes input)
              (long long)request_key_hash(bytes_of_text("a:request:r")));
     snprintf(time_place, sizeof time_place, "HSET a:sums at~topup~%lld",
              (long long)request_key_hash(bytes_of_text("a:request:t")));
+    uint8_t room[ENDED_FIELD_BYTES];
+    const struct bytes field = ended_field(request_id_of(bytes_of_text("e")), RECORDED_SETTLE, room);
+    snprintf(ended_place, sizeof ended_place, "HSET a:entries:ended:0 %.*s", (int)field.len, (const char *)field.ptr);
     REQUIRE(bytes_starts_with(run_step(c, "SETTLE a e 1", ""), "*1"));
-    const struct bytes fields = ask(c, "HKEYS a:entries:ended:0", bytes_of(NULL, 0));
-    REQUIRE(bytes_starts_with(fields, "*1\r\n$16\r\n"));
-    snprintf(ended_place, sizeof ended_place, "HSET a:entries:ended:0 %.16s",
-             (const char *)fields.ptr + strlen("*1\r\n$16\r\n"));
     while (input.len > 1) {
         const size_t place = (uint8_t)(input.ptr[0] - 'a') % PLACES;
         const uint8_t *end = memchr(input.ptr + 1, '\n', input.len - 1);
@@ -242,7 +241,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct caller c = { .session = resp_session_new(&f.service, &f.peer) };
     REQUIRE(c.session);
     store_lines(&c, bytes_of(data, size));
-    keyspace_use_packed_steps(f.service.keyspace);
     for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) check_step(&c, steps[i]);
     REQUIRE(bytes_equal(ask(&c, "EXISTS a:spent a:entries a:sums", bytes_of(NULL, 0)), bytes_of_text(":0\r\n")));
     resp_session_free(c.session);

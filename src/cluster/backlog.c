@@ -66,6 +66,7 @@ void backlog_add(struct backlog *b, uint64_t seq, cell_ref cell)
     REQUIRE(seq > b->top);
     while (b->count > 0 && FORCE(BACKLOG_DROPPED)) drop_oldest(b, 1);
     if (b->count == b->cap && (b->cap >= b->cap_max || resize(b, b->cap ? b->cap * 2 : CAP_MIN) != ERR_OK)) {
+        if (b->cap < b->cap_max) mem_tolerate_failure(); /* rule (2) */
         if (b->cap == 0) {
             b->floor = b->top = seq;
             return;

@@ -5,7 +5,6 @@
 
 #include <gnutls/crypto.h>
 
-#define ENDED_FIELD_BYTES 16u /* the step's initial, and 90 bits of the id's hash */
 #define DISTANT_RECORDS_MAX 4096
 #define RECORDS_PER_BLOCK 16 /* about the average */
 
@@ -150,10 +149,10 @@ static bool load_hash(struct record *q, struct buffer *room)
     return true;
 }
 
-static struct bytes ended_field(const struct record *q, enum recorded_step step, uint8_t room[ENDED_FIELD_BYTES])
+struct bytes ended_field(struct request_id id, enum recorded_step step, uint8_t room[ENDED_FIELD_BYTES])
 {
     static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    uint128 bits = (uint128)q->id.high << 64 | q->id.low;
+    uint128 bits = (uint128)id.high << 64 | id.low;
     room[0] = (uint8_t)recorded_step_names[step][0];
     for (size_t i = 1; i < ENDED_FIELD_BYTES; i++, bits >>= 6) room[i] = (uint8_t)digits[bits & 63];
     return bytes_of(room, ENDED_FIELD_BYTES);
@@ -197,7 +196,7 @@ static bool load_fields(struct record *q, struct key key, struct buffer *room)
     uint8_t names[ENDING_STEPS][ENDED_FIELD_BYTES];
     struct field fields[ENDING_STEPS];
     for (enum recorded_step step = 0; step < ENDING_STEPS; step++)
-        fields[step].name = ended_field(q, step, names[step]);
+        fields[step].name = ended_field(q->id, step, names[step]);
     (void)run_read_fields(q->run, key, fields, ENDING_STEPS, room);
     for (enum recorded_step step = 0; step < ENDING_STEPS; step++) {
         if (fields[step].text.ptr && !take_field(q, step, fields[step].text)) return false;
@@ -339,7 +338,7 @@ static void write_ended(struct record *q, const struct ended_step *ended)
     if (!write_packed(q, key, ended)) {
         uint8_t field[ENDED_FIELD_BYTES];
         ended_step_print(ended, run_text(r));
-        run_write_field(r, key, ended_field(q, ended->step, field), 0);
+        run_write_field(r, key, ended_field(q->id, ended->step, field), 0);
     }
     run_set_ttl(r, key, ttl_to_last(q, &q->ended[index], retention) > 0 ? retention + open_ms : 0);
 }

@@ -58,4 +58,8 @@ void record_end(struct record *q, struct ended_step ended); /* it adds the meter
 /* Appends the budgets whose key NAME:spent is in this JSON array, as buffer_strings. False if it is malformed. */
 bool others_decode(struct bytes json, struct buffer *names);
 
+#define ENDED_FIELD_BYTES 16u /* the step's initial, and 90 bits of the id's hash */
+/* The name of the field that holds an ended step which is not packed. */
+struct bytes ended_field(struct request_id id, enum recorded_step step, uint8_t room[ENDED_FIELD_BYTES]);
+
 #endif

@@ -131,11 +131,6 @@ struct strict_writer keyspace_strict_writer(const struct keyspace *k)
     return (struct strict_writer){ atomic_load(&k->strict_region), atomic_load(&k->strict_electorate) };
 }
 
-bool keyspace_has_collections(const struct keyspace *k)
-{
-    return atomic_load(&k->has_collections);
-}
-
 /* For a name whose counter does not exist. */
 static void read_collection(struct keyspace *k, struct stripe *s, uint64_t hash, struct bytes name,
                             struct read_result *reading)

@@ -209,6 +209,11 @@ static enum err cell_join_collection(struct stripe *s, struct cell *c, const str
     return ERR_OK;
 }
 
+bool keyspace_has_collections(const struct keyspace *k)
+{
+    return atomic_load(&k->has_collections);
+}
+
 static uint32_t stripe_take_cell(const struct keyspace *k, struct stripe *s)
 {
     const uint32_t number = s->cells_free;

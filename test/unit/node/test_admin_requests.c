@@ -143,15 +143,32 @@ static void test_stopping_node_fails_pending_requests(void **state)
 /* --- leave --- */
 
 /* The peer reports its version of this node's replica, with the incarnation that wrote it. */
-static void send_own_version(struct peer_fixture *s, struct mock_link *l, uint64_t known, uint64_t durable,
+static enum err send_own_seq(struct mock_env *w, struct mock_link *l, uint64_t known, uint64_t durable,
                              uint64_t incarnation_id)
 {
     struct buffer body = { 0 };
     struct digest_item item = { .known = known, .durable = durable, .incarnation_id = incarnation_id };
-    item.replica = *replicas_id(s->w.node->replicas, s->w.node->own);
+    item.replica = *replicas_id(w->node->replicas, w->node->own);
     digest_begin(&body, true);
     digest_put(&body, &item);
-    assert_ok(mock_send_buffer(&s->w, l, FRAME_DIGEST, &body));
+    return mock_send_buffer(w, l, FRAME_DIGEST, &body);
+}
+
+static void send_own_version(struct peer_fixture *s, struct mock_link *l, uint64_t known, uint64_t durable,
+                             uint64_t incarnation_id)
+{
+    assert_ok(send_own_seq(&s->w, l, known, durable, incarnation_id));
+}
+
+/* The node's last write hands its drains over, so the leave ends only when the peer has that on disk too. */
+static void confirm_handover(struct peer_fixture *s)
+{
+    const struct node *n = s->w.node;
+    pass_ms(s, 100);
+    assert_int_equal(n->leave, LEAVE_HANDED_OVER);
+    assert_int_equal(s->w.requests_done, 0);
+    send_own_version(s, s->good, n->own_seq, n->own_seq, n->incarnation_id);
+    assert_ok(mock_event(&s->w, (struct event){ .kind = EVENT_TICK }));
 }
 
 static void test_a_node_leaves_as_soon_as_one_peer_has_all_on_its_disk(void **state)
@@ -168,7 +185,7 @@ static void test_a_node_leaves_as_soon_as_one_peer_has_all_on_its_disk(void **st
     pass_ms(s, 1000);
     assert_int_equal(s->w.requests_done, 0);
     send_own_version(s, s->good, 1, 1, s->w.node->incarnation_id);
-    assert_ok(mock_event(&s->w, (struct event){ .kind = EVENT_TICK }));
+    confirm_handover(s);
     expect_result(s, 1, ADMIN_RESULT_DONE);
     struct frame frame;
     uint32_t epoch = 0;
@@ -187,11 +204,13 @@ static void test_a_node_does_not_leave_in_the_middle_of_a_transaction(void **sta
     struct keyspace *k = node_keyspace(s->w.node);
     keyspace_begin_work(k);
     send_request(s, ADMIN_LEAVE, "", 1);
-    assert_ok(answer_pings(&s->w, s->good)); /* nothing was counted, so nothing has to be handed over */
+    assert_ok(answer_pings(&s->w, s->good));
     pass_ms(s, 1000);
     assert_int_equal(s->w.requests_done, 0);
+    assert_int_equal(s->w.node->leave, LEAVE_WANTED);
     keyspace_end_work(k);
     pass_ms(s, 1000);
+    confirm_handover(s);
     assert_int_equal(s->w.requests_done, 1);
     expect_result(s, 1, ADMIN_RESULT_DONE);
     peer_fixture_free(s);
@@ -232,6 +251,7 @@ static void test_leave_skips_replicas_without_sync_state(void **state)
     send_assignment(s, s->good, &unknown, 1);
     assert_true(replicas_count(s->w.node->replicas) > s->w.node->syncs_count);
     assert_ok(answer_pings(&s->w, s->good));
+    confirm_handover(s);
     assert_int_equal(s->w.requests_done, 1);
     expect_result(s, 1, ADMIN_RESULT_DONE);
     peer_fixture_free(s);
@@ -265,7 +285,8 @@ static void test_leave_is_sent_on_links_still_in_handshake(void **state)
     assert_true(mock_receive(slow, FRAME_HELLO, &frame));
     send_request(s, ADMIN_LEAVE, "", 1);
     assert_ok(answer_pings(&s->w, s->good));
-    expect_result(s, 1, ADMIN_RESULT_DONE); /* nothing was counted, so nothing has to be handed over */
+    confirm_handover(s);
+    expect_result(s, 1, ADMIN_RESULT_DONE);
     assert_true(mock_receive(slow, FRAME_LEAVE, &frame));
     peer_fixture_free(s);
 }
@@ -486,6 +507,27 @@ static void pass_busy_ms(struct peer_fixture *s, uint64_t ms, uint64_t *seq)
     }
 }
 
+/* Takes the frame. The node's pending syncs stay pending. */
+static void deliver_unsynced(struct peer_fixture *s, struct shared *frame)
+{
+    struct event event = { .kind = EVENT_LINK_BYTES, .as.link = { .link = s->good->id } };
+    event.as.link.bytes = bytes_of(frame->ptr, frame->len);
+    assert_ok(mock_step(&s->w, event));
+    shared_drop(frame);
+}
+
+static void confirm_unsynced(struct peer_fixture *s, uint64_t seq)
+{
+    struct buffer body = { 0 };
+    struct digest_item item = { .known = seq, .durable = seq, .incarnation_id = s->w.node->incarnation_id };
+    item.replica = *replicas_id(s->w.node->replicas, s->w.node->own);
+    digest_begin(&body, true);
+    digest_put(&body, &item);
+    assert_ok(buffer_end(&body));
+    deliver_unsynced(s, frame_new(FRAME_DIGEST, buffer_view(&body)));
+    buffer_release(&body);
+}
+
 static void test_a_node_leaves_while_its_peers_count(void **state)
 {
     (void)state;
@@ -500,22 +542,11 @@ static void test_a_node_leaves_while_its_peers_count(void **state)
     assert_ok(mock_step(&s->w, leave));
     struct frame frame, ping = { 0 };
     while (mock_receive(s->good, FRAME_PING, &frame)) ping = frame;
-    struct shared *pong = frame_new(FRAME_PONG, ping.body);
-    struct buffer body = { 0 };
-    struct digest_item item = { .known = 1, .durable = 1, .incarnation_id = s->w.node->incarnation_id };
-    item.replica = *replicas_id(s->w.node->replicas, s->w.node->own);
-    digest_begin(&body, true);
-    digest_put(&body, &item);
-    assert_ok(buffer_end(&body));
-    struct shared *digest = frame_new(FRAME_DIGEST, buffer_view(&body));
-    struct shared *sent[] = { pong, digest };
-    for (uint32_t i = 0; i < 2; i++) {
-        struct event event = { .kind = EVENT_LINK_BYTES, .as.link = { .link = s->good->id } };
-        event.as.link.bytes = bytes_of(sent[i]->ptr, sent[i]->len);
-        assert_ok(mock_step(&s->w, event));
-        shared_drop(sent[i]);
-    }
-    buffer_release(&body);
+    deliver_unsynced(s, frame_new(FRAME_PONG, ping.body));
+    confirm_unsynced(s, 1);
+    pass_busy_ms(s, 500, &seq);
+    assert_int_equal(s->w.node->leave, LEAVE_HANDED_OVER);
+    confirm_unsynced(s, s->w.node->own_seq);
     pass_busy_ms(s, LEAVE_WITHIN_MS + 1000, &seq);
     assert_int_equal(s->w.requests_done, 1);
     expect_result(s, 1, ADMIN_RESULT_DONE);
@@ -558,6 +589,8 @@ static enum err forget_and_leave(void *context)
     event.as.admin.kind = ADMIN_LEAVE;
     if (err == ERR_OK) err = mock_event(w, event);
     if (err == ERR_OK) err = answer_pings(w, peer);
+    if (err == ERR_OK) err = mock_run_ms(w, 100);
+    if (err == ERR_OK) err = send_own_seq(w, peer, w->node->own_seq, w->node->own_seq, w->node->incarnation_id);
     if (err == ERR_OK && w->requests_done != 7) err = ERR_INVALID;
     mock_end(w);
     return err;

@@ -474,7 +474,7 @@ static void test_view_reports_allocation_failure(void **state)
 {
     (void)state;
     struct peer_fixture *s = peer_fixture_new();
-    assert_int_equal(each_allocation_fails(build_view, s), 4);
+    assert_int_equal(each_allocation_fails(build_view, s), 5);
     peer_fixture_free(s);
 }
 

@@ -215,7 +215,7 @@ static void test_invalid_records_are_rejected(void **state)
     assert_err(recover(n, RECORD_VOTES + 1, identity, sizeof identity), ERR_CORRUPT);
     assert_err(recover(n, RECORD_OWN, identity, sizeof identity), ERR_CORRUPT);
     node_free(n);
-    assert_err(recover_mutated(RECORD_IDENTITY, identity, sizeof identity, 0, 8), ERR_NEWER);
+    assert_err(recover_mutated(RECORD_IDENTITY, identity, sizeof identity, 0, 9), ERR_NEWER);
     assert_err(recover_mutated(RECORD_IDENTITY, identity, sizeof identity, 0, 0), ERR_CORRUPT);
     assert_err(recover_mutated(RECORD_IDENTITY, identity, sizeof identity, 17, 4), ERR_CORRUPT); /* a byte too many */
     assert_err(recover_mutated(RECORD_MEMBERS, members, sizeof members, 3, 'x'), ERR_CORRUPT);   /* no port */

@@ -131,14 +131,14 @@ static void test_commands_are_counted(void **state)
     test_client_free(t);
 }
 
-static void test_saving_waits_for_the_disk(void **state)
+static void test_save_waits_for_a_snapshot(void **state)
 {
     (void)state;
     struct test_client *t = test_client_new();
     assert_answer(t, "INCR a\r\nSAVE\r\n", ":1\r\n+OK\r\n");
-    assert_true(t->f.stubs.wanted.local);
-    assert_true(t->f.stubs.wanted.commit > 0);
-    assert_int_equal(t->f.stubs.wanted.peers, 0);
+    assert_int_equal(t->f.stubs.kind, ADMIN_SNAPSHOT);
+    t->f.stubs.result = ADMIN_RESULT_FULL;
+    assert_answer(t, "SAVE\r\n", "-ERR cannot save: no space left on the disk\r\n");
     test_client_free(t);
 }
 
@@ -202,7 +202,7 @@ int main(void)
         cmocka_unit_test(test_slowlog_evicts_the_oldest_entry),
         cmocka_unit_test(test_clients_are_listed_and_killed),
         cmocka_unit_test(test_commands_are_counted),
-        cmocka_unit_test(test_saving_waits_for_the_disk),
+        cmocka_unit_test(test_save_waits_for_a_snapshot),
         cmocka_unit_test(test_memory_usage_of_a_counter),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
