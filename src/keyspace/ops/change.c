@@ -267,6 +267,7 @@ static enum err defer_ttl(struct changing *ch)
     const struct change *change = ch->change;
     struct open_key *o = &ch->key;
     if (change->ttl == TTL_CHANGE_KEEP || keyspace_ttls_refused(o->k)) return ERR_OK;
+    if (ch->at_ms <= view_ms(o->by)) return ERR_OK; /* this is a DEL, which spares the writes that it has not seen */
     const enum err refusal = keyspace_may_write(o->k);
     if (refusal != ERR_OK) return refusal == ERR_FENCED ? refusal : ERR_OK;
     const struct ttl_request ttl = change->ttl == TTL_CHANGE_AFTER ? (struct ttl_request){ TTL_AFTER, change->at_ms }

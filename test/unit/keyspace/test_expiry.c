@@ -69,6 +69,13 @@ static void test_a_deferred_ttl_spares_later_keys(void **state)
     run("a add 1; b expire 10; a expire 90; sync; all ttl 90");
 }
 
+static void test_a_time_that_has_passed_is_not_deferred(void **state)
+{
+    (void)state;
+    run("a add 5; wait 1; b expire 0; sync; all get 5; all ttl -");
+    run("a add 5; wait 1; b expire 0 lt; sync; all get 5; all ttl -");
+}
+
 static void test_a_deferred_ttl_revives_nothing(void **state)
 {
     (void)state;
@@ -428,6 +435,7 @@ int main(void)
         cmocka_unit_test(test_a_key_gets_the_ttl_that_missed_it),
         cmocka_unit_test(test_a_deferred_ttl_keeps_its_options),
         cmocka_unit_test(test_a_deferred_ttl_spares_later_keys),
+        cmocka_unit_test(test_a_time_that_has_passed_is_not_deferred),
         cmocka_unit_test(test_a_deferred_ttl_revives_nothing),
         cmocka_unit_test(test_deferred_ttls_combine),
         cmocka_unit_test(test_getdel_clears_only_what_it_returns),
