@@ -69,7 +69,7 @@ def test_the_chart_knows_the_servers_settings_and_choices():
     sections = re.findall(r"^.+ settings:\n((?:  .*\n)+)", help_text, re.MULTILINE)
     entries = [" ".join(entry.split()) for entry in re.split(r"^  --", "".join(sections), flags=re.MULTILINE)[1:]]
     allowed = {entry.split()[0]: entry.rpartition(" allowed: ")[2] for entry in entries}
-    expected = {name: text if re.fullmatch(r"\w+(, \w+)+", text) else "" for name, text in allowed.items()}
+    expected = {name: text if re.fullmatch(r"\w+(, \w+)*", text) else "" for name, text in allowed.items()}
     assert needs_module("yaml").safe_load((CHART / "files" / "settings.yaml").read_text()) == expected
 
 

@@ -96,7 +96,8 @@ def test_two_paused_machines_follow_their_corrected_clocks(cluster):
 
 @pytest.mark.parametrize("count", [1, 3])
 def test_an_event_with_the_time_of_clocks_that_have_jumped_can_be_resent(cluster, clock, count):
-    node = start(cluster, count, environment=clock.environment)[0]
+    nodes = start(cluster, count, environment=clock.environment)
+    node = nodes[0]
     node.increment()
     clock.advance(2 * MINUTE)
     clock.set_error(10 * 3600)
@@ -106,7 +107,7 @@ def test_an_event_with_the_time_of_clocks_that_have_jumped_can_be_resent(cluster
     with pytest.raises(redis.ResponseError, match="^NOREPLICAS .*clock"):
         record(node, "calls", 1, at)
     assert node.new_http().post("/v1/meters/calls/record", {"amount": "1", "at": at + 2 * HOUR}).status == 400
-    eventually(lambda: node.log_lines("goes by elapsed time"), 10)
+    eventually(lambda: all(each.log_lines("goes by elapsed time") for each in nodes), 10)
     clock.advance(6 * MINUTE)
     eventually(lambda: node.new_http().post("/v1/meters/calls/record", {"amount": "1", "at": at}).status == 200, 15)
 
