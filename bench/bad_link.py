@@ -60,7 +60,8 @@ def start_cluster(product: Product, stack: contextlib.ExitStack) -> None:
     deadline = time.monotonic() + TIMEOUT_S
     while time.monotonic() < deadline:
         with contextlib.suppress(ConnectionError):  # not listening yet
-            if total("quipu_peers_up") == 6 and all(get(host, "/count")[1] == "exact" for host in HOSTS):
+            levels = (get(host, "/count?consistency=exact")[1] for host in HOSTS)
+            if total("quipu_peers_up") == 6 and all(level == "exact" for level in levels):
                 return
         with contextlib.suppress(subprocess.TimeoutExpired):
             raise BenchError(f"{product.name} exited with status {node.wait(0.05)}")
