@@ -107,7 +107,8 @@ def test_text_cannot_grow_beyond_the_memory_limit(cluster, write):
     client.ask_all([write(f"k{number}", "short") for number in range(100)] + [("MSET", "text", "word", "n", 1)])
     replies = [client.ask(*write(f"k{number}", value(number))) for number in range(100)]
     assert 8 <= 100 - replies.count(OOM) <= 16
-    assert client.ask("CONFIG", "SET", "maxmemory", MIB) == b"+OK\r\n"
+    # Not so low that the reserve is full too, which stops any script that takes its command from ARGV.
+    assert client.ask("CONFIG", "SET", "maxmemory", (99 - replies.count(OOM)) * LONGEST) == b"+OK\r\n"
 
     def is_refused(*command: object) -> list[bool]:
         """Alone, in a transaction and in a script."""
