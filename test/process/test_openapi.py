@@ -108,10 +108,11 @@ def ask_about_hashes(http: Http) -> None:
     for path in ("hashes/h/fields/f", "hashes/a/fields/f?db=1", "counters/h?db=1", "hashes/default/fields/f"):
         assert http("PUT", f"/v1/{path}", {"value": 1}).status == 200
     for method, path, body in WRITES:
-        is_typed = path.startswith(("/v1/counters", "/v1/hashes", "/increment"))
+        is_typed = path.startswith(("/v1/counters", "/v1/hashes"))
         assert not is_typed or http(method, f"{path}?db=1", body).status == 409, (method, path)
     assert http.post("/v1/increments?db=1", [{"name": "a"}], If_Match="*").status == 409
-    assert http.get("/count").status == 409
+    assert http.get("/count").status == http.post("/increment", {}).status == 409
+    assert http.post("/increment?db=1", {}).status == 400  # the basic API has only database 0
     assert http("DELETE", "/v1/hashes/default").status == 204
     for path in ("/v1/counters/a", "/v1/counters/a/explain"):
         assert http.get(f"{path}?db=1").status == 409
