@@ -181,7 +181,10 @@ def reads_of(node, db, group, kinds=(*TYPES, "budget")):
     for words in map(str.split, expand(COMMANDS)):
         yield RespRead(node, select_db, words)
     for path in expand(itertools.chain(*ROUTES.values())):
-        yield HttpRead(node, f"{path}&db={db}".replace("?&", "?"))
+        if path.startswith("/v1/"):
+            yield HttpRead(node, f"{path}&db={db}".replace("?&", "?"))
+        elif db == 0:  # the basic API has no other
+            yield HttpRead(node, path)
     for words in map(str.split, expand(["GET <counter>", "HGETALL <hash>"])):
         yield RespRead(node, select_db, ("MULTI",), ("GET", "absent:counter"), words, ("TYPE", "absent:set"), ("EXEC",))
         yield HttpRead(node, f"/v1/redis?db={db}", words)
