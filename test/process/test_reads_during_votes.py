@@ -142,11 +142,13 @@ class RespRead:
         self.client.send(*self.command)
 
     def receive(self):
-        """Without what differs between two calls: the order of members, a TTL, a size in memory and a random key."""
+        """Without what differs between two calls: the order of members, a TTL, a size in memory, a random key, and the
+        node of a replica ID, which changes while an undone turn is being abandoned."""
         reply = self.client.read()
         assert not reply.startswith(b"-") or b"no such key" in reply, (self.name, reply)
         if self.command[0] in ("TTL", "PTTL", "MEMORY"):
             return re.sub(rb":\d+", b":T", reply)
+        reply = re.sub(rb"\nnode\r\n(\$-1|\$\d+\r\n[^\r]+)", b"\nnode", reply)
         return self.command[0] == "RANDOMKEY" or sorted(reply.split(b"\r\n"))
 
     def close(self):
@@ -167,7 +169,7 @@ class HttpRead:
         response = self.connection.getresponse()
         body = response.read()
         assert response.status in (200, 404), (self.name, body)
-        return response.status, re.sub(rb'"(ttl|time|reset|retry_after)_ms":\d+', b"T", body)
+        return response.status, re.sub(rb'"(ttl|time|reset|retry_after)_ms":\d+|"node":(null|"[^"]*")', b"T", body)
 
     def close(self):
         self.connection.close()
