@@ -213,8 +213,6 @@ static void test_more_replicas_than_fit_end_the_link_that_names_them(void **stat
 
 /* --- Allocation failures --- */
 
-static uint32_t forgiven; /* failed allocations that the node tolerated */
-
 /* Delivers one side's unread output to the other. */
 static enum err exchange(struct mock_link *out, struct mock_env *to, struct mock_link *in)
 {
@@ -266,26 +264,13 @@ static enum err run_two_nodes(void *context)
     return err;
 }
 
-/* Only the backlog tolerates a failed allocation: it evicts positions, and the scenario still succeeds. */
+/* The backlog tolerates a failed allocation by evicting positions, and a merge by taking its slow path. */
 static void test_step_reports_any_allocation_failure(void **state)
 {
     (void)state;
     struct mock_env *both = calloc(2, sizeof *both);
     assert_non_null(both);
-    uint64_t nth = 1, requests;
-    do {
-        mem_fail_at(nth);
-        enum err err = run_two_nodes(both);
-        requests = mem_requests();
-        mem_fail_at(0);
-        if (requests < nth) assert_ok(err);
-        if (requests >= nth && err == ERR_OK)
-            forgiven += !mem_failure_was_tolerated(); /* a merge retries on its slow path */
-        else if (requests >= nth)
-            assert_err(err, ERR_NOMEM);
-    } while (requests >= nth++);
-    assert_true(requests > 1000);
-    assert_in_range(forgiven, 1, 12);
+    assert_true(each_allocation_fails(run_two_nodes, both) > 1000);
     free(both);
 }
 
