@@ -50,6 +50,7 @@ def test_a_cluster_can_be_downgraded_while_one_member_is_old(cluster):
 
 def test_the_cluster_moves_when_its_last_old_member_is_forgotten(cluster):
     east, west = start_old_regions(cluster)
+    eventually(lambda: east.http.get("/readyz/synced").status == 200, 30, "the initial sync has ended")
     west.kill()
     restart(east, QUIPU)
     await_time(east)
