@@ -158,6 +158,14 @@ void votes_on_disk(struct sim *s, uint32_t node, uint64_t append)
 
 /* --- digests --- */
 
+void votes_replayed_digest(struct sim *s, uint32_t node, uint32_t to, struct bytes digest)
+{
+    struct reader items;
+    bool whole;
+    if (digest_read(digest, &whole, &items) == ERR_OK && whole)
+        relation_of(&sim_machine(s, to)->votes, node)->has_sent_digest = true;
+}
+
 void votes_check_digest(struct sim *s, uint32_t node, uint32_t to, struct bytes digest)
 {
     struct oracle_votes *p = &sim_machine(s, node)->votes;

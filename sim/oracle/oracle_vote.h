@@ -46,5 +46,7 @@ void votes_record(struct sim *s, uint32_t node, uint64_t append, uint8_t kind, s
 void votes_on_disk(struct sim *s, uint32_t node, uint64_t append);
 /* Checks a digest that is sent to node `to`. */
 void votes_check_digest(struct sim *s, uint32_t node, uint32_t to, struct bytes digest);
+/* The network delivers an earlier digest again, perhaps to a later process of `to`. */
+void votes_replayed_digest(struct sim *s, uint32_t node, uint32_t to, struct bytes digest);
 
 #endif

@@ -115,6 +115,15 @@ static void count_fault(struct sim *s, uint32_t wire, uint32_t end, enum fault f
     sim_trace(s, w->ends[end].node, fault_name(fault), w->ends[!end].node, 0);
 }
 
+static void note_stale_digest(struct sim *s, uint32_t wire, uint32_t end, const struct shared *stale)
+{
+    const struct wire *w = &s->network.wires[wire];
+    struct frame frame;
+    size_t len;
+    REQUIRE(frame_read(bytes_of(stale->ptr, stale->len), &frame, &len) == ERR_OK);
+    if (frame.kind == FRAME_DIGEST) votes_replayed_digest(s, w->ends[end].node, w->ends[!end].node, frame.body);
+}
+
 /* Delivers the stashed frames that are due or are drawn for a replay. */
 static void deliver_stashed(struct sim *s, uint32_t wire, uint32_t end, struct stash *stash)
 {
@@ -126,6 +135,7 @@ static void deliver_stashed(struct sim *s, uint32_t wire, uint32_t end, struct s
         bool again = !is_due && k->due_ms == 0 && occurs(s, w->replay / 4);
         if (!is_due && !again) continue;
         count_fault(s, wire, end, is_due ? FAULT_FRAME_LATE : FAULT_FRAME_REPLAY);
+        note_stale_digest(s, wire, end, k->frame);
         put(s, wire, end, k->frame);
         s->has_stale_frames = true;
         k->due_ms = 0; /* it may be replayed later */
