@@ -200,6 +200,11 @@ void types_run(uint64_t seed, enum types_rounds kind, struct tally *tally)
     random_init(&t.run.random, seed * 32452843 + 7);
     cluster_draw(&t.run, NODES_MIN + (draw(&t, 4) == 0), &t.client);
     cluster_draw_faults(&t.run, draw(&t, 3) == 0 ? is_allowed : keeps_members);
+    /* A node that corrects its time cannot tell a wrong monotonic clock from a step of its wall clock, and Linux has no
+     * such clock. So the oracle's bound on the skew holds under these faults only if the nodes follow the wall clock.
+     */
+    if (t.run.every_ms[FAULT_CLOCK_DRIFT] > 0 || t.run.every_ms[FAULT_CLOCK_JUMP] > 0)
+        t.run.sim->options.corrects_skew = false;
     t.run.nodes_max = CLIENT_NODES_MAX;
     t.run.disks_lost_max = DISK_FAULTS_MAX;
     t.run.corrupts_once = true;
