@@ -147,7 +147,7 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
      "src/node/replication/replica_sync.c", "->durable < l->confirm.wanted_to) staging_expedite_blocks(n);",
      "->durable > l->confirm.wanted_to) staging_expedite_blocks(n);"),
     ("local_wait_deferred", "a client that waits for this node's disk ends the deferral", "src/node/replication/acks.c",
-     "if (wanted->commit == ACK_ALL || is_elsewhere) staging", "if (is_elsewhere) staging"),
+     "    if (is_elsewhere) staging_expedite_blocks(n);\n", ""),
     ("poll_reply_deferred", "a peer's poll ends the deferral", BARRIER, "        staging_expedite_blocks(n);\n", ""),
     ("own_poll_deferred", "this node's poll ends the deferral", BARRIER,
      "polls++;\n    staging_expedite_blocks(n);\n", "polls++;\n"),

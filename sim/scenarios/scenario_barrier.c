@@ -182,21 +182,21 @@ static void write_locally(struct sim *s)
     scenario_add(s, 0, "other", 1);
 }
 
-static void wait_for_all(struct sim *s, uint32_t node, uint32_t peers)
+static void wait_for_replay(struct sim *s, uint32_t node, uint32_t peers)
 {
-    const struct ack_wanted wanted = { .commit = ACK_ALL, .peers = peers, .local = true };
+    const struct ack_wanted wanted = { .peers = peers, .local = true, .has_replay = true };
     const uint64_t ticket = sim_machine(s, node)->synced;
     sim_event(s, node, &(struct event){ .kind = EVENT_ACK, .as.ack = { .ticket = ticket, .wanted = wanted } });
 }
 
 static void wait_on_the_owner(struct sim *s)
 {
-    wait_for_all(s, 1, 1);
+    wait_for_replay(s, 1, 1);
 }
 
 static void wait_locally(struct sim *s)
 {
-    wait_for_all(s, 0, 0);
+    wait_for_replay(s, 0, 0);
 }
 
 static void poll_locally(struct sim *s)

@@ -6,8 +6,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define ACK_ALL UINT64_MAX /* as `commit`: every write acknowledged to any client so far */
-
 struct ack_wanted {
     uint64_t commit;     /* of the last write, as the keyspace reported it; 0: there are none */
     uint64_t first;      /* of the first write; 0: there is only one */

@@ -10,7 +10,7 @@
 #define POLL_MS 20u
 
 struct ack_wait {
-    struct ack_wanted wanted; /* with a commit number in place of ACK_ALL */
+    struct ack_wanted wanted;
     uint64_t ticket;
     uint64_t deadline_ms;    /* UINT64_MAX: none */
     uint64_t read_commit;    /* rule (2): the last that the client may have read before it asked */
@@ -66,12 +66,11 @@ void acks_take(struct node *n, const struct event *event)
                             .ticket = event->as.ack.ticket,
                             .deadline_ms = has_deadline ? n->now_ms + wanted->timeout_ms : UINT64_MAX,
                             .read_commit = n->commits.published };
-    if (wanted->commit == ACK_ALL) w->wanted.commit = n->commits.appended;
     const bool is_elsewhere = wanted->has_replay || wanted->has_forwarded;
     if (is_elsewhere) cover_writes_elsewhere(n, w);
     /* The journal defers the sync of peers' entries, and of strict writes that a majority has, while no client waits.
      */
-    if (wanted->commit == ACK_ALL || is_elsewhere) staging_expedite_blocks(n);
+    if (is_elsewhere) staging_expedite_blocks(n);
     if (n->config.durability_sync) staging_expedite(n, n->commits.published);
     n->wake.acks = true;
 }
@@ -218,7 +217,6 @@ static const char *check(const struct node *n)
     const struct acks *acks = n->acks;
     if (acks->count == 0 && acks->awaited_seq > 0) return "acks.h: only a waiting client makes a seq awaited";
     for (const struct ack_wait *w = acks->items; w && w < acks->items + acks->count; w++) {
-        if (w->wanted.commit == ACK_ALL) return "acks.h: each wait has a commit number";
         if (w->read_commit > n->commits.published) return "acks.h (2): a client reads only published commits";
         if (!n->wake.acks && (acks->wake_ms > w->deadline_ms || n->now_ms >= w->deadline_ms))
             return "acks.h (1): a wait ends by its deadline";

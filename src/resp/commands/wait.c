@@ -24,7 +24,7 @@ static void put_local_and_peers(struct resp_session *s)
 /* The wait also covers the client's reads, because they depend on other clients' writes. */
 void ack_wait(struct resp_session *s, struct ack_wanted *wanted, resp_finish *finish)
 {
-    if (wanted->commit != ACK_ALL) wanted->commit = s->last_commit;
+    wanted->commit = s->last_commit;
     wanted->first = s->first_commit;
     /* A strict transaction is committed only after its end. */
     if (s->context.is_atomic && command_is_proposing(&s->context)) wanted->timeout_ms = 1;

@@ -102,23 +102,6 @@ static void test_this_nodes_own_disk_is_waited_for(void **state)
     peer_fixture_free(s);
 }
 
-/* SAVE, while another client's acknowledged write is not synced yet. */
-static void test_ack_all_waits_for_other_clients_writes(void **state)
-{
-    (void)state;
-    struct peer_fixture *s = peer_fixture_new();
-    (void)write_one(s);
-    assert_ok(mock_step(&s->w, (struct event){ .kind = EVENT_DIRTY })); /* appended, but not synced */
-    struct event event = { .kind = EVENT_ACK };
-    event.as.ack.ticket = 7;
-    event.as.ack.wanted = (struct ack_wanted){ .commit = ACK_ALL, .local = true };
-    assert_ok(mock_step(&s->w, event));
-    assert_int_equal(s->w.acks, 0);
-    step(s, EVENT_TICK);
-    expect_ack(s, 1, 7, &(struct acked){ 0, true });
-    peer_fixture_free(s);
-}
-
 static void test_old_commits_can_be_waited_for(void **state)
 {
     (void)state;
@@ -480,7 +463,6 @@ int main(void)
         cmocka_unit_test(test_a_write_counts_once_it_is_on_a_peers_disk),
         cmocka_unit_test(test_timeout_reports_the_current_count),
         cmocka_unit_test(test_this_nodes_own_disk_is_waited_for),
-        cmocka_unit_test(test_ack_all_waits_for_other_clients_writes),
         cmocka_unit_test(test_old_commits_can_be_waited_for),
         cmocka_unit_test(test_ping_follows_the_awaited_entries),
         cmocka_unit_test(test_ping_triggers_a_digest_once_the_entries_are_durable),
