@@ -384,7 +384,7 @@ static const struct command commands[] = {
       ABOUT("1.0.0", "generic", "Lists the keys that match a pattern.") },
     { NAME("lastsave"), NEEDS(ADMIN), .arity = 1, .flags = CONNECTION,
       .categories = CATEGORY_ADMIN | CATEGORY_DANGEROUS, .traits = TRAIT_NOT_AUDITED, .handler = server_lastsave,
-      ABOUT("1.0.0", "server", "Returns the current time, which stands still during BGSAVE.") },
+      ABOUT("1.0.0", "server", "Returns the current time, unless a BGSAVE has yet to succeed.") },
     { NAME("latency"), .arity = -2, CHILDREN(latency_children),
       ABOUT("2.8.13", "server", "Latency monitor subcommands.") },
     { NAME("memory"), .arity = -2, CHILDREN(memory_children), ABOUT("4.0.0", "server", "Memory subcommands.") },
