@@ -194,6 +194,13 @@ EXPIRY_MUTANTS = (
         "if (!ttl || marks) return false;",
         scenario="SIM-80i"),
     Mutant(
+        "found_ttl_is_not_deferred",
+        "an EXPIRE that finds a TTL while a member is absent also leaves a deferred TTL",
+        "src/keyspace/ops/change.c",
+        "return change->may_miss_version && ch->changed->before.expires_ms > 0 &&",
+        "return change->may_miss_version && change->conditions != 0 &&",
+        scenario="SIM-80l"),
+    Mutant(
         "getdel_clears_ended_part",
         "GETDEL spares the ended part of another replica's entry",
         "src/crdt/part_baselines.c",

@@ -148,9 +148,11 @@ static void add_and_expire(struct transaction *t, bool is_negative, uint32_t con
 /* An EXPIRE that misses its key promises nothing, but may extend the TTL of one that has not arrived. */
 static void refresh(struct transaction *t)
 {
-    const struct change change = {
-        .kind = CHANGE_TTL, .ttl = TTL_CHANGE_AFTER, .at_ms = t->h->ttl_ms, .may_lack_writes = true
-    };
+    const struct change change = { .kind = CHANGE_TTL,
+                                   .ttl = TTL_CHANGE_AFTER,
+                                   .at_ms = t->h->ttl_ms,
+                                   .may_lack_writes = true,
+                                   .may_miss_version = t->h->client->sim->options.seed % 2 == 0 };
     if (!send_command(t, &(struct client_command){ .change = change }) && t->report.before.exists) return;
     t->report.ttl_ms = t->h->ttl_ms;
     report(t, OPERATION_REFRESH);

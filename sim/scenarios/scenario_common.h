@@ -41,6 +41,7 @@ void scenario_own_history_lost(uint64_t seed, struct tally *tally);
 
 /* scenario_missed_ttl.c */
 void scenario_expire_misses_its_key(uint64_t seed, struct tally *tally);
+void scenario_expire_finds_another_version(uint64_t seed, struct tally *tally);
 void scenario_getdel_misses_an_extension(uint64_t seed, struct tally *tally);
 void scenario_removed_member_keeps_ttl(uint64_t seed, struct tally *tally);
 

@@ -44,7 +44,7 @@ static struct changed change(struct sim *s, uint32_t node, const char *name, str
 {
     struct keyspace *k = keyspace_at(s, node);
     struct changed changed;
-    what.may_lack_writes = true;
+    what.may_lack_writes = what.may_miss_version = true;
     what.any_type = !what.text_before;
     const enum err err =
         keyspace_change(k, keyspace_hash(k, bytes_of_text(name)), bytes_of_text(name), &what, &changed);
@@ -137,6 +137,31 @@ void scenario_expire_misses_its_key(uint64_t seed, struct tally *tally)
         scenario_expect(s, !read_key(s, i / 2, name[3]).exists, "an expired key does not return");
     }
     for (uint32_t i = 0; i < 8; i++) (void)change(s, 0, names[i / 4][i % 4], (struct change){ .kind = CHANGE_DELETE });
+    expect_no_memory(s, "deferred TTLs are collected");
+    scenario_end(s);
+}
+
+/* Both sides of a partition create a key, and both EXPIREs go to the same side, where the key ends before the heal. */
+void scenario_expire_finds_another_version(uint64_t seed, struct tally *tally)
+{
+    static const char *const names[] = { "k", "h" };
+    struct sim *s = begin(seed, 0, tally);
+    sim_isolate(s, LOST);
+    for (uint32_t window = 0, count = 1 + draw(s, 3); window < count; window++) {
+        sim_run_ms(s, PHASE_MS);
+        for (uint32_t i = 0; i < 2; i++) {
+            add(s, 0, names[i], 1);
+            scenario_expect(s, expire(s, 0, names[i], TTL_MS, 0), "EXPIRE finds the key");
+            add(s, LOST, names[i], 1);
+            sim_run_ms(s, 1000);
+            scenario_expect(s, expire(s, draw(s, 2), names[i], TTL_MS, 0), "EXPIRE finds the other version");
+        }
+        sim_run_ms(s, TTL_MS + SETTLE_MS);
+    }
+    sim_heal_all(s);
+    sim_run_ms(s, PHASE_MS);
+    for (uint32_t i = 0; i < 2 * s->options.nodes; i++)
+        scenario_expect(s, !read_key(s, i / 2, names[i % 2]).exists, "the isolated member's version has expired");
     expect_no_memory(s, "deferred TTLs are collected");
     scenario_end(s);
 }

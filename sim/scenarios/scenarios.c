@@ -320,6 +320,7 @@ static const struct scenario scenarios[] = {
     { "SIM-80j", "GETDEL clears only what it returns, although it misses an extension",
       scenario_getdel_misses_an_extension },
     { "SIM-80k", "a removed member shows no expired increments when it returns", scenario_removed_member_keeps_ttl },
+    { "SIM-80l", "a key gets the TTL that went to the other side's version", scenario_expire_finds_another_version },
     { "SIM-81", "keys of every type keep their writes until they expire", scenario_typed_ttls },
     { "SIM-81b", "a retried decimal increment counts once", scenario_decimals_with_ids },
     { "SIM-82", "conflicting writes of every type converge as expected under random faults",

@@ -154,6 +154,7 @@ bool command_runs(struct run *r, uint32_t node, const char *name)
         if (s->options.skew_ms == 0 && !sim_read(s, node, name).exists) change.conditions &= ~(uint32_t)IF_ABSENT;
         const uint32_t counter = registry_counter(&s->registry, bytes_of_text(name));
         change.may_lack_writes = change.kind == CHANGE_TTL && s->registry.counters[counter].may_expire;
+        change.may_miss_version = change.may_lack_writes && s->now_ms % 2 == 0;
         err = sim_change(s, node, name, &change);
     }
     const bool is_refused = err == ERR_FENCED || err == ERR_FULL || err == ERR_CLOSED;

@@ -72,18 +72,17 @@ static void note_meter_change(struct command_context *c, struct bytes name, enum
         command_audit_key(c, AUDIT_METER_TTL, c->db, name, bytes_of(NULL, 0));
 }
 
-uint64_t command_absent_since_ms(const struct command_context *c)
+bool command_has_absent_member(const struct command_context *c)
 {
-    if (!c->service->waits) return 0;
-    const uint64_t since_ms = atomic_load(&c->service->waits->options.admission.reads->absent_since_ms);
-    return since_ms == 0 && c->waits.fell_back ? UINT64_MAX : since_ms;
+    if (!c->service->waits) return false;
+    return c->waits.fell_back || atomic_load(&c->service->waits->options.admission.reads->has_absent_member);
 }
 
 bool command_may_lack_writes(const struct command_context *c)
 {
     const struct barrier_rounds *rounds = c->service->waits ? c->service->waits->options.admission.reads : NULL;
     if (!rounds || atomic_load(&rounds->is_alone)) return false;
-    return command_absent_since_ms(c) > 0 || atomic_load(&rounds->has_other_regions) ||
+    return command_has_absent_member(c) || atomic_load(&rounds->has_other_regions) ||
            (!c->waits.covers_input && c->waits.hold == HOLD_NONE);
 }
 

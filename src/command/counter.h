@@ -139,8 +139,8 @@ __attribute__((always_inline)) MUST_USE static inline enum err command_add(struc
 /* Whether a member may have acknowledged writes that this node lacks: the request has had neither a complete read
  * barrier nor the region lock, or those leave out a member. */
 bool command_may_lack_writes(const struct command_context *c);
-/* For struct change. UINT64_MAX if a member has not answered, but is still connected. */
-uint64_t command_absent_since_ms(const struct command_context *c);
+/* Whether a member is disconnected, or has not answered for this request. */
+bool command_has_absent_member(const struct command_context *c);
 
 MUST_USE enum err command_apply(struct command_context *c, struct key key, const struct change *change,
                                 struct changed *ret_changed);

@@ -65,9 +65,8 @@ struct change {
     /* This node may lack other nodes' writes. CHANGE_TTL then defers the TTL of a missing key (crdt/generation.h), and
      * a reset with text_before, which returns the value, spares what has expired. */
     bool may_lack_writes;
-    /* Since when a member is absent, or 0. It may have deleted an older key and created it again, so CHANGE_TTL also
-     * defers a TTL if such a key fails the conditions. */
-    uint64_t absent_since_ms;
+    /* CHANGE_TTL may be meant for an absent member's version of the key, so it also defers the TTL if it finds one. */
+    bool may_miss_version;
     bool leaves_job;         /* the caller runs any changed.job */
     enum key_type only_type; /* with any_type, unless it is KEY_COUNTER: other types are ERR_WRONG_TYPE */
 };

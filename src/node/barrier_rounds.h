@@ -17,7 +17,7 @@ struct barrier_rounds {
     atomic_uint_fast64_t started, ended, completed; /* the latest of each; only the node writes them */
     atomic_bool is_alone;                           /* without peers, the local view is always current */
     atomic_bool has_other_regions;                  /* rounds and the lock leave out their members */
-    atomic_uint_fast64_t absent_since_ms;           /* Unix time since when some member is disconnected; 0: none is */
+    atomic_bool has_absent_member;                  /* one is disconnected */
 };
 
 struct node;

@@ -13,7 +13,7 @@ Check = Callable[[Random], None]
 CHECKS: tuple[Check, ...] = (
     scripts.scripted, scripts.many_windows, promises.as_redis, promises.sliding, promises.fixed, promises.mixed,
     promises.outage, promises.forgotten, promises.drains, promises.duplicates, promises.diverges,
-    promises.takes, promises.missed_key, promises.corrected_clock, promises.wrong_clock,
+    promises.takes, promises.missed_key, promises.other_version, promises.corrected_clock, promises.wrong_clock,
     migration.quiescent, migration.mid_replication,
     migration.unheard_ttl, migration.released_hash, migration.mixed_period, migration.after_upgrade,
     migration.outliving_field, migration.superseded_ttl, migration.late_member)
@@ -77,6 +77,7 @@ MUTATIONS: dict[str, tuple[Check, int]] = {
     "deferred-order": (scripts.scripted, 0),
     "deferred-first": (scripts.scripted, 0),
     "deferred-combines": (scripts.scripted, 0),
+    "deferred-on-hit": (promises.other_version, 0),
     "deferred-stays": (scripts.scripted, 0),
     "deferred-copy": (scripts.scripted, 0),
     "deferred-kept": (promises.missed_key, 2),

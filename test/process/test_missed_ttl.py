@@ -5,8 +5,9 @@ import pytest
 from cluster import wait_digests
 from support.hosts import isolated, start_hosts  # noqa: F401 (fixture)
 from support.levels import PATIENT, start, wait_exact
+from test_outage import stored_counters
 from test_partition import network  # noqa: F401 (fixture)
-from waiting import eventually
+from waiting import eventually, pass_time
 
 HOUR = 3600
 YEAR_2100 = 4102444800
@@ -67,6 +68,21 @@ def test_a_key_gets_its_ttl_when_its_node_returns(start_hosts, level):  # noqa: 
     for node in lost, other, third:
         ttls = {key: node.redis().ttl(key) for key in [*EXPIRES, *CREATORS, "xx", "later", "short", "replaced"]}
         assert {key: ttl for key, ttl in ttls.items() if ttl <= 0} == {"xx": -1, "later": -1, "short": -2}
+
+
+def test_a_key_gets_its_ttl_although_the_other_side_has_freed_its_own_version(start_hosts):  # noqa: F811
+    nodes = cut_off, other, _ = wait_exact(start_hosts(3, "--outage-grace-ms", 500))
+    client = other.redis()
+    with isolated(cut_off, nodes):
+        pass_time(3, "keys that are created in the first 2 s of an outage are kept anyway")
+        assert client.incr("limit") == 1 and client.expire("limit", HOUR)
+        assert cut_off.redis().incr("limit") == 1
+        assert client.pexpire("limit", 1)
+        stored = stored_counters(other)
+        client.set("probe", 1, px=1)
+        eventually(lambda: stored_counters(other) <= stored, 20, "garbage collection runs without the member")
+    wait_digests(nodes, within=30)
+    assert [node.redis().ttl("limit") for node in nodes] == [-2] * 3
 
 
 @pytest.mark.parametrize("count, level", [(1, "exact"), (3, "exact"), (3, "local")])

@@ -115,14 +115,6 @@ enum err key_set_ttl(struct open_key *o, struct ttl_request ttl)
     return err == ERR_OK ? stripe_set_ttl(o->k, o->s, head, o->by, ttl) : err;
 }
 
-generation_id key_oldest_generation(const struct open_key *o)
-{
-    struct counter_room room;
-    const struct cell *c = o->counter > 0 ? stripe_cell(o->s, o->counter) : NULL;
-    if (!c || !cell_exists(c)) return collection_oldest_generation(key_collection(o));
-    return cell_evaluate(o->s, c, stripe_view(o->s, o->counter, &room), o->by).survey.oldest;
-}
-
 static bool has_own_deferred_ttl(const struct open_key *o)
 {
     struct counter_room room;
@@ -147,7 +139,9 @@ static bool admit_deferred_ttl(const struct open_key *o, bool key_exists)
 enum err key_defer_ttl(struct open_key *o, const struct deferral *deferral)
 {
     if (!keyspace_may_use_format_8(o->k)) return ERR_OK;
-    if (has_own_deferred_ttl(o) ? deferral->key_exists : !admit_deferred_ttl(o, deferral->key_exists)) return ERR_OK;
+    /* Combined with an earlier one, it would lose its conditions, and so change the TTL of the key that exists. */
+    const bool may_replace = !deferral->key_exists || deferral->conditions == 0;
+    if (has_own_deferred_ttl(o) ? !may_replace : !admit_deferred_ttl(o, deferral->key_exists)) return ERR_OK;
     uint32_t head;
     enum err err = key_reserve_counter(o);
     if (err == ERR_OK) err = stripe_defer_ttl(o->k, o->s, o->counter, o->by, deferral->ttl, deferral->conditions);

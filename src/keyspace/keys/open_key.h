@@ -65,14 +65,12 @@ MUST_USE static inline enum err key_read_as(const struct open_key *o, enum key_t
 struct value key_value(const struct open_key *o, const struct read_result *reading);
 /* Sets or removes the TTL of a key that exists, in constant time. */
 MUST_USE enum err key_set_ttl(struct open_key *o, struct ttl_request ttl);
-/* Of a key that exists. */
-generation_id key_oldest_generation(const struct open_key *o);
 
 struct deferral {
     struct ttl_request ttl;
     uint8_t conditions; /* a set of enum ttl_condition */
     bool any_type;      /* otherwise it is only for a counter */
-    bool key_exists; /* but fails the conditions. That is frequent, so it is recorded once, and has a lower priority */
+    bool key_exists;    /* with a TTL. That is frequent, so it has a lower priority */
 };
 /* Records a TTL for a key that another node may have created. It does nothing while the format gate is closed, or once
  * such records have used up their allowance of memory, which is renewed while no member is excused. */

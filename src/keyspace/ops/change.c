@@ -282,13 +282,14 @@ static enum err defer_ttl(struct changing *ch)
     return err;
 }
 
-/* After the conditions have failed: whether they would hold for a key that an absent member has created instead. */
-static bool may_be_replaced(const struct changing *ch)
+/* Whether a change of the TTL may be meant for a version of the key that this node lacks. One that finds a key without
+ * a TTL is not, since it belongs to the write that has created that key. */
+static bool may_miss_key(const struct changing *ch)
 {
     const struct change *change = ch->change;
-    return change->kind == CHANGE_TTL && change->absent_since_ms > 0 && ch->changed->before.exists &&
-           conditions_hold(change->conditions, &(struct read_result){ .exists = true }, ch->at_ms) &&
-           generation_born(key_oldest_generation(&ch->key)) / 1000 < change->absent_since_ms;
+    if (!ch->changed->before.exists) return change->may_lack_writes;
+    return change->may_miss_version && ch->changed->before.expires_ms > 0 &&
+           conditions_hold(change->conditions, &(struct read_result){ .exists = true }, ch->at_ms);
 }
 
 static enum err change_key(struct changing *ch)
@@ -301,9 +302,11 @@ static enum err change_key(struct changing *ch)
     if (err != ERR_OK) return err;
     if (change->text.len > TEXT_BYTES_MAX) return ERR_VALUE_TOO_LONG;
     if (change->text_before && copy_text(&ch->key, &changed->before, change->text_before) != ERR_OK) return ERR_NOMEM;
-    if (change->kind == CHANGE_TTL && change->may_lack_writes && !changed->before.exists) return defer_ttl(ch);
-    if (!conditions_hold(change->conditions, &changed->before, ch->at_ms))
-        return may_be_replaced(ch) ? defer_ttl(ch) : ERR_OK;
+    if (change->kind == CHANGE_TTL && may_miss_key(ch)) {
+        err = defer_ttl(ch);
+        if (err != ERR_OK || !changed->before.exists) return err;
+    }
+    if (!conditions_hold(change->conditions, &changed->before, ch->at_ms)) return ERR_OK;
     if (change->kind == CHANGE_NOTHING) {
         changed->done = true;
         return ERR_OK;

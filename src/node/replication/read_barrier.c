@@ -77,8 +77,7 @@ static void publish_omitted_members(const struct node *n, struct barrier_rounds 
         has_absent |= member_is_active(m) && !member_is_connected(m);
     }
     atomic_store(&rounds->has_other_regions, has_other_regions);
-    if (has_absent != (atomic_load(&rounds->absent_since_ms) > 0))
-        atomic_store(&rounds->absent_since_ms, has_absent ? n->clock_ms : 0);
+    atomic_store(&rounds->has_absent_member, has_absent);
 }
 
 void read_barrier_step(struct node *n, bool timed, bool is_suspended)

@@ -2,6 +2,7 @@
 /* The EXPIRE and TTL families, and the TTL options of other commands. */
 #include "resp/commands/expiry.h"
 
+#include "keyspace/section.h"
 #include "resp/commands/counter.h"
 #include "resp/consistency.h"
 
@@ -135,12 +136,13 @@ static bool conditions_read(struct resp_session *s, const struct request *q, uin
 }
 
 /* The key may have just been created through another node, and the client will not send this command again. So a miss
- * takes the read barrier, and if that cannot rule such a key out, it leaves a deferred TTL. */
+ * takes the read barrier, and if that cannot rule such a key out, it leaves a deferred TTL. A transaction or script
+ * that finds the key has usually written it itself. */
 static inline void change_ttl(struct resp_session *s, const struct request *q, struct change *change)
 {
     struct changed changed;
     change->may_lack_writes = command_may_lack_writes(&s->context) && !command_needs_barrier(&s->context);
-    if (change->conditions != 0) change->absent_since_ms = command_absent_since_ms(&s->context);
+    change->may_miss_version = command_has_absent_member(&s->context) && !keyspace_in_section();
     if (!counter_change(s, q, change, &changed)) return;
     if (changed.done || changed.before.exists || !consistency_retries(s)) reply_integer(&s->reply, changed.done);
 }

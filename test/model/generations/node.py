@@ -191,7 +191,7 @@ class Node:
         return taken
 
     def defer(self, ttl: int, option: str = "") -> None:
-        """EXPIRE of a key that is absent here. An earlier one that still runs stands in for the key's TTL."""
+        """EXPIRE of a version that is absent here. An earlier one that still runs stands in for the key's TTL."""
         now, old = self.read.now, self.records.get(self.me, Record()).deferred
         self.hlc = max(self.hlc, now * TICKS)
         new = Deferred(self.stamp(), min(now + ttl, NEVER), option)

@@ -4,7 +4,7 @@ from random import Random
 
 from .cluster import Cluster
 from .node import FIELDS, TTL, Node
-from .state import NEVER, Deferred
+from .state import NEVER, Deferred, rule
 
 
 def as_redis(rng: Random) -> None:
@@ -247,6 +247,29 @@ def missed_key(rng: Random) -> None:
     assert a.read.expiry == (NEVER if later else end if end > c.time else None), "the TTL is wrong"
     a.delete()
     c.finish(90)
+
+
+def other_version(rng: Random) -> None:
+    """Both sides of a partition create the key, but node 2's EXPIRE goes to the other side, which frees its version."""
+    c = Cluster(rng, 0)
+    a, b, isolated = c.nodes
+    c.settle(a, b)
+    for _ in range(rng.randint(1, 3)):
+        c.wait(2 * TTL)
+        a.add()
+        a.expire()
+        c.wait(1, 5)
+        isolated.add(rng.choice(FIELDS))
+        c.sync(a, b)
+        node = rng.choice((a, b))
+        if rule("deferred-on-hit"):
+            node.defer(TTL)
+        node.expire()
+        assert node.read.expiry == c.time + TTL, "the deferred TTL changes the version that was found"
+        for _ in range(8):
+            c.wait(5)
+            c.settle(a, b)
+    c.finish()
 
 
 def duplicates(rng: Random) -> None:

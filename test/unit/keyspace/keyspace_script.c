@@ -54,7 +54,7 @@ static struct changed change(const struct node *n, struct change what)
     const struct key_ref key = key_on(n);
     struct changed changed;
     what.any_type = what.may_lack_writes = true;
-    what.absent_since_ms = UINT64_MAX;
+    what.may_miss_version = what.conditions != 0;
     assert_ok(keyspace_change(n->keyspace, key.hash, key.name, &what, &changed));
     return changed;
 }
