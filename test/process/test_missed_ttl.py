@@ -5,7 +5,7 @@ import pytest
 from cluster import wait_digests
 from support.hosts import isolated, start_hosts  # noqa: F401 (fixture)
 from support.levels import PATIENT, start, wait_exact
-from test_outage import stored_counters
+from test_outage import increment_many, stored_counters
 from test_partition import network  # noqa: F401 (fixture)
 from waiting import eventually, pass_time
 
@@ -73,14 +73,21 @@ def test_a_key_gets_its_ttl_when_its_node_returns(start_hosts, level):  # noqa: 
 def test_a_key_gets_its_ttl_although_the_other_side_has_freed_its_own_version(start_hosts):  # noqa: F811
     nodes = cut_off, other, _ = wait_exact(start_hosts(3, "--outage-grace-ms", 500))
     client = other.redis()
+
+    def collect_garbage(prefix):
+        increment_many(other, prefix, ttl_ms=1)
+        eventually(lambda: stored_counters(other) < 10, 30, "garbage collection runs without the member")
+
+    client.incr("replicated")
+    wait_digests(nodes)
     with isolated(cut_off, nodes):
-        pass_time(3, "keys that are created in the first 2 s of an outage are kept anyway")
+        eventually(lambda: other.log_lines("is excused"), 20, "the member is excused")
+        pass_time(3)  # keys from the next 2 s are kept anyway
+        collect_garbage("before")
         assert client.incr("limit") == 1 and client.expire("limit", HOUR)
         assert cut_off.redis().incr("limit") == 1
         assert client.pexpire("limit", 1)
-        stored = stored_counters(other)
-        client.set("probe", 1, px=1)
-        eventually(lambda: stored_counters(other) <= stored, 20, "garbage collection runs without the member")
+        collect_garbage("after")
     wait_digests(nodes, within=30)
     assert [node.redis().ttl("limit") for node in nodes] == [-2] * 3
 
