@@ -96,3 +96,13 @@ bool cell_visit(struct keyspace *k, struct bytes name, keyspace_visitor *visitor
     (void)more;
     return true;
 }
+
+bool cell_has_own_entry(const struct keyspace *k, struct bytes name)
+{
+    const struct replica_entry *entries;
+    const uint32_t count = cell_entries(k, name, &entries);
+    for (uint32_t i = 0; i < count; i++) {
+        if (entries[i].replica == cell_own(k)) return true;
+    }
+    return false;
+}

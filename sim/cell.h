@@ -13,6 +13,8 @@ uint32_t cell_entries(const struct keyspace *k, struct bytes name, const struct 
 /* A hash of everything in an entry except its net, equal on all nodes. It excludes the provenance of baselines, which
  * each node drops when it learns of the finalization. */
 uint64_t entry_extras_sum(const struct replicas *replicas, const struct entry *entry);
+/* Whether the node has an entry of its own in an expanded counter. */
+bool cell_has_own_entry(const struct keyspace *k, struct bytes name);
 /* The node's own replica. */
 uint32_t cell_own(const struct keyspace *k);
 /* The part of entry_extras_sum that covers generations and the TTL record. */

@@ -2,6 +2,7 @@
 /* Deleted counts stay deleted when an excused member returns (docs/internals/GC.md). */
 #include "node/context.h"
 #include "sim/application/typed.h"
+#include "sim/cell.h"
 #include "sim/dump.h"
 #include "sim/scenarios/scenario_outage.h"
 #include "sim/world/lifecycle.h"
@@ -30,8 +31,11 @@ static struct client_key write_typed(struct client *c, uint64_t seed)
     return key;
 }
 
+/* A node that refuses writes cannot make the copy of crdt/gc/receiver.h, so GC relies on it only where it must. */
+enum copying { MAY_COPY, NEEDS_NO_COPY };
+
 /* Heals all links but that between nodes 1 and 2, watches node 2, and ends the scenario. */
-static void expect_no_revival(struct client *c, const struct client_key *key)
+static void expect_no_revival(struct client *c, const struct client_key *key, enum copying copying)
 {
     struct sim *s = c->sim;
     sim_heal_all(s);
@@ -42,6 +46,8 @@ static void expect_no_revival(struct client *c, const struct client_key *key)
         typed_read(c, &request, key, &view);
         if (view.exists) dump_key(s, key->name);
         scenario_expect(s, !view.exists, "what a node saw deleted does not return while it catches up");
+        const bool has_copy = cell_has_own_entry(node_keyspace(sim_node(s, 2)), bytes_of_text(key->name));
+        scenario_expect(s, copying == MAY_COPY || !has_copy, "the TTL stays until the node no longer needs it");
         sim_run_ms(s, 10);
     }
     sim_heal_all(s);
@@ -69,7 +75,7 @@ void scenario_reset_before_an_outage(uint64_t seed, struct tally *tally)
     const struct client_key key = write_typed(&c, seed);
     leave_with_the_reset(&c, &key);
     sim_run_ms(s, seed % 16 < 8 ? PHASE_MS : sim_random(s, PHASE_MS)); /* or while GC is under way */
-    expect_no_revival(&c, &key);
+    expect_no_revival(&c, &key, MAY_COPY);
 }
 
 /* The same, but node 0 deletes the key again during the outage, before or after it has excused node 2. */
@@ -92,7 +98,7 @@ void scenario_reset_again_in_an_outage(uint64_t seed, struct tally *tally)
         sim_run_ms(s, 100 + sim_random(s, round == 0 ? PHASE_MS : GRACE_MS / 2));
         client_poll(&c);
     }
-    expect_no_revival(&c, &key);
+    expect_no_revival(&c, &key, MAY_COPY);
 }
 
 /* As scenario_reset_before_an_outage, while a fourth node is already excused. */
@@ -105,7 +111,7 @@ void scenario_reset_between_two_outages(uint64_t seed, struct tally *tally)
     const struct client_key key = write_typed(&c, seed);
     leave_with_the_reset(&c, &key);
     sim_run_ms(s, GRACE_MS + sim_random(s, GRACE_MS)); /* GC may be under way */
-    expect_no_revival(&c, &key);
+    expect_no_revival(&c, &key, MAY_COPY);
 }
 
 /* Both sides delete node 1's write, and node 1 collects it alone. Node 0 learns of that before node 2 does. */
@@ -120,7 +126,7 @@ void scenario_collected_on_the_other_side(uint64_t seed, struct tally *tally)
     sim_run_ms(s, PHASE_MS);
     write_member(&c, 1, &key, VERB_REMOVE);
     sim_run_ms(s, PHASE_MS);
-    expect_no_revival(&c, &key);
+    expect_no_revival(&c, &key, MAY_COPY);
 }
 
 /* Node 2 leaves with node 0's value hidden by node 1's. Node 0 then replaces its value, so node 1 cannot tell that its
@@ -174,7 +180,7 @@ void scenario_expired_before_an_outage(uint64_t seed, struct tally *tally)
     sim_isolate(s, 2);
     sim_hold_disk(s, 1, false);
     sim_run_ms(s, PHASE_MS);
-    expect_no_revival(&c, &key);
+    expect_no_revival(&c, &key, NEEDS_NO_COPY);
 }
 
 /* Node 1 deletes and collects its write alone, while it expires on the other side. Node 0 has the TTL record, and
@@ -189,7 +195,7 @@ void scenario_expired_and_collected_on_the_other_side(uint64_t seed, struct tall
     sim_run_ms(s, PHASE_MS);
     write_member(&c, 1, &key, VERB_REMOVE);
     sim_run_ms(s, 2 * PHASE_MS);
-    expect_no_revival(&c, &key);
+    expect_no_revival(&c, &key, NEEDS_NO_COPY);
 }
 
 #define MANY_KEYS 5000u /* reconciling them takes longer than a handover */

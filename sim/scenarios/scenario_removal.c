@@ -189,8 +189,9 @@ void scenario_rejoin_after_finalization(uint64_t seed, struct tally *tally)
     struct sim *s = scenario_begin(&options, tally);
     scenario_add(s, LEAVER, "k", 5);
     sim_run_ms(s, 2000);
-    sim_leave(s, LEAVER);
+    sim_stop(s, LEAVER); /* after `leave`, it would take a new replica ID in any case */
     sim_run_ms(s, 500);
+    sim_forget(s, 0, sim_machine(s, LEAVER)->name);
     scenario_expect(s, !sim_is_up(s, LEAVER) && !is_leaver_finalized(s), "the node leaves with provisional writes");
     scenario_expect(s, sim_run_until(s, is_leaver_finalized, SETTLE_MS), "a member finalizes them");
     const uint32_t finalizer = has_finalized_leaver(s, 0) ? 0 : 1;

@@ -4,6 +4,7 @@
 
 #include "node/counters.h"
 #include "sim/application/stalled_disk.h"
+#include "sim/cell.h"
 #include "sim/run.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
@@ -129,6 +130,14 @@ void scenario_retirement_awaits_stalled_member(uint64_t seed, struct tally *tall
     scenario_end(s);
 }
 
+/* A copy of the TTL (crdt/gc/receiver.h) would hide the increments too, but not on a node that refuses writes. */
+static void expect_ended_without_copy(struct sim *s, const char *name)
+{
+    const bool has_copy = cell_has_own_entry(node_keyspace(sim_node(s, 0)), bytes_of_text(name));
+    scenario_expect(s, sim_value(s, 0, name) == 0 && !has_copy,
+                    "a TTL is not retired before the increments that it ends");
+}
+
 /* Some TTL passes just before a scan for retirement, so that the owner has not discarded its increments yet. */
 void scenario_retirement_awaits_owners(uint64_t seed, struct tally *tally)
 {
@@ -146,8 +155,7 @@ void scenario_retirement_awaits_owners(uint64_t seed, struct tally *tally)
     sim_run_ms(s, first_end_ms + STEP_MS - s->now_ms);
     for (uint32_t ended = 1; ended <= KEYS; ended = (uint32_t)(s->now_ms - first_end_ms) / STEP_MS) {
         for (uint32_t i = ended > RECENT_KEYS ? ended - RECENT_KEYS : 0; i < ended; i++)
-            scenario_expect(s, sim_value(s, 0, names[i]) == 0,
-                            "a TTL is not retired before the increments that it ends");
+            expect_ended_without_copy(s, names[i]);
         sim_run_ms(s, READ_MS);
     }
     scenario_end(s);
