@@ -93,8 +93,8 @@ struct ttl_record {
 /* Flags, as the options of EXPIRE. No TTL counts as an infinite one. They are stored in blocks. */
 enum ttl_condition { TTL_IF_NONE = 1, TTL_IF_ANY = 2, TTL_IF_LATER = 4, TTL_IF_SOONER = 8, TTL_CONDITIONS_ALL = 15 };
 
-/* An EXPIRE or PERSIST that did not find its key, on a node that may have lacked writes. It applies to the generations
- * born up to `timestamp`, whenever they arrive. */
+/* An EXPIRE or PERSIST that may have missed its key, on a node that may have lacked writes. It applies to the
+ * generations born up to `timestamp`, whenever they arrive. */
 struct deferred_ttl {
     uint64_t timestamp; /* HLC time; 0: there is none */
     uint64_t at_ms;     /* Unix time, or EXPIRY_NEVER */

@@ -120,6 +120,24 @@ def test_deferred_ttls_take_a_bounded_share_of_the_memory(cluster):
     eventually(lambda: node.metric("quipu_tombstones") == 0, 60, "the deferred TTLs are collected")
 
 
+def test_the_share_is_not_renewed_while_a_frozen_member_is_still_connected(cluster):
+    node, peer = start(cluster, 2, "--max-memory", "8MiB", "--peer-timeout-ms", 60000, "--outage-grace-ms", 60000)
+    client = node.redis()
+    client.incr("key")
+    wait_digests([node, peer])
+    before = client.info("memory")["used_memory_dataset"]
+    peer.freeze()
+    for batch in range(20):
+        pipeline = client.pipeline(transaction=False)
+        for number in range(300):
+            pipeline.expire(f"key:{batch}:{number}", HOUR)
+        assert not any(pipeline.execute())
+        pass_time(0.15)  # for a pass of the garbage collector
+    assert 0 < node.metric("quipu_tombstones") < 1000
+    assert client.info("memory")["used_memory_dataset"] < before + (1 << 20)
+    peer.kill()
+
+
 def test_a_reset_that_returns_the_value_clears_only_that(start_hosts):  # noqa: F811
     nodes = wait_exact(start_hosts(3))
     extender, writer, collector = (node.redis() for node in nodes)

@@ -238,13 +238,21 @@ static enum err collect_stripe(struct keyspace *k, struct stripe *s, struct gc_p
     return err;
 }
 
+/* A member that has just failed is still connected, but the stable mark no longer moves. */
+static void renew_deferred_ttl_allowance(struct memory_usage *usage, const struct watermarks *marks)
+{
+    const bool has_excused_member = marks->contact_ms > 0 && marks->kept_from_ms == 0;
+    if (marks->count == 0 || has_excused_member || marks->stable == usage->deferred_ttl_stable) return;
+    usage->deferred_ttl_stable = marks->stable;
+    atomic_store(&usage->deferred_ttl_bytes, 0);
+}
+
 enum err keyspace_collect(struct keyspace *k, struct gc_pass *pass)
 {
     REQUIRE(!k->proposal.is_open);
     enum err err = ERR_OK;
     uint32_t stripes = 0; /* finished */
-    const bool has_excused_member = pass->marks.contact_ms > 0 && pass->marks.kept_from_ms == 0;
-    if (pass->marks.count > 0 && !has_excused_member) atomic_store(&k->usage->deferred_ttl_bytes, 0);
+    renew_deferred_ttl_allowance(k->usage, &pass->marks);
     pass->dropped = pass->dismissed = pass->written = pass->until_ms = 0;
     atomic_store_explicit(&k->has_garbage, false, memory_order_relaxed);
     while (err == ERR_OK && stripes < k->count && pass->cells_max > 0) {

@@ -73,7 +73,7 @@ struct deferral {
     bool key_exists;    /* with a TTL. That is frequent, so it has a lower priority */
 };
 /* Records a TTL for a key that another node may have created. It does nothing while the format gate is closed, or once
- * such records have used up their allowance of memory, which is renewed while no member is excused. */
+ * such records have used up their allowance of memory, which is renewed while all members answer. */
 MUST_USE enum err key_defer_ttl(struct open_key *o, const struct deferral *deferral);
 /* Writes the plain counter. Deleting one that does not exist does nothing. */
 MUST_USE enum err key_assign(struct open_key *o, const struct assign_request *request);

@@ -14,7 +14,8 @@ struct memory_usage {
     _Atomic(uint64_t) job_bytes;          /* the final stored size of the running jobs */
     _Atomic(memory_probe *) probe;        /* NULL: the process has no cap */
     _Atomic(uint64_t) grown_bytes;        /* by small writes of all threads, since the last probe that found room */
-    _Atomic(uint64_t) deferred_ttl_bytes; /* written since GC last ran without an excused member (keys/open_key.h) */
+    _Atomic(uint64_t) deferred_ttl_bytes; /* written since GC last advanced with all members (keys/open_key.h) */
+    uint64_t deferred_ttl_stable;         /* watermarks.stable at that time; only GC uses it */
     struct spinlock lock;                 /* for the next three; may be taken inside a stripe's */
     uint64_t writing_bytes;               /* working memory of the writes that are being applied */
     struct {

@@ -78,8 +78,8 @@ enum background_save background_save_state(const struct service *service)
                                                                          : BACKGROUND_SAVE_DONE;
 }
 
-/* All writes are journaled, so this is the current time. But tools poll it after BGSAVE until it changes, so it stands
- * still until that snapshot has succeeded. */
+/* All writes are journaled, so this is the current time. But tools poll it after BGSAVE until it changes, so it keeps
+ * its value until that snapshot has succeeded. */
 void server_lastsave(struct resp_session *s, const struct request *q)
 {
     (void)q;
