@@ -311,7 +311,9 @@ void scenario_horizons_rise_during_a_query(uint64_t seed, struct tally *tally)
     scenario_expect(s, sim_notices(s, 3, NOTICE_RECONCILED) == 0, "the query is still delayed");
     sim_heal_all(s);
     for (uint32_t ms = 0; ms < 10000; ms++) {
-        scenario_expect(s, sim_value(s, 3, "k") == 0, "a TTL is not removed without the increments that it has ended");
+        const bool has_copied_ttl = cell_has_own_entry(node_keyspace(sim_node(s, 3)), bytes_of_text("k"));
+        scenario_expect(s, sim_value(s, 3, "k") == 0 && !has_copied_ttl,
+                        "a TTL is not removed without the increments that it has ended");
         sim_run_ms(s, 1);
     }
     scenario_expect(s, sim_notices(s, 3, NOTICE_RECONCILED) > 0, "node 3 has reconciled");
@@ -329,6 +331,13 @@ static void add_member(struct sim *s, uint32_t node, const char *key, enum key_t
         keyspace_members_write(k, &ref, type, &(struct member_write){ .kind = CHANGE_SET }, &member, 1, &after);
     scenario_expect(s, err == ERR_OK, "the member is added");
     sim_event(s, node, &(struct event){ .kind = EVENT_DIRTY });
+}
+
+static bool has_own_head(struct sim *s, uint32_t node, const char *key)
+{
+    uint8_t room[16 + NAME_OVERHEAD_MAX];
+    const struct bytes head = name_encode(&(struct name_parts){ NAME_HEAD, 0, bytes_of_text(key), { 0 } }, room);
+    return cell_has_own_entry(node_keyspace(sim_node(s, node)), head);
 }
 
 /* The TTLs are set after the first member, so a walk meets the heads before most members. For odd seeds, the returning
@@ -353,7 +362,9 @@ void scenario_expired_collections_in_a_resync(uint64_t seed, struct tally *tally
     sim_run_ms(s, PHASE_MS);
     sim_heal_all(s);
     for (uint32_t ms = 0; ms < 20000; ms++) {
-        scenario_expect(s, keyspace_count(node_keyspace(sim_node(s, 2))) == 2, "an expired collection stays expired");
+        const bool has_copied_ttl = has_own_head(s, 2, reused_name(ms % COLLECTIONS, key));
+        scenario_expect(s, keyspace_count(node_keyspace(sim_node(s, 2))) == 2 && !has_copied_ttl,
+                        "an expired collection stays expired");
         sim_run_ms(s, 1);
     }
     scenario_expect(s, sim_notices(s, 2, NOTICE_RECONCILED) > 0, "the node has reconciled");
