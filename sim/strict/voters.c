@@ -200,6 +200,22 @@ static void run_refused_leave(uint64_t seed, struct tally *tally)
     scripted_finish(c);
 }
 
+/* Unlike a leave, a stop hands no drains over, so only the vote makes it wait for the other disk. */
+static void run_retiring_stop(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = { .seed = seed, .nodes = 2, .forget_after_ms = 60000, .relays = true };
+    struct strict_clients *c = scripted_start(options, tally);
+    struct sim *s = c->sim;
+    sim_slow_disk(s, 0, 100);
+    sim_stop(s, 1);
+    while (sim_is_up(s, 1)) strict_clients_serve(c, 2);
+    sim_power_cut(s, 0);
+    sim_slow_disk(s, 0, 0);
+    sim_start(s, 0);
+    scripted_expect_service(c, 0, true, "the last voter had the configuration on disk");
+    scripted_finish(c);
+}
+
 /* --- Lost voters --- */
 
 static void run_lost_disks(uint64_t seed, struct tally *tally)
@@ -421,6 +437,7 @@ void scenario_strict_voters(uint64_t seed, struct tally *tally)
         run_unannounced_change,
         run_hasty_replacement,
         run_slow_successor,
+        run_retiring_stop,
     };
     for (size_t i = 0; i < sizeof runs / sizeof *runs; i++) runs[i](seed, tally);
 }
