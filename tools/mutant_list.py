@@ -711,8 +711,7 @@ MUTANTS = (
         "src/node/peers/admin_requests.c",
         "return digest_entry_matches(&peer) && peer.durable >= seq && has_same_entries(n, l, replica);",
         "return digest_entry_matches(&peer) && peer.known >= seq && has_same_entries(n, l, replica);",
-        always=("LEAVE", "SYNC_STALLS"),
-        nodes=2),
+        scenario="SIM-65i"),
     Mutant(
         "paused_node_judges",
         "a node that stood still judges nobody before it has listened for a whole timeout",

@@ -207,6 +207,7 @@ void scenario_limits_meet(uint64_t seed, struct tally *tally);
 void scenario_rolling_replacement(uint64_t seed, struct tally *tally);
 void scenario_minority_forgets_no_member(uint64_t seed, struct tally *tally);
 void scenario_reachable_member_is_kept(uint64_t seed, struct tally *tally);
+void scenario_leave_awaits_a_disk(uint64_t seed, struct tally *tally);
 void scenario_rejoin_after_finalization(uint64_t seed, struct tally *tally);
 void scenario_shutdown_of_a_voter(uint64_t seed, struct tally *tally);
 void scenario_random_removals(uint64_t seed, struct tally *tally);

@@ -175,6 +175,24 @@ static void expect_everywhere(struct sim *s, int64_t value, const char *what)
         scenario_expect(s, !sim_is_up(s, node) || sim_value(s, node, "k") == value, what);
 }
 
+void scenario_leave_awaits_a_disk(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = scenario_begin(&(struct sim_options){ .nodes = 2, .seed = seed }, tally);
+    sim_run_ms(s, 5000);
+    sim_slow_disk(s, 0, 500 + sim_random(s, 1000));
+    scenario_add(s, 1, "k", 5);
+    sim_leave(s, 1);
+    for (uint32_t ms = 0; sim_is_up(s, 1); ms++) {
+        scenario_expect(s, ms < SETTLE_MS, "the node leaves");
+        sim_run_ms(s, 1);
+    }
+    sim_power_cut(s, 0);
+    sim_slow_disk(s, 0, 0);
+    sim_start(s, 0);
+    expect_everywhere(s, 5, "the peer had the increment on disk");
+    scenario_end(s);
+}
+
 /* The DEL's baseline has no provenance, and no running node can tell the owner that its incarnation is final. */
 void scenario_rejoin_after_finalization(uint64_t seed, struct tally *tally)
 {

@@ -299,6 +299,7 @@ static const struct scenario scenarios[] = {
     { "SIM-65f", "a partitioned node is forgotten, serves clients and returns", scenario_forgotten_member_returns },
     { "SIM-65g", "what is kept for forgotten members is bounded", scenario_memory_for_forgotten_members },
     { "SIM-65h", "the drains of nodes that leave are handed over", scenario_drains_of_leaving_nodes },
+    { "SIM-65i", "a node leaves only once a peer has its writes on disk", scenario_leave_awaits_a_disk },
     { "SIM-66", "a script's writes survive and replicate whole or not at all", scenario_transfers },
     { "SIM-66b", "... also in a large delta that spans restarts of the writer", scenario_transfers_across_restarts },
     { "SIM-70", "expired and deleted entries of a replaced disk are freed", scenario_retirement },
