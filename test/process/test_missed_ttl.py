@@ -105,6 +105,18 @@ def test_expire_of_a_missing_key_writes_nothing_while_all_members_answer(cluster
     assert client.info("memory")["used_memory_dataset"] == before
 
 
+def test_a_transaction_or_script_that_finds_its_key_defers_nothing(cluster):
+    node, peer = start(cluster, 2)
+    client = node.redis()
+    client.set("key", 1, ex=HOUR)
+    peer.kill()
+    eventually(lambda: node.members()[peer.id]["state"] != "alive", 10, "the member is absent")
+    assert EXPIRES["transaction"](client, "key") and EXPIRES["script"](client, "key")
+    assert node.metric("quipu_tombstones") == 0
+    assert client.expire("key", HOUR)
+    eventually(lambda: node.metric("quipu_tombstones") > 0, 10, "a plain EXPIRE leaves a deferred TTL")
+
+
 def test_deferred_ttls_take_a_bounded_share_of_the_memory(cluster):
     node, peer = start(cluster, 2, "--max-memory", "8MiB")
     peer.kill()

@@ -2,7 +2,6 @@
 /* The EXPIRE and TTL families, and the TTL options of other commands. */
 #include "resp/commands/expiry.h"
 
-#include "keyspace/section.h"
 #include "resp/commands/counter.h"
 #include "resp/consistency.h"
 
@@ -142,7 +141,7 @@ static inline void change_ttl(struct resp_session *s, const struct request *q, s
 {
     struct changed changed;
     change->may_lack_writes = command_may_lack_writes(&s->context) && !command_needs_barrier(&s->context);
-    change->may_miss_version = command_has_absent_member(&s->context) && !keyspace_in_section();
+    change->may_miss_version = command_has_absent_member(&s->context) && !s->context.is_atomic;
     if (!counter_change(s, q, change, &changed)) return;
     if (changed.done || changed.before.exists || !consistency_retries(s)) reply_integer(&s->reply, changed.done);
 }
