@@ -60,7 +60,7 @@ class Deployment:
         if self.is_quipu:
             options = (f"serve --node-id {host}:{PORT} --peers {','.join(f'{peer}:{PORT}' for peer in HOSTS)} "
                        f"--sentinel mymaster --peer-timeout-ms {DOWN_AFTER_MS} --discover off --workers 1 --insecure "
-                       "--consistency local --log-level error")
+                       "--log-level error")
         else:
             options = "--protected-mode no --appendonly yes --appendfsync always --repl-diskless-sync-delay 0"
             options += f" --replicaof {HOSTS[0]} {PORT}" if host != HOSTS[0] else ""
