@@ -116,10 +116,13 @@ void scenario_expire_misses_its_key(uint64_t seed, struct tally *tally)
     for (uint32_t i = 0; i < 8; i++) {
         const uint32_t conditions = (uint32_t[]){ 0, IF_NO_TTL, IF_EXPIRES_SOONER }[draw(s, 3)];
         const uint64_t ttl_ms = i % 2 == 0 ? TTL_MS : LONG_TTL_MS;
-        scenario_expect(s, !expire(s, draw(s, 2), names[i / 4][i % 4], ttl_ms, conditions), "EXPIRE misses");
+        const uint32_t node = i % 4 == 0 ? 0 : draw(s, 2);
+        scenario_expect(s, !expire(s, node, names[i / 4][i % 4], ttl_ms, conditions), "EXPIRE misses");
     }
     for (uint32_t type = 0; type < 2; type++) add(s, draw(s, 2), names[type][2], 1);
     sim_run_ms(s, PHASE_MS);
+    for (uint32_t type = 0; type < 2; type++)
+        scenario_expect(s, !expire(s, 1, names[type][0], LONG_TTL_MS, 0), "EXPIRE misses a key that has expired");
     for (uint32_t node = 0, restarts = draw(s, 3); node < restarts; node++) {
         sim_kill(s, node);
         sim_start(s, node);

@@ -100,12 +100,13 @@ static const struct deferred_ttl *next_deferred(const struct lifetime *l, const 
     return next;
 }
 
-/* Rule (4). */
+/* Rule (4). A range of passed TTLs has the end of the newest, so an extension could revive earlier generations. */
 __attribute__((noinline)) static uint64_t deferred_end_ms(const struct lifetime *l, generation_id g)
 {
     const struct ttl *covering = covering_ttl(l, g);
     uint64_t timestamp = covering ? covering->timestamp : 0;
-    uint64_t end_ms = covering ? covering->at_ms : uncovered_end_ms(l, g, &(generation_id){ g }, &timestamp);
+    const uint64_t latest_ms = covering ? covering->at_ms : uncovered_end_ms(l, g, &(generation_id){ g }, &timestamp);
+    uint64_t end_ms = latest_ms;
     for (const struct deferred_ttl *ttl = NULL; (ttl = next_deferred(l, ttl));) {
         if (generation_born(g) > ttl->timestamp) continue;
         if (ttl->timestamp <= timestamp) {
@@ -114,7 +115,7 @@ __attribute__((noinline)) static uint64_t deferred_end_ms(const struct lifetime 
             end_ms = ttl->at_ms;
         }
     }
-    return end_ms;
+    return lesser(end_ms, latest_ms);
 }
 
 uint64_t lifetime_end_ms(const struct lifetime *l, generation_id g)

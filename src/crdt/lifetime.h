@@ -9,6 +9,7 @@
  *      after its generation's end, comes from a wrong clock and is ignored.
  *  (4) Deferred TTLs then apply in the order of their timestamps, to a generation that was born before and still lived.
  *      One that is older than the covering TTL has no effect. One that is older than the followed TTL only shortens it.
+ *      They never make a generation outlast the end that rules (1) and (2) give it.
  *
  * Queries are pure functions of the TTL records and the time. */
 #ifndef QUIPU_CRDT_LIFETIME_H

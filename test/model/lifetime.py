@@ -74,6 +74,7 @@ MUTATIONS: dict[str, tuple[Check, int]] = {
     "part-baseline": (scripts.scripted, 0),
     "deferred-earlier": (scripts.scripted, 0),
     "deferred-live": (scripts.scripted, 0),
+    "deferred-extends-nothing": (scripts.scripted, 0),
     "deferred-order": (scripts.scripted, 0),
     "deferred-first": (scripts.scripted, 0),
     "deferred-combines": (scripts.scripted, 0),

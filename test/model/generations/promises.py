@@ -217,7 +217,7 @@ def takes(rng: Random) -> None:
 
 
 def missed_key(rng: Random) -> None:
-    """Node 2 creates the key and dies. The others then change its TTL, with the result that one Redis would have."""
+    """Node 2 creates the key and dies. The others then change its TTL, as on one Redis, but extend none of its own."""
     c = Cluster(rng, 0)
     a, b, dead = c.nodes
     if rng.random() < 0.5:  # every node has an ended or deleted version
@@ -229,6 +229,7 @@ def missed_key(rng: Random) -> None:
     written, end = {dead.add(rng.choice(FIELDS))}, c.time + rng.choice((3, 30, 90)) if rng.random() < 0.5 else NEVER
     if end < NEVER:
         dead.expire(end - c.time)
+    latest = end
     for node in rng.sample((a, b), rng.randint(1, 2)):
         c.wait(1, 5)
         ttl, option = rng.choice((2, 20, 60, NEVER)), rng.choice(("", "NX", "XX", "GT", "LT"))
@@ -243,6 +244,7 @@ def missed_key(rng: Random) -> None:
     is_created_again = not dead.records.get(2) and rng.random() < 0.5  # or it would follow the TTL that node 2 set
     later = {rng.choice((a, b)).add("y")} if is_created_again else set()
     c.sync()
+    end = min(end, latest)
     assert a.read.value == (written if end > c.time else set()) | later, "not as on one Redis"
     assert a.read.expiry == (NEVER if later else end if end > c.time else None), "the TTL is wrong"
     a.delete()

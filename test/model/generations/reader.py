@@ -64,7 +64,7 @@ class Reader:
     def end(self, g: int) -> int:
         if g not in self.ends:
             ttl = self.covering(g)
-            at = ttl.at if ttl else self.uncovered_end(g)
+            at = latest = ttl.at if ttl else self.uncovered_end(g)
             stamp = ttl.stamp if ttl else self.followed(g)[1] if g >= FIRST else 0
             for d in self.deferred:
                 if born(g) > d.stamp and rule("deferred-earlier"):
@@ -73,7 +73,7 @@ class Reader:
                     at = min(at, d.at) if not ttl and d.ends_persistent and rule("deferred-first") else at
                 elif (at > d.stamp // TICKS or not rule("deferred-live")) and d.holds(at):
                     at = d.at
-            self.ends[g] = at
+            self.ends[g] = min(at, latest) if rule("deferred-extends-nothing") else at
         return self.ends[g]
 
     def lives(self, g: int) -> bool:

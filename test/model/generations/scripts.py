@@ -46,6 +46,9 @@ SCRIPTS = {
     "NX and then GT are deferred": "a add; wait 1; b defer 5 NX; b defer 5 GT; wait 20",
     "XX does not replace a deferred TTL that has passed": "a add; wait 1; b defer 5; wait 9; b defer 90 XX",
     "a second deferred TTL revives nothing": "a add; wait 1; b defer 5; sync; wait 9; b defer 90",
+    "a deferred TTL does not revive what another has ended": "a add; wait 1; b defer 5; wait 9; c defer 90",
+    "a deferred TTL revives no earlier window":
+        "a add; a expire 2; wait 5; b add; b expire 9; sync a b; wait 5; c defer 90; wait 9; a add +; a expire 90",
     "GETDEL spares what only seems to have ended":
         "a add +; a expire 9; sync; wait 8; a expire 90; wait 2; c add; c take",
     "GETDEL spares such a value": "a set +; a expire 9; sync; wait 8; a expire 90; wait 2; c add; c take",

@@ -52,11 +52,19 @@ static void test_a_deferred_ttl_keeps_its_options(void **state)
     run("a add 1; a expire 50; b expire 10 xx; sync; all ttl 10");
     run("a add 1; b expire 90 gt; sync; all ttl -");
     run("a add 1; a expire 50; b expire 10 gt; sync; all ttl 50");
-    run("a add 1; a expire 50; b expire 90 gt; sync; all ttl 90");
     run("a add 1; b expire 10 lt; sync; all ttl 10");
     run("a add 1; a expire 50; b expire 90 lt; sync; all ttl 50");
-    run("a add 1; a expire 50; b expire 90; sync; all ttl 90");
-    run("a add 1; a expire 50; b persist; sync; all ttl -");
+}
+
+static void test_a_deferred_ttl_extends_no_other(void **state)
+{
+    (void)state;
+    run("a add 1; a expire 50; b expire 90; sync; all ttl 50");
+    run("a add 1; a expire 50; b expire 90 gt; sync; all ttl 50");
+    run("a add 1; a expire 50; b persist; sync; all ttl 50");
+    run("a add 1; a expire 2; wait 5; b add 2; b expire 9; sync a b; wait 5; c expire 90; wait 9; a add 4; a expire "
+        "90; "
+        "sync; all get 4");
 }
 
 static void test_a_deferred_ttl_spares_later_keys(void **state)
@@ -434,6 +442,7 @@ int main(void)
         cmocka_unit_test(test_the_copy_of_a_ttl_spares_a_key_that_was_created_after_a_del),
         cmocka_unit_test(test_a_key_gets_the_ttl_that_missed_it),
         cmocka_unit_test(test_a_deferred_ttl_keeps_its_options),
+        cmocka_unit_test(test_a_deferred_ttl_extends_no_other),
         cmocka_unit_test(test_a_deferred_ttl_spares_later_keys),
         cmocka_unit_test(test_a_time_that_has_passed_is_not_deferred),
         cmocka_unit_test(test_a_deferred_ttl_revives_nothing),
