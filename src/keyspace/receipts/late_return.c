@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/receipts/late_return.h"
 
+#include "crdt/replicas.h"
 #include "keyspace/receipts/event_list.h"
 #include "keyspace/receipts/receipts.h"
 #include "keyspace/receipts/retention.h"
@@ -64,6 +65,18 @@ static void add_writes(struct unchecked_writes *all, const struct unchecked_writ
         all->copies_until_ms[kind] = greater(all->copies_until_ms[kind], more->copies_until_ms[kind]);
 }
 
+/* The peer may know of the abandoned steps only from this member's report, on an earlier link or through another node.
+ * So that knowledge counts only if the peer has all entries of their writer. */
+static struct time_range unseen_abandoned_steps(const struct receipts *r, const struct receipt_log *log,
+                                                const struct return_peer *peer)
+{
+    const uint64_t position = peer_cursor(peer->cursors, log->number);
+    const bool lacks_entries = log->replica != REPLICA_NONE && peer->known_seq(peer->context, log->replica) <
+                                                                   replicas_version(peer->own, log->replica)->known;
+    const bool is_unseen = lacks_entries && log->steps.abandoned_end > greater(position, log->steps.obsolete_end);
+    return is_unseen ? log_abandoned_range(r, log) : abandoned_steps_from(r, log, position);
+}
+
 void late_return_examine(struct receipts *r, const struct return_peer *peer, uint64_t now_ms, uint64_t retention_ms)
 {
     struct late_return *state = &r->late_return;
@@ -74,7 +87,7 @@ void late_return_examine(struct receipts *r, const struct return_peer *peer, uin
     for (uint32_t i = 0; i < r->logs_count; i++) {
         const struct receipt_log *log = r->logs[i];
         /* The others do not compare these with their own steps, which have become obsolete without this member. */
-        const struct time_range abandoned = abandoned_steps_from(r, log, peer_cursor(peer->cursors, i));
+        const struct time_range abandoned = unseen_abandoned_steps(r, log, peer);
         if (abandoned.to_ms > 0) lost.range = time_range_union(lost.range, widen(r, abandoned, now_ms));
         const uint64_t known = peer->known_seq(peer->context, log->replica);
         for (uint32_t ref = log_seek(r, log, 0); ref > 0; ref = log_seek(r, log, receipt_position(r, ref) + 1)) {

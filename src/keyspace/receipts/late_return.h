@@ -24,11 +24,14 @@ struct late_return {
     struct unchecked_writes writes;
 };
 
+struct replicas;
+
 /* What the first peer has. */
 struct return_peer {
     uint64_t horizon_ms;
     const struct peer_cursors *cursors;
     uint64_t (*known_seq)(const void *context, uint32_t replica);
+    const struct replicas *own; /* what the member itself has */
     const void *context;
 };
 

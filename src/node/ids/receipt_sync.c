@@ -225,7 +225,8 @@ static uint64_t known_seq(const void *digest, uint32_t replica)
 void receipt_sync_meet_peer(struct node *n, const struct peer_link *l)
 {
     struct receipts *r = n->receipts;
-    const struct return_peer peer = { l->receipts.horizon_ms, &l->receipts.cursors, known_seq, &l->digest };
+    const struct return_peer peer = { l->receipts.horizon_ms, &l->receipts.cursors, known_seq, n->replicas,
+                                      &l->digest };
     if (has_returned(n)) {
         receipt_sync_locate(n);
         spinlock_take(&r->lock);
