@@ -118,12 +118,16 @@ __attribute__((noinline)) static uint64_t deferred_end_ms(const struct lifetime 
     return lesser(end_ms, latest_ms);
 }
 
+uint64_t lifetime_ordinary_end_ms(const struct lifetime *l, generation_id g)
+{
+    const struct ttl *ttl = covering_ttl(l, g);
+    return ttl ? ttl->at_ms : uncovered_end_ms(l, g, &(generation_id){ g }, &(uint64_t){ 0 });
+}
+
 uint64_t lifetime_end_ms(const struct lifetime *l, generation_id g)
 {
     REQUIRE(g >= GENERATION_LEGACY_FIRST);
-    if (l->has_deferred) return deferred_end_ms(l, g);
-    const struct ttl *ttl = covering_ttl(l, g);
-    return ttl ? ttl->at_ms : uncovered_end_ms(l, g, &(generation_id){ g }, &(uint64_t){ 0 });
+    return l->has_deferred ? deferred_end_ms(l, g) : lifetime_ordinary_end_ms(l, g);
 }
 
 uint64_t survey_add(struct survey *s, const struct lifetime *l, generation_id g)

@@ -33,6 +33,8 @@ struct lifetime {
 
 /* Unix time in ms, or EXPIRY_NEVER. `g` is neither unrecorded nor discarded. */
 uint64_t lifetime_end_ms(const struct lifetime *l, generation_id g);
+/* The same without rule (4). Rule (3) uses it, or a deferred TTL could set the key's time back. */
+uint64_t lifetime_ordinary_end_ms(const struct lifetime *l, generation_id g);
 
 /* Rules (3) and (4). Call these for the key's holders and generations before any query. */
 static inline void lifetime_note_holder(struct lifetime *l, const struct extras *x)
@@ -47,7 +49,7 @@ static inline void lifetime_note_holder(struct lifetime *l, const struct extras 
 static inline void lifetime_note_birth(struct lifetime *l, generation_id g)
 {
     const uint64_t born_ms = generation_born(g) / 1000;
-    if (born_ms > l->now_ms && born_ms - l->wall_ms <= CLOCK_ERROR_MS_MAX && lifetime_end_ms(l, g) > born_ms)
+    if (born_ms > l->now_ms && born_ms - l->wall_ms <= CLOCK_ERROR_MS_MAX && lifetime_ordinary_end_ms(l, g) > born_ms)
         l->now_ms = born_ms;
 }
 

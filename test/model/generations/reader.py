@@ -39,7 +39,7 @@ class Reader:
         """A birth comes from a wrong clock if it is far ahead, or if the generation ends before it."""
         birth = born(g) // TICKS
         return (rule("key-time") and birth > wall and (birth - wall <= AHEAD_MAX or not rule("ahead-max"))
-                and (self.end(g) > birth or not rule("birth-after-end")))
+                and (self.ordinary_end(g) > birth or not rule("birth-after-end")))
 
     def covering(self, g: int) -> Ttl | None:
         ttls = [t for t in self.recorded
@@ -64,7 +64,7 @@ class Reader:
     def end(self, g: int) -> int:
         if g not in self.ends:
             ttl = self.covering(g)
-            at = latest = ttl.at if ttl else self.uncovered_end(g)
+            at = latest = self.ordinary_end(g)
             stamp = ttl.stamp if ttl else self.followed(g)[1] if g >= FIRST else 0
             for d in self.deferred:
                 if born(g) > d.stamp and rule("deferred-earlier"):
@@ -75,6 +75,11 @@ class Reader:
                     at = d.at
             self.ends[g] = min(at, latest) if rule("deferred-extends-nothing") else at
         return self.ends[g]
+
+    def ordinary_end(self, g: int) -> int:
+        """Without the deferred TTLs."""
+        ttl = self.covering(g)
+        return ttl.at if ttl else self.uncovered_end(g)
 
     def lives(self, g: int) -> bool:
         return self.end(g) > self.now

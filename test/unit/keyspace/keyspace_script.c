@@ -148,6 +148,9 @@ static bool run_write(struct script_runner *p, struct node *n, const struct step
         (void)change(n, (struct change){ .kind = CHANGE_DELETE });
     else if (is(s->command, "expire"))
         expire(n, s);
+    else if (is(s->command, "expireat"))
+        (void)change(n, (struct change){ CHANGE_TTL, .ttl = TTL_CHANGE_AT,
+                                         .at_ms = keyspace_clock_ms(n->keyspace) + 1000 * (uint64_t)s->number });
     else if (is(s->command, "getdel") || is(s->command, "getset"))
         expect(p, n, exchange(n, is(s->command, "getdel") ? CHANGE_DELETE : CHANGE_SET), s->number);
     else if (is(s->command, "persist"))

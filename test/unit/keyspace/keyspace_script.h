@@ -7,6 +7,7 @@
  *   X add|set|nx N [F]      INCRBY, SET, SET NX; for a hash HINCRBY, HSET, HSETNX of the field F, by default "f"
  *   X setex N S, X hdel F   SET EX, HDEL
  *   X del, X persist, X expire S [O]   O is nx, xx, gt or lt. A miss leaves a deferred TTL
+ *   X expireat S            PEXPIREAT, that long after its clock
  *   X once N                an increment with a fixed id
  *   X correct N             the node receives all receipts, and has then corrected N duplicates in all
  *   X skew S                its clock is that much ahead

@@ -91,6 +91,9 @@ static void test_a_deferred_ttl_revives_nothing(void **state)
     run("a add 1; a expire 2; sync; wait 5; b persist; sync; all get -");
     run("a add 1; b expire 5; sync; wait 9; b expire 90; all get -; sync; all get -");
     run("a add 1; b expire 5; wait 20; b add 2; b expire 90; sync; all get 2");
+    script_check(KEY_COUNTER,
+                 "a expire 50; a add 1; a expire 3; sync; c skew 5; c add 2; c drain 2; b pulls c; b pulls c; "
+                 "b get -; b expireat 1; b get -");
 }
 
 static void test_deferred_ttls_combine(void **state)
