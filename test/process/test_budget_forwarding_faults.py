@@ -329,6 +329,7 @@ def test_reads_after_a_power_loss_wait_until_the_step_is_recovered(cluster, leve
     with ThreadPoolExecutor(3) as pool:
         with machines[0].stuck("stuck-sync"):
             nodes[1].start()
+            pass_time(0.5)  # if both dial, the second link replaces the first, and there is briefly no majority
             eventually(lambda: all(strict_status(node)["reachable"] == 2 for node in nodes[:2]), 10)
             found = pool.map(lambda node: RespBudgets(node).balance("a", consistency=level), nodes[:2])
             pass_time(0.3)
