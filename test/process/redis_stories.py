@@ -637,7 +637,7 @@ NOT_COMPARED = {
 # What no single reply shows.
 ELSEWHERE = {
     "bgsave": "during a snapshot, it schedules another instead of failing",
-    "lastsave": "the current time, since writes are journaled; it stands still until `BGSAVE` has succeeded",
+    "lastsave": "the current time, since every write is journaled; after `BGSAVE`, it changes only once that succeeds",
     "flushall": "replies when deletion is complete, also with `ASYNC`",
     "flushdb": "replies when deletion is complete, also with `ASYNC`",
     "rename": "a copy and a deletion: concurrent increments on other nodes stay under the old name",
