@@ -51,7 +51,7 @@ bool resync_peer_is_current(const struct node *n, const struct peer_link *l);
 /* The peer may miss a collection from now on, as if its link had ended. */
 void resync_forget_peer(struct peer_link *l);
 /* Whether a connected peer may still hold entries that are gone here. The TTLs that have ended them must stay until it
- * does not, since the peer cannot copy a TTL as it can a reset (crdt/gc/receiver.h). */
+ * does not, since a peer that refuses writes cannot copy them (crdt/gc/receiver.h). */
 bool resync_awaits_peer(struct node *n);
 
 #endif
