@@ -19,12 +19,12 @@ from support.voters import wait_probes
 
 PARTS = {"limits": limit, "meters": meter}
 # A meter stores its events' ids in the background, which would change the digest between two steps.
-STILL = ("--meter-id-retention", 0)
+NO_METER_IDS = ("--meter-id-retention", 0)
 
 
 @pytest.fixture
 def node(cluster, clock):  # noqa: F811
-    return start(cluster, 1, *STILL, "--data-dir", "none", environment=clock.environment)[0]
+    return start(cluster, 1, *NO_METER_IDS, "--data-dir", "none", environment=clock.environment)[0]
 
 
 @pytest.fixture
@@ -162,7 +162,7 @@ def test_a_user_needs_the_rights_to_every_name(cluster, protocol):  # noqa: F811
     users = cluster.folder / "users"
     admin, writer = [(role, run_quipu("create-token", users, role, role, *prefixes).stdout.strip())
                      for role, *prefixes in [("admin",), ("writer", "a:")]]
-    node = cluster.new(*STILL, "--users-file", users)
+    node = cluster.new(*NO_METER_IDS, "--users-file", users)
     node.login = admin
     node.http = node.new_http()
     api = prepare(protocol(wait_probes([node.start()])[0], writer))
@@ -173,7 +173,7 @@ def test_a_user_needs_the_rights_to_every_name(cluster, protocol):  # noqa: F811
 
 
 def test_every_name_needs_the_hash_tag_of_the_budget(cluster, protocol):  # noqa: F811
-    shards = start_shards(cluster, 2, 1, *STILL)
+    shards = start_shards(cluster, 2, 1, *NO_METER_IDS)
     node, other = wait_probes([shard.nodes[0] for shard in shards])
     name, foreign = (f"{{{shard.key()}}}" for shard in shards)
     neighbour = next(key for key in map(str, itertools.count()) if shards[0].owns(key))
@@ -296,7 +296,7 @@ def test_a_job_that_ends_or_crashes_frees_its_place(node, api, clock, standing):
 
 @each_memory_limit
 def test_a_full_node_admits_nothing_and_settles_with_new_keys(cluster, protocol, flags, fill):  # noqa: F811
-    node = start(cluster, 1, *STILL, "--data-dir", "none", *flags)[0]
+    node = start(cluster, 1, *NO_METER_IDS, "--data-dir", "none", *flags)[0]
     api = prepare(protocol(node))
     earlier = CHARGE._replace(operands=("earlier", 2))
     earlier.send(api)
@@ -312,7 +312,7 @@ def test_a_full_node_admits_nothing_and_settles_with_new_keys(cluster, protocol,
 
 
 def test_strict_steps_need_no_room_for_ids(cluster, protocol):  # noqa: F811
-    node = start(cluster, 1, *STILL, "--data-dir", "none", "--id-memory", "1mb")[0]
+    node = start(cluster, 1, *NO_METER_IDS, "--data-dir", "none", "--id-memory", "1mb")[0]
     api = prepare(protocol(node))
     fill_ids(node.redis())
     with fails("^OOM"):

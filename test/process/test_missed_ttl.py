@@ -108,13 +108,14 @@ def test_expire_of_a_missing_key_writes_nothing_while_all_members_answer(cluster
 def test_a_transaction_or_script_that_finds_its_key_defers_nothing(cluster):
     node, peer = start(cluster, 2)
     client = node.redis()
-    client.set("key", 1, ex=HOUR)
+    commands = "transaction", "script", "expire"
+    for key in commands:
+        client.set(key, 1, ex=HOUR)
     peer.kill()
     eventually(lambda: node.members()[peer.id]["state"] != "alive", 10, "the member is absent")
-    assert EXPIRES["transaction"](client, "key") and EXPIRES["script"](client, "key")
-    assert node.metric("quipu_tombstones") == 0
-    assert client.expire("key", HOUR)
-    eventually(lambda: node.metric("quipu_tombstones") > 0, 10, "a plain EXPIRE leaves a deferred TTL")
+    assert all(EXPIRES[key](client, key) for key in commands)
+    eventually(lambda: node.metric("quipu_tombstones") > 0, 10, "the plain EXPIRE leaves a deferred TTL")
+    assert node.metric("quipu_tombstones") == 1
 
 
 def test_deferred_ttls_take_a_bounded_share_of_the_memory(cluster):

@@ -53,8 +53,7 @@ static struct changed change(const struct node *n, struct change what)
 {
     const struct key_ref key = key_on(n);
     struct changed changed;
-    what.any_type = what.may_lack_writes = true;
-    what.may_miss_version = what.conditions != 0;
+    what.any_type = what.may_lack_writes = what.may_miss_version = true;
     assert_ok(keyspace_change(n->keyspace, key.hash, key.name, &what, &changed));
     return changed;
 }

@@ -62,9 +62,8 @@ static void test_a_deferred_ttl_extends_no_other(void **state)
     run("a add 1; a expire 50; b expire 90; sync; all ttl 50");
     run("a add 1; a expire 50; b expire 90 gt; sync; all ttl 50");
     run("a add 1; a expire 50; b persist; sync; all ttl 50");
-    run("a add 1; a expire 2; wait 5; b add 2; b expire 9; sync a b; wait 5; c expire 90; wait 9; a add 4; a expire "
-        "90; "
-        "sync; all get 4");
+    run("a add 1; a expire 2; wait 5; b add 2; b expire 9; sync a b; wait 5; c expire 90; wait 9; "
+        "a add 4; a expire 90; sync; all get 4");
 }
 
 static void test_a_deferred_ttl_spares_later_keys(void **state)

@@ -142,15 +142,21 @@ static void test_stopping_node_fails_pending_requests(void **state)
 
 /* --- leave --- */
 
-/* The peer reports its version of this node's replica, with the incarnation that wrote it. */
-static enum err send_own_seq(struct mock_env *w, struct mock_link *l, uint64_t known, uint64_t durable,
-                             uint64_t incarnation_id)
+/* The peer's version of this node's replica, with the incarnation that wrote it. */
+static struct buffer own_digest(const struct node *n, uint64_t known, uint64_t durable, uint64_t incarnation_id)
 {
     struct buffer body = { 0 };
     struct digest_item item = { .known = known, .durable = durable, .incarnation_id = incarnation_id };
-    item.replica = *replicas_id(w->node->replicas, w->node->own);
+    item.replica = *replicas_id(n->replicas, n->own);
     digest_begin(&body, true);
     digest_put(&body, &item);
+    return body;
+}
+
+static enum err send_own_seq(struct mock_env *w, struct mock_link *l, uint64_t known, uint64_t durable,
+                             uint64_t incarnation_id)
+{
+    struct buffer body = own_digest(w->node, known, durable, incarnation_id);
     return mock_send_buffer(w, l, FRAME_DIGEST, &body);
 }
 
@@ -518,11 +524,7 @@ static void deliver_unsynced(struct peer_fixture *s, struct shared *frame)
 
 static void confirm_unsynced(struct peer_fixture *s, uint64_t seq)
 {
-    struct buffer body = { 0 };
-    struct digest_item item = { .known = seq, .durable = seq, .incarnation_id = s->w.node->incarnation_id };
-    item.replica = *replicas_id(s->w.node->replicas, s->w.node->own);
-    digest_begin(&body, true);
-    digest_put(&body, &item);
+    struct buffer body = own_digest(s->w.node, seq, seq, s->w.node->incarnation_id);
     assert_ok(buffer_end(&body));
     deliver_unsynced(s, frame_new(FRAME_DIGEST, buffer_view(&body)));
     buffer_release(&body);
