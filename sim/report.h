@@ -88,7 +88,6 @@
     X(PIPELINE, "the steps of a forwarded pipeline take effect in the order sent")                                     \
     X(PIPELINE_AFRESH, "... and a read or a refused step that runs again sees no later one")                           \
     X(PIPELINE_REPLAYED, "... nor does a replay see a later step with its id")                                         \
-    X(PIPELINE_OLDER, "a runner of release 0.8.0 gets only single steps that write")                                   \
     X(LIMIT_ADMISSION, "under exact and strict, a rate limit admits no more than its bound")                           \
     X(LIMIT_REJECTION, "at any level, it rejects only if the last window leaves no room")                              \
     X(LIMIT_RESET, "... and admits a lone client exactly from reset_ms on")                                            \

@@ -45,8 +45,6 @@ ORDER = tuple(Mutant(*fields, scenario="SIM-90p") for fields in (
      "        if (runner && runner->id != o->link) break_pipelines(o, step->number - 1);\n", ""),
     ("follower_names_predecessor", "a follower names the first step of its pipeline", FORWARD,
      "return f->last->pipeline > 0 ? f->last->pipeline : f->last->number;", "return f->last->number;"),
-    ("older_runner_gets_pipelines", "release 0.8.0 gets neither followers nor reads", ORIGIN,
-     "return runner->options & OPTION_PIPELINES || (step->writes && step->pipeline == 0);", "return true;"),
 )) + (
     Mutant("marks_skip_first_step", "the marks of a pipeline's first step count", "src/node/step_marks.h",
            "marks[i].number >= m->pipeline", "marks[i].number > m->pipeline", scenario="SIM-90p", includer=MARKS),

@@ -35,8 +35,6 @@ struct budget_clients *budget_clients_new(struct strict_clients *beside, const s
     c->habits.think_ms_max = 20u << sim_random(s, c->hoards ? 0 : 2);
     c->hold_ms_max = c->hoards ? 20000 : 500u << sim_random(s, 4);
     c->retention_ms = (1000u << sim_random(s, 4)) + 2 * wrong_clocks_tolerance_ms(clocks);
-    c->habits.older_nodes = sim_random(s, 3) == 0 ? sim_random(s, UINT8_MAX) : 0;
-    c->habits.simple_nodes = sim_random(s, 3) == 0 ? sim_random(s, UINT8_MAX) : 0;
     c->habits.pipeline_one_in = 4 * sim_random(s, 2);
     c->habits.mark_one_in = 4 * sim_random(s, 3);
     c->habits.return_one_in = 16 * sim_random(s, 2);
@@ -179,25 +177,10 @@ static struct pending_step *current(struct budget_client *client)
     return &client->steps[client->dispatched];
 }
 
-static bool is_simple(const struct budget_clients *c, uint32_t node)
-{
-    return c->habits.simple_nodes >> node & 1;
-}
-
 static void observe(struct budget_clients *c, const struct pending_step *step, const enum strict_reply *reply)
 {
     const struct attempt *attempt = &c->attempts.items[step->attempt];
     if (c->beside->observe) c->beside->observe(c->beside, attempt->node, attempt->sent_ms, reply);
-}
-
-static void check_runner(struct budget_clients *c, const struct pending_step *step)
-{
-    const struct attempt *attempt = &c->attempts.items[step->attempt];
-    if (step->logged == 0 || !is_simple(c, c->steps[step->logged].run.node)) return;
-    if (attempt->sent_ms <= c->unmasked_ms[attempt->node]) return;
-    if (attempt->is_follower || step->sent.action == BUDGET_GET)
-        oracle_fail(c->sim, attempt->node, "PIPELINE_OLDER", "attempt %u was sent to an older release", step->attempt);
-    c->sim->tally->checks[CHECK_PIPELINE_OLDER]++;
 }
 
 static void answer(struct budget_clients *c, const struct budget_client *client, const struct pending_step *step,
@@ -218,7 +201,6 @@ static void answer(struct budget_clients *c, const struct budget_client *client,
     if (reply != REPLY_ACKNOWLEDGED) return;
     if (step->logged > 0) acknowledge(c, &c->steps[step->logged]);
     if (minority_has_step(&step->sent)) minority_acknowledge(&c->minority, &step->sent);
-    if (step->forwarding == FORWARD_ANSWERED) check_runner(c, step);
     c->read_back[node] += client->is_final_read;
     checks[CHECK_FORWARDED] += step->forwarding == FORWARD_ANSWERED;
     checks[CHECK_FORWARD_READ] += step->forwarding == FORWARD_ANSWERED && is_read;
@@ -247,11 +229,6 @@ static void end_steps(struct budget_clients *c, struct budget_client *client, ui
 
 /* --- Dispatching --- */
 
-static bool may_follow(const struct budget_clients *c, uint32_t node, const struct budget_step_sent *step)
-{
-    return step_may_forward(step) && !is_simple(c, node);
-}
-
 static void dispatch(struct budget_clients *c, struct budget_client *client)
 {
     struct sim_session *session = &client->session;
@@ -259,7 +236,7 @@ static void dispatch(struct budget_clients *c, struct budget_client *client)
     step->is_followed = client->dispatched + 1 < client->count;
     step->precedes_only_steps = true;
     for (uint32_t i = client->dispatched + 1; i < client->count; i++)
-        step->precedes_only_steps &= may_follow(c, session->node, &client->steps[i].sent);
+        step->precedes_only_steps &= step_may_forward(&client->steps[i].sent);
     client->stage = CLIENT_WAITING;
     budget_step_send(session, c->sim, session->node, step);
     session->service.budget_id_retention_ms = c->retention_ms;
@@ -390,8 +367,7 @@ static void forward_followers(struct budget_clients *c, struct budget_client *cl
     struct command_context *context = &client->session.context;
     while (client->dispatched + context->forward.count < client->count && command_may_forward_ahead(context)) {
         const struct pending_step *step = current(client) + context->forward.count;
-        if (!may_follow(c, client->session.node, &step->sent) || !budget_step_forward_ahead(context, &step->sent))
-            return;
+        if (!step_may_forward(&step->sent) || !budget_step_forward_ahead(context, &step->sent)) return;
         c->attempts.items[step->attempt].is_follower = true;
         label_copy(c, client, step->attempt);
     }
@@ -466,33 +442,13 @@ static void take_result(struct budget_clients *c, struct budget_client *client)
     end_dispatch(c, client, REPLY_ACKNOWLEDGED);
 }
 
-/* All nodes run this release, so the option of each simple node is taken from its peers whenever it has arrived. */
-static void mask_options(struct budget_clients *c, uint32_t node)
-{
-    struct node *n = sim_node(c->sim, node);
-    for (uint32_t peer = 0; peer < c->sim->options.nodes; peer++) {
-        if (!is_simple(c, peer)) continue;
-        FOR_EACH_PEER (n, l) {
-            if (!(l->options & OPTION_PIPELINES) || strcmp(link_name(n, l), sim_machine(c->sim, peer)->name) != 0)
-                continue;
-            l->options &= ~(uint64_t)OPTION_PIPELINES;
-            c->unmasked_ms[node] = c->sim->now_ms;
-        }
-    }
-}
-
 /* --- A client's stages --- */
-
-static bool is_older(const struct budget_clients *c, uint32_t node)
-{
-    return c->habits.older_nodes >> node & 1;
-}
 
 static void add_step(struct budget_clients *c, struct budget_client *client, struct budget_step_sent step)
 {
     const uint32_t node = client->session.node;
     if (step.request > 0 && !minority_has_step(&step)) c->requests[step.request].attempts++;
-    step.may_forward = !is_older(c, node) && (step.action != BUDGET_GET || !is_simple(c, node));
+    step.may_forward = true;
     step.omits_replay = client->count > 0 && step_may_forward(&step);
     const uint32_t attempt =
         attempts_add(&c->attempts, (struct attempt){ step, node, c->sim->now_ms, .mark = client->mark });
@@ -648,8 +604,7 @@ void budget_clients_step(struct budget_clients *c)
         struct budget_client *client = &c->clients[i];
         if (!sim_session_is_open(&client->session)) disconnect(c, client);
         if (!m->up || m->paused) continue;
-        if (!is_older(c, node)) node_run_steps(m->node, run_copy, &c->runners[node]);
-        mask_options(c, node);
+        node_run_steps(m->node, run_copy, &c->runners[node]);
         if (m->node->stopping || c->beside->is_resting || c->phase == CONCLUDED || is_idle(c, node))
             disconnect(c, client);
         else

@@ -23,8 +23,6 @@ struct budget_clients;
 /* They are drawn at first, and a scenario may change them. Odds of 0 mean never. */
 struct budget_habits {
     uint32_t think_ms_max;
-    uint32_t older_nodes;     /* a bit for each node that neither forwards steps nor offers to run them */
-    uint32_t simple_nodes;    /* ... and for each that forwards and takes no reads or pipelines, like release 0.8.0 */
     uint32_t pipeline_one_in; /* a step begins a pipeline */
     uint32_t stream_ms;       /* a pipeline never ends, and has this time between its steps; 0: pipelines are random */
     uint32_t recall_one_in;   /* an origin recalls a step within milliseconds. Only while it keeps its majority */

@@ -77,7 +77,6 @@ struct budget_clients {
     struct budget_client clients[STRICT_CLIENTS];
     struct budget_runner runners[STRICT_NODES_MAX];
     uint32_t read_back[STRICT_NODES_MAX];
-    uint64_t unmasked_ms[STRICT_NODES_MAX]; /* when a node last knew that one of habits.simple_nodes takes pipelines */
     struct attempts attempts;
 
     struct client_request *requests; /* from 1 */

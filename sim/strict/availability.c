@@ -69,7 +69,6 @@ struct budget_habits *availability_add_budgets(struct availability *a)
 {
     static const struct wrong_clocks right_clocks;
     a->budgets = budget_clients_new(&a->clients, &right_clocks, false, NULL);
-    budget_clients_habits(a->budgets)->older_nodes = 0;
     return budget_clients_habits(a->budgets);
 }
 

@@ -19,7 +19,7 @@
 #define LINK_GREETING_BYTES 8u
 
 /* All that a node sends on a link while it loads its data directory, before it closes the link. It is too short for a
- * frame or an authentication message, so earlier releases see only a closed link. */
+ * frame or an authentication message, so it cannot be taken for either. */
 #define LINK_LOADING 'L'
 
 #define LINK_PORT_DEFAULT "8000"

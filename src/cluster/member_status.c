@@ -6,7 +6,6 @@
 
 #define FLAG_READY 1u
 #define FLAG_OUTRANKED 2u
-/* 4 must stay clear: it can make release 0.8.0 write legacy buckets (command/limit_hash.h). */
 #define FLAG_DISK_STUCK 8u
 
 void member_status_write(struct buffer *out, const struct member_status *status, struct bytes replacements)
@@ -64,7 +63,7 @@ enum err member_status_read(struct bytes body, struct member_status *ret_status,
     const struct bytes replacements = reader_string(&r, reader_left(&r));
     read_consistency(&r, &status);
     status.disk.is_stuck = flags & FLAG_DISK_STUCK;
-    if (reader_left(&r) > 0) status.disk.delay_s = reader_u8(&r);
+    status.disk.delay_s = reader_u8(&r);
     if (r.failed) return ERR_CORRUPT;
     for (size_t i = 0; i < version.len; i++) {
         if (version.ptr[i] < ' ' || version.ptr[i] > '~') return ERR_CORRUPT;

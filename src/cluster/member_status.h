@@ -57,7 +57,7 @@ struct member_status {
     bool has_consistency; /* it has reported a level that this version knows */
     enum consistency consistency;
     char region[REGION_BYTES];
-    struct disk_report disk; /* zero from release 0.8.0 */
+    struct disk_report disk;
 };
 
 /* replacements: see quorum.h. */

@@ -68,7 +68,7 @@ uint64_t beat_age_us(const struct beat *beat, uint64_t now_us)
     return (now_us - beat->now_us) & BEAT_US_MASK;
 }
 
-#define CLOCK_IS_WITNESS 2u /* release 0.8.0 reads it as 1, a confirmed time */
+#define CLOCK_IS_WITNESS 2u
 
 void clock_report_write(struct buffer *out, const struct clock_report *report)
 {

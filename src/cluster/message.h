@@ -42,7 +42,7 @@ MUST_USE enum err beat_read(struct bytes body, struct beat *ret_beat);
 /* The age of the token by its sender's clock; it wraps after 17 minutes. */
 uint64_t beat_age_us(const struct beat *beat, uint64_t now_us);
 
-/* Follows the token in a PONG to a peer with OPTION_CLOCK (node/peers/timekeeper.h). */
+/* Follows the token in a PONG (node/peers/timekeeper.h). */
 struct clock_report {
     uint64_t steady_ms, time_ms; /* since 1970 */
     bool is_confirmed;           /* of the time */
@@ -105,9 +105,6 @@ bool range_item_next(struct reader *items, struct range_item *ret_item);
 #define OPTION_PAXOS 16384u                 /* it takes types 5 to 9 of FRAME_VOTE */
 #define OPTION_VOTERS 32768u                /* it takes announcements and stops */
 #define OPTION_CLOCK 65536u                 /* it takes and sends clock reports */
-#define OPTION_FORWARD 131072u              /* it takes FRAME_FORWARD */
-#define OPTION_STEP_LOGS 262144u            /* it reads format version 7 */
-#define OPTION_PIPELINES 524288u            /* it runs forwarded reads and followers (node/forward_gate.h) */
 #define OPTION_READS_FORMAT_8 (1u << 20)    /* see node/peers/format.h */
 #define OPTION_USES_FORMAT_8 (1u << 21)     /* ... and what it sends next may be in that version */
 #define OPTION_ALIAS_PROBE (1u << 24)       /* it understands a HELLO with is_probe */
@@ -117,7 +114,7 @@ bool range_item_next(struct reader *items, struct range_item *ret_item);
 #define OPTION_CLOCK_PROVISIONAL (1u << 28) /* it has just restarted (node/peers/timekeeper.h) */
 /* Every release since 0.9.0 sends these bits in every state, and a peer without them is refused. The unnamed ones
  * have no other meaning. */
-#define OPTIONS_REQUIRED (256u | 512u | 8192u | OPTION_CLOCK | OPTION_FORWARD | OPTION_STEP_LOGS)
+#define OPTIONS_REQUIRED (256u | 512u | 8192u | OPTION_CLOCK | 131072u | 262144u | 524288u | OPTION_ALIAS_PROBE)
 
 /* UNSYNCED: the sender's appends up to `synced` are on its disk, and the items will be with `append`. The first item is
  * the end of the next block, and the others are what that block may depend on. */

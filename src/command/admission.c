@@ -186,7 +186,7 @@ static enum request_verdict await_keys(struct command_context *c, const struct r
 static bool is_forwarded(struct command_context *c, const struct request_profile *r)
 {
     if (!r->may_forward || r->level != CONSISTENCY_STRICT || (r->is_followed && !r->precedes_only_steps)) return false;
-    return forward_try(c, r->writes && !r->is_followed);
+    return forward_try(c);
 }
 
 /* The part of `decide` that needs no client, so that health checks can ask it: the refusal for a request whose data the

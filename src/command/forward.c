@@ -11,17 +11,17 @@ bool command_has_runner(const struct command_context *c)
     return c->service->waits && waits_now_ms(c) < atomic_load(&gate_of(c)->offer_until_ms);
 }
 
-bool command_may_forward(const struct command_context *c, bool is_simple)
+bool command_may_forward(const struct command_context *c)
 {
     const struct wait_queue *q = c->service->waits;
     if (!q || c->forward.state != FORWARD_NONE || c->claim.state != CLAIM_NONE) return false;
     if (q->lists[WAIT_STRICT].has_turn || c->waits.first_turn > 0) return false;
-    return command_has_runner(c) && (is_simple || atomic_load(&gate_of(c)->takes_pipelines));
+    return command_has_runner(c);
 }
 
-bool forward_try(struct command_context *c, bool is_simple)
+bool forward_try(struct command_context *c)
 {
-    if (!command_may_forward(c, is_simple)) return false;
+    if (!command_may_forward(c)) return false;
     c->forward.state = FORWARD_WANTED;
     c->waits.fell_back = false;
     return true;
@@ -70,8 +70,7 @@ bool command_may_forward_ahead(const struct command_context *c)
 {
     const struct client_forward *f = &c->forward;
     if (f->state != FORWARD_OPEN || f->count >= PIPELINE_STEPS_MAX || c->service->input != INPUT_TIMELY) return false;
-    return command_has_runner(c) && atomic_load(&gate_of(c)->takes_pipelines) &&
-           !pipeline_is_broken(pipeline_of(f), atomic_load(&gate_of(c)->broken));
+    return command_has_runner(c) && !pipeline_is_broken(pipeline_of(f), atomic_load(&gate_of(c)->broken));
 }
 
 enum err command_forward_ahead(struct command_context *c, struct buffer *request, bool writes)

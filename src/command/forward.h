@@ -19,10 +19,10 @@
 
 /* Whether a peer is expected to take a step. */
 bool command_has_runner(const struct command_context *c);
-/* Whether a new request could be forwarded. is_simple: it writes, and will have no followers. */
-bool command_may_forward(const struct command_context *c, bool is_simple);
+/* Whether a new request could be forwarded. */
+bool command_may_forward(const struct command_context *c);
 /* For admission.c. True: the request is to be forwarded. */
-bool forward_try(struct command_context *c, bool is_simple);
+bool forward_try(struct command_context *c);
 /* For admission.c, in the state OPEN. False: there is no outcome yet, and the client is blocked. */
 bool forward_take_outcome(struct command_context *c);
 

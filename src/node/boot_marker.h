@@ -6,7 +6,7 @@
  *  (2) A start that finds the marker of another boot may have lost such entries, and takes a new ID (rotation.h).
  *  (3) A start or a stop removes it, with a record that follows all those entries.
  *
- * It is an item of the members record, which release 0.5.0 ignores. */
+ * It is an item of the members record. */
 #ifndef QUIPU_NODE_BOOT_MARKER_H
 #define QUIPU_NODE_BOOT_MARKER_H
 

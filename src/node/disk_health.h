@@ -10,7 +10,7 @@
  *      peers. Time in which the process did not run, or the disk was full, does not count.
  *  (2) The disk is stuck once the current wait is DISK_STUCK_FACTOR times as long as the delay of a ready member of the
  *      region, rounded up. Beside a healthy member that takes 3 s. So a single node never steps aside, nor do nodes
- *      whose disks are all slow. A member of release 0.8.0 reports no delay, and so counts as healthy.
+ *      whose disks are all slow.
  *  (3) Without writes, a disk shows neither a fault nor a recovery. So the node makes test appends while its own disk
  *      is not OK, and while a ready member of the region has a delay. A healthy, idle cluster makes none.
  *  (4) A stuck disk recovers only when a sync ends: if its delay is then at most twice that of the fastest ready

@@ -48,7 +48,6 @@ struct forward_gate {
     struct forwarded_step *first, *last;
     atomic_uint_fast64_t submitted, ended;
     atomic_uint_fast64_t offer_until_ms; /* before this time, a peer is expected to take steps */
-    atomic_bool takes_pipelines;         /* that peer also takes reads and followers */
     atomic_uint_fast64_t broken;         /* the pipelines that began up to this step get no more followers */
     atomic_bool has_run_step;            /* a client's step has run on this node; the node clears it */
 };

@@ -113,7 +113,7 @@ enum request_verdict request_admit(struct resp_session *s, const struct request 
         .list_keys = is_exec || is_budget ? NULL : claimant_list_keys,
         .request = &claimant,
     };
-    if (profile.may_forward && profile.is_followed && command_may_forward(&s->context, false))
+    if (profile.may_forward && profile.is_followed && command_may_forward(&s->context))
         profile.precedes_only_steps = lookahead_finds_only_steps(s, bytes_after(s->input, q->end));
     if (!profile.writes) profile.avoids_proposal = avoids_proposal;
     /* Scripts, budgets and EXEC take their locks in their atomic section, and check the claims under them. */

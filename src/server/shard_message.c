@@ -34,7 +34,6 @@ static enum err read_nodes(struct reader *r, struct shard_report *report)
         if (r->failed || endpoint_parse(id, &endpoint) != ERR_OK) return ERR_CORRUPT;
         memcpy(report->nodes[i].id, id.ptr, id.len);
     }
-    if (reader_left(r) == 0) return ERR_STALE;
     for (uint32_t i = 0; i < report->count; i++) report->nodes[i].offset = reader_u64(r);
     return r->failed ? ERR_CORRUPT : ERR_OK;
 }

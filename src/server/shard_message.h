@@ -17,8 +17,7 @@ struct shard_message {
 };
 
 void shard_message_write(struct buffer *out, const char *cluster, const struct shard_report *report);
-/* Reads the message at the front of the input. ERR_PARTIAL: more bytes are needed. ERR_STALE: it has no offsets, so it
- * comes from release 0.5.0. ERR_CORRUPT, ERR_NOMEM. */
+/* Reads the message at the front of the input. ERR_PARTIAL: more bytes are needed. ERR_CORRUPT, ERR_NOMEM. */
 MUST_USE enum err shard_message_read(struct bytes input, struct shard_message *ret_message);
 
 #endif

@@ -3,7 +3,6 @@
 
 #include "base/alloc.h"
 #include "net/sniff.h"
-#include "node/peers/format.h"
 #include "os/log.h"
 #include "server/shard_message.h"
 
@@ -162,13 +161,12 @@ static void consider_report(struct shard_watch *w, struct poll_link *k, const st
 }
 
 /* Logs why the link's node is ignored, once until a report is adopted. Returns the reason. */
-static const char *warn_of_mismatch(const struct shard_watch *w, const struct poll_link *k, const char *reason)
+static void warn_of_mismatch(const struct shard_watch *w, const struct poll_link *k, const char *reason)
 {
     const struct slot_range slots = w->options.table->lines[k->line->index].slots;
     if (!k->line->has_warned_of_mismatch)
         log_line(LOG_WARN, "shard %u-%u: ignoring %s: %s", slots.first, slots.last, k->address, reason);
     k->line->has_warned_of_mismatch = true;
-    return reason;
 }
 
 /* Why the message is not about the link's shard, or NULL. */
@@ -180,7 +178,7 @@ static const char *check_sender(struct shard_watch *w, const struct poll_link *k
         mismatch = "it owns other slots; give all nodes the same ranges in --shards-file";
     if (!bytes_equal(message->cluster, bytes_of_text(w->options.cluster)))
         mismatch = "it belongs to another cluster; check --cluster";
-    if (mismatch) (void)warn_of_mismatch(w, k, mismatch);
+    if (mismatch) warn_of_mismatch(w, k, mismatch);
     if (mismatch && k->line->agreement == LINE_SILENT && w->is_empty)
         log_line(LOG_WARN, "this node is empty, so it serves no keys until shard %u-%u agrees with its --shards-file",
                  wanted.first, wanted.last);
@@ -196,7 +194,6 @@ static const char *receive_reports(struct shard_watch *w, struct poll_link *k, s
         struct shard_message message;
         const enum err err = k->input.failed ? ERR_NOMEM : shard_message_read(buffer_view(&k->input), &message);
         if (err == ERR_PARTIAL) return NULL;
-        if (err == ERR_STALE) return warn_of_mismatch(w, k, FORMAT_REFUSAL);
         if (err != ERR_OK) return err == ERR_NOMEM ? err_text(err) : "it is not a Quipu node with --shards-file";
         const char *mismatch = check_sender(w, k, &message);
         if (!mismatch) consider_report(w, k, message.report);

@@ -3,7 +3,7 @@
 
 #define TEXTS_MAX (ARGUMENT_COUNT + 3 * BUDGETS_MAX + 4 * LIMITS_MAX + 2 * STEP_METERS_MAX)
 
-/* The byte before each text. Release 0.8.0 accepts any value, but not a result that is longer than its own. */
+/* The byte before each text. */
 enum text_presence { TEXT_MISSING, TEXT_PRESENT, TEXT_PRESENT_REPORT_REPLAY };
 
 /* The flags before the user's prefixes. */
@@ -15,7 +15,6 @@ static uint32_t list_texts(struct budget_call *call, struct bytes *ret_texts[TEX
     struct bytes **next = ret_texts;
     *next++ = &call->arguments[ARGUMENT_ID];
     *next++ = &call->arguments[ARGUMENT_AMOUNT];
-    /* Release 0.8.0 takes `to` for an invalid TTL, and so leaves that refund to its origin. */
     *next++ = &call->arguments[budget_step_takes(call->step, ARGUMENT_TO) ? ARGUMENT_TO : ARGUMENT_TTL];
     for (struct named_budget *b = call->budgets; b < call->budgets + call->count; b++) {
         *next++ = &b->name;
@@ -147,7 +146,7 @@ bool transfer_read_result(struct bytes result, struct budget_call *call)
         l->result.remaining = (int64_t)reader_signed(&r);
         l->result.reset_ms = (int64_t)reader_signed(&r);
     }
-    call->is_replayed = reader_left(&r) > 0 && reader_u8(&r);
+    call->is_replayed = call->reports_replay && reader_u8(&r);
     const bool names_limit = call->batch.count > 0 || call->batch.is_rejected;
     return reader_end(&r) == ERR_OK && call->refused_by < call->count &&
            (!names_limit || call->batch.decisive < call->batch.count);

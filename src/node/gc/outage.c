@@ -16,7 +16,7 @@
 #define MARKER_TAG "absence"
 #define MARKER_TAG_BYTES (sizeof MARKER_TAG - 1)
 
-/* Why a member is in a report. Releases up to 0.8.0 send only the first, and ignore the byte. */
+/* Why a member is in a report. */
 enum report_reason { REASON_OVERDUE = 3, REASON_SHUT_DOWN, REASON_REMOVED };
 
 struct outage {

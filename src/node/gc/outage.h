@@ -57,8 +57,7 @@ bool outage_holds_link(const struct node *n, const struct peer_link *l);
 void outage_send(struct node *n, struct peer_link *l);
 void outage_receive(struct node *n, struct peer_link *l, struct bytes body);
 
-/* In a members record, an absence is an extra item with a marker in place of the replica id. Older releases overwrite
- * it with the member's next item. */
+/* In a members record, an absence is an extra item with a marker in place of the replica id. */
 struct id128 outage_marker(const struct member *m);
 /* Does nothing if the id is not a marker. */
 void outage_recover(struct member *m, const struct id128 *id);

@@ -5,7 +5,7 @@
  *  (1) The node that forgets a member reports the removal before it answers another poll. So the corrector has the
  *      removal before it raises the horizon without that member.
  *  (2) Each change is in the next append's member record, ahead of the receipts that rely on it.
- *  (3) The state is a list of numbers, in places that earlier releases skip (docs/internals/FORMATS.md). */
+ *  (3) The state is a list of numbers (docs/internals/FORMATS.md). */
 #ifndef QUIPU_NODE_IDS_REMOVAL_SYNC_H
 #define QUIPU_NODE_IDS_REMOVAL_SYNC_H
 

@@ -11,7 +11,7 @@ void relay_wake_by(struct node *n, uint64_t at_ms)
 
 bool relay_can_carry(const struct node *n, const struct peer_link *l)
 {
-    return l->stage == LINK_ESTABLISHED && !link_is_tunnel(l) && (l->options & OPTIONS_REQUIRED) && !n->config.no_relay;
+    return l->stage == LINK_ESTABLISHED && !link_is_tunnel(l) && l->options != 0 && !n->config.no_relay;
 }
 
 static void transmit(struct node *n, struct peer_link *l, const struct relay_message *message)

@@ -98,12 +98,6 @@ static bool publish(struct node *n, uint64_t append)
     return append <= n->commits.published;
 }
 
-static bool takes_step(const struct peer_link *runner, const struct forwarded_step *step)
-{
-    if (!runner || step->request.len > FORWARD_STEP_BYTES_MAX) return false;
-    return runner->options & OPTION_PIPELINES || (step->writes && step->pipeline == 0);
-}
-
 /* Returning the follower of a broken pipeline breaks no others, or busy clients would keep breaking each other's. */
 static void route_steps(struct node *n, struct peer_link *runner)
 {
@@ -112,7 +106,7 @@ static void route_steps(struct node *n, struct peer_link *runner)
         if (runner && runner->id != o->link) break_pipelines(o, step->number - 1);
         if (pipeline_is_broken(step->pipeline, o->broken)) {
             step->state = FORWARD_RETURNED;
-        } else if (o->routed >= FORWARD_STEPS_MAX || !takes_step(runner, step)) {
+        } else if (o->routed >= FORWARD_STEPS_MAX || !runner || step->request.len > FORWARD_STEP_BYTES_MAX) {
             step->state = FORWARD_RETURNED;
             break_pipelines(o, step->number);
         } else if (publish(n, o->steps[o->routed].append)) {
@@ -238,7 +232,6 @@ void origin_step(struct node *n)
         if (l->origin.unanswered > 0 && l->origin.permit.number != voter_latest_proposal(n).number) send_permit(n, l);
     }
     atomic_store(&gate_of(n)->offer_until_ms, runner ? runner->origin.offer_until_ms : 0);
-    atomic_store(&gate_of(n)->takes_pipelines, runner && runner->options & OPTION_PIPELINES);
     atomic_store(&gate_of(n)->broken, o->broken);
     atomic_store(&gate_of(n)->ended, o->ended);
 }

@@ -229,7 +229,7 @@ static void offer(struct node *n)
     n->runner->offer_until_ms = n->now_ms + timeout_ms(n, TIMEOUT_OFFER);
     n->runner->offer_again_ms = n->now_ms + n->config.barrier_period_ms;
     FOR_EACH_PEER (n, l) {
-        if (!(l->options & OPTION_FORWARD) || !electorate_includes(n, &n->members.members[l->member])) continue;
+        if (!l->is_greeted || !electorate_includes(n, &n->members.members[l->member])) continue;
         if (!link_is_present(n, l) || !node_may_answer(l)) continue;
         struct buffer body = { 0 };
         buffer_u8(&body, FORWARD_OFFER);

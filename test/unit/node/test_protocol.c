@@ -179,7 +179,7 @@ static void test_peers_before_release_0_9_are_refused(void **state)
         OPTION_GC | OPTION_SCRIPTS | 256 | 512 | OPTION_STRICT,                      /* 0.5.0 */
         OPTION_GC | 256 | 512 | 8192 | OPTION_STRICT | OPTION_PAXOS,                 /* 0.6.0 */
         OPTION_GC | 256 | 512 | 8192 | OPTION_STRICT | OPTION_PAXOS | OPTION_VOTERS, /* 0.7.0 */
-        OPTION_GC | 256 | 512 | 8192 | OPTION_CLOCK | OPTION_FORWARD,                /* 0.8.0 */
+        OPTION_GC | 256 | 512 | 8192 | 65536 | 131072,                               /* 0.8.0 */
         256 | 512 | 8192 | OPTION_UNSYNCED, /* 0.6.0 and 0.7.0 with --reclaim off */
     };
     for (size_t i = 0; i < sizeof options / sizeof *options; i++) {
@@ -222,7 +222,8 @@ static void test_a_peer_of_release_0_9_is_accepted(void **state)
 {
     (void)state;
     struct peer_fixture *s = peer_fixture_new();
-    assert_false(is_closed(connect_with_options(s, OPTION_LEAVING | 256 | 512 | 8192 | 65536 | 131072 | 262144)));
+    const uint64_t options = OPTION_LEAVING | 256 | 512 | 8192 | 65536 | 131072 | 262144 | 524288 | 1u << 24;
+    assert_false(is_closed(connect_with_options(s, options)));
     assert_int_equal(s->w.notices[NOTICE_LINK_REFUSED], 0);
     peer_fixture_free(s);
 }

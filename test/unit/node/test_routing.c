@@ -199,13 +199,10 @@ static void test_status_may_grow_but_not_shrink(void **state)
     struct buffer body = { 0 };
     struct bytes replacements;
     member_status_write(&body, &sent, bytes_of_text("list"));
-    const size_t len_of_0_8 = body.len - 1;
-    for (size_t len = 0; len < len_of_0_8; len++) {
+    for (size_t len = 0; len < body.len; len++) {
         const enum err err = member_status_read(bytes_of(body.ptr, len), &read, &replacements);
         assert_int_equal(err, ERR_CORRUPT);
     }
-    assert_ok(member_status_read(bytes_of(body.ptr, len_of_0_8), &read, &replacements));
-    assert_int_equal(read.disk.delay_s, 0);
     buffer_u8(&body, 9);
     assert_ok(member_status_read(buffer_view(&body), &read, &replacements));
     assert_true(read.is_ready && read.is_outranked && read.primary == 99);

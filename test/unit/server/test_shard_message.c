@@ -31,9 +31,8 @@ static void test_a_report_needs_all_its_offsets(void **state)
     assert_int_equal(message.report->nodes[0].offset, 7);
     assert_int_equal(message.report->nodes[1].offset, 9);
     shard_report_drop(message.report);
-    for (size_t missing = 1; missing < OFFSETS_BYTES; missing++)
+    for (size_t missing = 1; missing <= OFFSETS_BYTES; missing++)
         assert_err(read_shortened(missing, &message), ERR_CORRUPT);
-    assert_err(read_shortened(OFFSETS_BYTES, &message), ERR_STALE); /* release 0.5.0 */
 }
 
 int main(void)
