@@ -112,6 +112,8 @@ bool range_item_next(struct reader *items, struct range_item *ret_item);
 #define OPTION_UNANSWERED (1u << 26)        /* ... and one of its configured peers has not answered */
 #define OPTION_PEER_LOADING (1u << 27)      /* ... or is loading its data directory */
 #define OPTION_CLOCK_PROVISIONAL (1u << 28) /* it has just restarted (node/peers/timekeeper.h) */
+/* It has acknowledged events that no peer of its region has confirmed. */
+#define OPTION_UNREPLICATED_EVENTS (UINT64_C(1) << 32)
 /* Every release since 0.9.0 sends these bits in every state, and a peer without them is refused. The unnamed ones
  * have no other meaning. */
 #define OPTIONS_REQUIRED (256u | 512u | 8192u | OPTION_CLOCK | 131072u | 262144u | 524288u | OPTION_ALIAS_PROBE)
