@@ -3,7 +3,11 @@
  *
  * Results are reported later from the loop through `event`, so that all actions of a step are applied together. Each
  * link ends with exactly one EVENT_LINK_DOWN, after which its ID is unknown here. A call for an unknown ID does
- * nothing, since the core may use a link before it learns that the link is down. */
+ * nothing, since the core may use a link before it learns that the link is down.
+ *
+ * With --tls-ca and no secret, the certificate alone authenticates a peer. One that is valid for a server without
+ * listing serverAuth may be a client's, so it must also name a known host. That holds whichever side dialled, and is
+ * checked before the link is reported as up. */
 #ifndef QUIPU_NET_LINKS_H
 #define QUIPU_NET_LINKS_H
 
@@ -25,6 +29,8 @@ struct links_options {
     uint64_t random_seed;
     struct tls_context *tls;       /* for outgoing links; NULL: plaintext */
     const struct secrets *secrets; /* for mutual authentication before any traffic; NULL: none */
+    bool (*names_known_host)(void *hosts_context, struct tls *tls); /* about the peer's certificate */
+    void *hosts_context;
 };
 
 MUST_USE enum err links_new(const struct links_options *options, struct links **ret_links);

@@ -11,6 +11,16 @@
 #include <stdio.h>
 #include <sys/socket.h>
 
+/* For this node's log, and for that of the refused node. */
+#define PEER_LACKS_SERVER_AUTH                                                                                         \
+    "its certificate lacks extendedKeyUsage serverAuth and names no member; reissue it with serverAuth, or add its "   \
+    "host to --peers"
+#define NODE_LACKS_SERVER_AUTH                                                                                         \
+    "this node's certificate lacks extendedKeyUsage serverAuth; reissue it with that, or list its host in the peer's " \
+    "--peers"
+_Static_assert(sizeof PEER_LACKS_SERVER_AUTH <= LINK_REASON_BYTES && sizeof NODE_LACKS_SERVER_AUTH <= LINK_REASON_BYTES,
+               "the remedy is not cut off");
+
 static void try_address(struct tcp_link *k);
 
 /* Tries the next address, or ends the link if none is left. */
@@ -112,6 +122,20 @@ static void on_auth_timeout(uv_timer_t *timer)
     tcp_link_end(timer->data, "peer authentication timed out");
 }
 
+/* With CAs, the chain is verified by now: in the dialer's handshake, or by tls_context_admits_peer. */
+static void authenticate_by_certificate(struct tcp_link *k)
+{
+    const struct links_options *o = &k->links->options;
+    if (!tls_context_verifies_peers(o->tls) || tls_lists_server_auth(k->tls) ||
+        o->names_known_host(o->hosts_context, k->tls)) {
+        finish_connecting(k);
+        return;
+    }
+    tcp_link_send_refusal(k, NODE_LACKS_SERVER_AUTH);
+    k->failure = LINK_FAILURE_REJECTED;
+    tcp_link_end(k, PEER_LACKS_SERVER_AUTH);
+}
+
 void tcp_link_begin_auth(struct tcp_link *k)
 {
     const struct links *l = k->links;
@@ -119,7 +143,7 @@ void tcp_link_begin_auth(struct tcp_link *k)
     uint8_t random[PEER_AUTH_RANDOM_BYTES], binding[TLS_BINDING_BYTES];
     struct buffer message = { 0 };
     if (!l->options.secrets) {
-        finish_connecting(k);
+        authenticate_by_certificate(k);
         return;
     }
     _Static_assert(sizeof halves == sizeof random, "two ids fill the challenge");
@@ -138,9 +162,9 @@ void tcp_link_begin_auth(struct tcp_link *k)
     send_auth(k, &message);
 }
 
-void tcp_link_send_refusal(struct tcp_link *k)
+void tcp_link_send_refusal(struct tcp_link *k, const char *reason)
 {
-    struct shared *frame = refusal_frame(SECRET_MISMATCH);
+    struct shared *frame = refusal_frame(reason);
     if (frame) (void)send_plaintext(k, bytes_of(frame->ptr, frame->len)); /* the link ends either way */
     shared_drop(frame);
 }
@@ -152,7 +176,7 @@ struct bytes tcp_link_receive_auth(struct tcp_link *k, struct bytes input)
     const enum err err = peer_auth_receive(&k->auth, &input, &answer);
     send_auth(k, &answer);
     if (err == ERR_INVALID) {
-        if (refusal_is_understood(first)) tcp_link_send_refusal(k);
+        if (refusal_is_understood(first)) tcp_link_send_refusal(k, SECRET_MISMATCH);
         k->failure = LINK_FAILURE_REJECTED;
         tcp_link_end(k, SECRET_MISMATCH);
     }

@@ -169,7 +169,7 @@ void tcp_link_receive(struct tcp_link *k, struct bytes input)
     if (wants_secret(k, input)) {
         log_event(LOG_WARN, "link from {peer} refused: the peer uses a secret, but this node has no --peer-secret-file",
                   log_kind("link_refused"), log_text("peer", k->address));
-        tcp_link_send_refusal(k);
+        tcp_link_send_refusal(k, SECRET_MISMATCH);
         tcp_link_end(k, "no secret");
         return;
     }

@@ -107,10 +107,10 @@ void tcp_link_up(struct tcp_link *k);
 /* links_dial.c */
 MUST_USE enum err tcp_link_dial(struct tcp_link *k, const char *address);
 void tcp_link_continue_tls(struct tcp_link *k);                             /* after more handshake data arrived */
-void tcp_link_begin_auth(struct tcp_link *k);                               /* without a secret, goes straight to UP */
+void tcp_link_begin_auth(struct tcp_link *k);                               /* without a secret, decides at once */
 struct bytes tcp_link_receive_auth(struct tcp_link *k, struct bytes input); /* returns the unconsumed input */
-/* Tells the dialer that only one side has a secret; a closed socket alone would look like an outage. */
-void tcp_link_send_refusal(struct tcp_link *k);
+/* Tells the other side why the link ends; a closed socket alone would look like an outage. */
+void tcp_link_send_refusal(struct tcp_link *k, const char *reason);
 /* links_io.c */
 void tcp_link_read_start(struct tcp_link *k);
 void tcp_link_receive(struct tcp_link *k, struct bytes input); /* plaintext */

@@ -29,6 +29,14 @@ static void report_addresses(const struct names *n, const struct addrinfo *all, 
     }
 }
 
+/* Takes ownership. The old addresses stay while the resolver fails, but not once the name is gone. */
+static void keep_addresses(struct names *n, int status, struct addrinfo *addresses)
+{
+    if (status != 0 && status != UV_EAI_NONAME && status != UV_EAI_NODATA) return;
+    uv_freeaddrinfo(n->resolved[n->next - 1]); /* NULL is fine */
+    n->resolved[n->next - 1] = addresses;
+}
+
 static void look_up_next(struct names *n);
 
 static void on_looked_up(uv_getaddrinfo_t *lookup, int status, struct addrinfo *addresses)
@@ -36,11 +44,14 @@ static void on_looked_up(uv_getaddrinfo_t *lookup, int status, struct addrinfo *
     struct names *n = lookup->data;
     struct endpoint endpoint;
     n->is_looking_up = false;
-    const bool should_report = status == 0 && !is_stopped(n);
-    if (should_report && endpoint_parse(bytes_of_text(n->peers[n->next - 1]), &endpoint) == ERR_OK)
+    if (is_stopped(n)) {
+        uv_freeaddrinfo(addresses); /* NULL is fine */
+        return;
+    }
+    keep_addresses(n, status, addresses);
+    if (status == 0 && endpoint_parse(bytes_of_text(n->peers[n->next - 1]), &endpoint) == ERR_OK)
         report_addresses(n, addresses, endpoint.port);
-    uv_freeaddrinfo(addresses); /* NULL is fine */
-    if (!is_stopped(n)) look_up_next(n);
+    look_up_next(n);
 }
 
 static void on_timer(uv_timer_t *timer)
@@ -74,6 +85,7 @@ static void look_up_next(struct names *n)
 void names_start(struct names *n, uv_loop_t *loop, char *const *peers, uint32_t peers_count, names_found *found,
                  void *context)
 {
+    REQUIRE(peers_count <= PEERS_COUNT_MAX);
     *n = (struct names){ .peers = peers, .peers_count = peers_count, .found = found, .context = context };
     REQUIRE(uv_timer_init(loop, &n->timer) == 0);
     n->timer.data = n;
@@ -83,5 +95,9 @@ void names_start(struct names *n, uv_loop_t *loop, char *const *peers, uint32_t 
 void names_stop(struct names *n)
 {
     uv_close((uv_handle_t *)&n->timer, NULL);
+    for (uint32_t i = 0; i < n->peers_count; i++) {
+        uv_freeaddrinfo(n->resolved[i]); /* NULL is fine */
+        n->resolved[i] = NULL;
+    }
     if (n->is_looking_up) (void)uv_cancel((uv_req_t *)&n->lookup); /* a running lookup must be awaited */
 }

@@ -15,10 +15,12 @@
 #define SILENT_BYTES_MAX (64u << 10)
 #define REASON_BYTES 256
 #define HOST_BYTES 256
+#define OID_BYTES 128
 
 struct tls {
     gnutls_session_t session;
     struct tls_keys *keys;
+    gnutls_x509_crt_t peer; /* NULL until peer_certificate has parsed it */
     enum tls_demand demand;
     struct bytes in;     /* during tls_take: input that GnuTLS has not read yet */
     bool needs_input;    /* GnuTLS ran out of input */
@@ -111,6 +113,7 @@ void tls_free(struct tls *t)
 {
     if (!t) return;
     if (t->session) gnutls_deinit(t->session);
+    if (t->peer) gnutls_x509_crt_deinit(t->peer);
     tls_keys_drop(t->keys);
     buffer_release(&t->output);
     mem_free(t);
@@ -182,18 +185,46 @@ bool tls_is_server(struct tls *t)
     return t->is_ready && verify_certificate(t, GNUTLS_KP_TLS_WWW_SERVER, &status) == 0 && status == 0;
 }
 
-bool tls_lacks_key_usage(const struct tls *t)
+/* The certificate whose key signed the handshake. NULL if there is none, or without memory. */
+static gnutls_x509_crt_t peer_certificate(struct tls *t)
 {
     unsigned count = 0;
-    size_t oid_bytes = 0;
     gnutls_x509_crt_t cert;
+    if (t->peer || !t->is_ready) return t->peer;
     const gnutls_datum_t *chain = gnutls_certificate_get_peers(t->session, &count);
-    if (!chain || count == 0 || gnutls_x509_crt_init(&cert) < 0) return false;
-    const bool lacks =
-        gnutls_x509_crt_import(cert, chain, GNUTLS_X509_FMT_DER) == 0 &&
-        gnutls_x509_crt_get_key_purpose_oid(cert, 0, NULL, &oid_bytes, NULL) == GNUTLS_E_REQUESTED_DATA_NOT_AVAILABLE;
-    gnutls_x509_crt_deinit(cert);
-    return lacks;
+    if (!chain || count == 0 || gnutls_x509_crt_init(&cert) < 0) return NULL;
+    if (gnutls_x509_crt_import(cert, chain, GNUTLS_X509_FMT_DER) == 0)
+        t->peer = cert;
+    else
+        gnutls_x509_crt_deinit(cert);
+    return t->peer;
+}
+
+bool tls_lists_server_auth(struct tls *t)
+{
+    gnutls_x509_crt_t cert = peer_certificate(t);
+    if (!cert) return false;
+    for (unsigned i = 0;; i++) {
+        char oid[OID_BYTES];
+        size_t oid_bytes = sizeof oid;
+        if (gnutls_x509_crt_get_key_purpose_oid(cert, i, oid, &oid_bytes, NULL) < 0) return false;
+        if (strcmp(oid, GNUTLS_KP_TLS_WWW_SERVER) == 0) return true;
+    }
+}
+
+bool tls_names_host(struct tls *t, const char *host)
+{
+    gnutls_x509_crt_t cert = peer_certificate(t);
+    char name[HOST_BYTES];
+    size_t len = strlen(host);
+    if (len > 0 && host[len - 1] == '.') len--; /* certificates omit the root's dot */
+    if (!cert || len == 0 || len >= sizeof name) return false;
+    memcpy(name, host, len);
+    name[len] = '\0';
+    if (gnutls_x509_crt_check_hostname2(cert, name, 0)) return true;
+    /* GnuTLS looks for an address only among the IP addresses, but many certificates have it as their common name. */
+    const unsigned as_text = GNUTLS_VERIFY_DO_NOT_ALLOW_IP_MATCHES | GNUTLS_VERIFY_DO_NOT_ALLOW_WILDCARDS;
+    return is_address(name) && gnutls_x509_crt_check_hostname2(cert, name, as_text);
 }
 
 /* Data */

@@ -42,10 +42,14 @@ void tls_end(struct tls *t);
 struct buffer *tls_output(struct tls *t);
 bool tls_is_ready(const struct tls *t);  /* the handshake is complete */
 bool tls_has_ended(const struct tls *t); /* the peer sent close_notify */
-/* Whether the peer's certificate is issued by a trusted CA and valid for server authentication. */
+/* Whether the peer's certificate is issued by a trusted CA and valid for server authentication. That includes a
+ * certificate with anyExtendedKeyUsage, or without an extended key usage. */
 bool tls_is_server(struct tls *t);
-/* Whether the other side sent a certificate without an extended key usage, which is valid for every purpose. */
-bool tls_lacks_key_usage(const struct tls *t);
+/* These two read the peer's own certificate, not its issuers', and verify nothing. Both are false if it sent none. */
+bool tls_lists_server_auth(struct tls *t);
+/* host: a DNS name, or an IP address without brackets. A wildcard covers the first label of a name. The common name
+ * counts only if there is no DNS name or IP address among the alternative names. */
+bool tls_names_host(struct tls *t, const char *host);
 /* The channel binding (RFC 9266), known only to both ends. Only when ready. ERR_INVALID: unavailable. */
 #define TLS_BINDING_BYTES 32u
 MUST_USE enum err tls_binding(const struct tls *t, uint8_t ret_binding[TLS_BINDING_BYTES]);

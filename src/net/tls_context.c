@@ -203,7 +203,7 @@ enum err tls_context_accept(struct tls_context *c, struct tls **ret_tls)
     return begin(c, &options, ret_tls);
 }
 
-/* The host name is not checked: a name may cover several nodes, and discovery yields addresses. */
+/* The dialled host is not checked: a name may cover several nodes, and discovery yields addresses. */
 enum err tls_context_dial(struct tls_context *c, struct tls **ret_tls)
 {
     struct tls_options options = { .is_client = true,
@@ -216,21 +216,17 @@ bool tls_context_admits_client(const struct tls_context *c, const struct tls *tl
     return !c || tls || (c->demand != TLS_VERIFY_REQUIRED && !c->is_tls_only);
 }
 
+bool tls_context_verifies_peers(const struct tls_context *c)
+{
+    return c && c->files.ca[0] != '\0';
+}
+
 bool tls_context_admits_peer(const struct tls_context *c, struct tls *tls)
 {
-    return !c || c->files.ca[0] == '\0' || (tls && tls_is_server(tls));
+    return !tls_context_verifies_peers(c) || (tls && tls_is_server(tls));
 }
 
 bool tls_context_is_tls_only(const struct tls_context *c)
 {
     return c && c->is_tls_only;
-}
-
-void tls_context_warn_key_usage(const struct tls_context *c, const struct tls *tls, const char *address)
-{
-    if (!tls || c->files.ca[0] == '\0' || !tls_lacks_key_usage(tls)) return;
-    log_event(LOG_WARN,
-              "the certificate of the peer at {peer} has no extendedKeyUsage, so a client with such a certificate can "
-              "pass as a peer: issue node certificates with serverAuth and client certificates with clientAuth only",
-              log_kind("certificate_usage_missing"), log_text("peer", address));
 }

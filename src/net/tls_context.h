@@ -41,11 +41,11 @@ MUST_USE enum err tls_context_dial(struct tls_context *c, struct tls **ret_tls);
 
 /* tls is NULL for a plaintext client. A TLS client is always admitted, since the handshake has verified it. */
 bool tls_context_admits_client(const struct tls_context *c, const struct tls *tls);
-/* With --tls-ca, a peer needs a server certificate issued by one of those CAs. */
+/* Whether --tls-ca is set; the context may be NULL. */
+bool tls_context_verifies_peers(const struct tls_context *c);
+/* With --tls-ca, a peer needs a server certificate issued by one of those CAs. links.h has a further condition. */
 bool tls_context_admits_peer(const struct tls_context *c, struct tls *tls);
 /* Whether --tls-only is set; the context may be NULL. */
 bool tls_context_is_tls_only(const struct tls_context *c);
-/* Warns if an admitted peer's certificate could just as well be a client's. */
-void tls_context_warn_key_usage(const struct tls_context *c, const struct tls *tls, const char *address);
 
 #endif

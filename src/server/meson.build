@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 server_sources = files(
   'boot.c',
+  'known_hosts.c',
   'memory_limit.c',
   'node_thread.c',
   'notices.c',

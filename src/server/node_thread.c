@@ -9,6 +9,7 @@
 #include "os/clock.h"
 #include "os/log.h"
 #include "os/loop.h"
+#include "server/known_hosts.h"
 #include "server/notices.h"
 #include "server/shard_watch.h"
 #include "server/views.h"
@@ -517,6 +518,20 @@ static enum err loop_init(struct node_thread *nt)
     return ERR_OK;
 }
 
+static bool certificate_names(void *tls, const char *host)
+{
+    return tls_names_host(tls, host);
+}
+
+static bool names_known_host(void *context, struct tls *tls)
+{
+    struct node_thread *nt = context;
+    const struct known_hosts known = { views_hold(&nt->views), &nt->names, nt->options.settings->shard_table };
+    const bool is_named = known_hosts_match(&known, certificate_names, tls);
+    view_drop(known.view);
+    return is_named;
+}
+
 static struct links_options links_options_of(struct node_thread *nt)
 {
     return (struct links_options){
@@ -527,6 +542,8 @@ static struct links_options links_options_of(struct node_thread *nt)
         .random_seed = nt->options.random_seed,
         .tls = nt->options.tls,
         .secrets = nt->options.secrets,
+        .names_known_host = names_known_host,
+        .hosts_context = nt,
     };
 }
 

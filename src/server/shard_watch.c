@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "net/sniff.h"
+#include "node/peers/refusal.h"
 #include "os/log.h"
 #include "server/shard_message.h"
 
@@ -19,7 +20,7 @@ struct poll_link {
     LIST_ENTRY(poll_link) entry;
     link_id id;
     struct watched_line *line;       /* NULL: an incoming link, which is polled */
-    char address[ADDRESS_BYTES_MAX]; /* of an outgoing link */
+    char address[ADDRESS_BYTES_MAX]; /* that was dialled, or the remote one */
     bool is_up;
     uint64_t heard_ms;
     uint64_t unsent_bytes;
@@ -203,9 +204,28 @@ static const char *receive_reports(struct shard_watch *w, struct poll_link *k, s
     }
 }
 
+static void on_refused(struct shard_watch *w, struct poll_link *k, struct bytes text)
+{
+    char reason[LINK_ERROR_BYTES];
+    (void)snprintf(reason, sizeof reason, "%.*s", (int)lesser(text.len, sizeof reason), (const char *)text.ptr);
+    if (k->line) {
+        (void)warn_of_mismatch(w, k, reason);
+        if (k->line->agreement == LINE_SILENT) k->line->agreement = LINE_DISAGREES;
+    } else {
+        log_event(LOG_WARN, "link with {peer} refused: {detail}", log_kind("link_refused"),
+                  log_text("peer", k->address), log_text("detail", reason));
+    }
+    link_end(w, k, reason);
+}
+
 static void on_received(struct shard_watch *w, struct poll_link *k, struct bytes received)
 {
+    struct bytes reason;
     k->heard_ms = now_ms(w);
+    if (k->input.len == 0 && refusal_read(received, &reason)) {
+        on_refused(w, k, reason);
+        return;
+    }
     if (!k->line) {
         send_report(w, k);
         return;
@@ -227,7 +247,10 @@ static void on_event(void *context, struct event *event)
     } else if (event->kind == EVENT_LINK_UP) {
         k->is_up = true;
         k->heard_ms = now_ms(w);
-        if (k->line) send_poll(w, k);
+        if (k->line)
+            send_poll(w, k);
+        else
+            (void)snprintf(k->address, sizeof k->address, "%s", event->as.link.address);
     } else if (event->kind == EVENT_LINK_BYTES) {
         on_received(w, k, event->as.link.bytes);
     } else if (event->kind == EVENT_LINK_SENT) {
@@ -236,6 +259,8 @@ static void on_event(void *context, struct event *event)
         const bool is_refused = event->as.link.failure == LINK_FAILURE_CLOSED /* as by a node without shards */ ||
                                 event->as.link.failure == LINK_FAILURE_LOADING;
         if (k->line && k->line->agreement == LINE_SILENT && is_refused) k->line->agreement = LINE_DISAGREES;
+        if (k->line && event->as.link.failure == LINK_FAILURE_REJECTED && event->as.link.reason)
+            (void)warn_of_mismatch(w, k, event->as.link.reason);
         link_end(w, k, event->as.link.reason);
     }
 }

@@ -31,14 +31,16 @@ class Authority:
         return "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-keyout", path
 
     def vouch(self, name: str, purpose: str = "", hosts: str = "DNS:localhost,IP:127.0.0.1",
-              days: int = 30) -> Pair:
-        """purpose: serverAuth or clientAuth; without one it is good for both. Replaces an older pair of that name."""
+              days: int = 30, issuer: Optional[Pair] = None, is_ca: bool = False) -> Pair:
+        """purpose: serverAuth or clientAuth; without one it is good for both. The name is also the common name, and
+        hosts may be empty. Replaces an older pair of that name."""
         pair = Pair(self.folder / f"{name}.pem", self.folder / f"{name}.key")
         request, extensions = self.folder / f"{name}.csr", self.folder / f"{name}.ext"
-        extensions.write_text(f"subjectAltName={hosts}\n" + (f"extendedKeyUsage={purpose}\n" if purpose else ""))
+        values = {"subjectAltName": hosts, "extendedKeyUsage": purpose, "basicConstraints": is_ca and "CA:TRUE"}
+        extensions.write_text("".join(f"{field}={value}\n" for field, value in values.items() if value))
         self.openssl("req", *self.new_key(pair.key), "-out", request, "-subj", f"/CN={name}")
-        self.openssl("x509", "-req", "-in", request, "-CA", self.ca, "-CAkey", self.key, "-CAcreateserial",
-                     "-days", days,
+        cert, key = issuer or (self.ca, self.key)
+        self.openssl("x509", "-req", "-in", request, "-CA", cert, "-CAkey", key, "-CAcreateserial", "-days", days,
                      "-extfile", extensions, "-out", pair.cert)
         return pair
 

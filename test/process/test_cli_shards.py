@@ -276,7 +276,7 @@ def test_login_reaches_every_shard(cluster, tmp_path):
 
 def test_certificate_of_every_shard_is_checked(cluster, tmp_path):
     authority = Authority(tmp_path)
-    pair, other = authority.vouch("node"), authority.vouch("other", hosts="DNS:other.example")
+    pair, other = authority.vouch("node"), authority.vouch("other", "serverAuth", "DNS:other.example")
     near, far = shards = new_shards(cluster, 2, 1, "--tls-cert", pair.cert, "--tls-key", pair.key,
                                     "--tls-ca", authority.ca)
     for node in all_nodes(shards):

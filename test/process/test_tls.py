@@ -486,13 +486,6 @@ def test_tls_only_refuses_plaintext_clients_and_peers(cluster, authority):
     assert "--tls-cert" in fails(2, "serve", "--tls-only")
 
 
-@pytest.mark.parametrize("purpose", ["", "serverAuth"])
-def test_warning_about_a_peer_certificate_without_key_usage(cluster, authority, purpose):
-    nodes = cluster.start(2, *flags_of(authority.vouch("node", purpose), authority))
-    wait_mesh(nodes)
-    assert any(node.log_lines("no extendedKeyUsage") for node in nodes) == (not purpose)
-
-
 @pytest.mark.parametrize("days, expected", [(-1, "has expired"), (5, "expires in [45] days"), (30, None)])
 def test_warning_about_an_expiring_ca(cluster, authority, tmp_path, days, expected):
     ca = tmp_path / "ca.pem"

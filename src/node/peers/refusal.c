@@ -14,3 +14,12 @@ struct shared *refusal_frame(const char *reason)
 {
     return frame_new(FRAME_REFUSE, bytes_of_text(reason));
 }
+
+bool refusal_read(struct bytes received, struct bytes *ret_reason)
+{
+    struct frame frame;
+    size_t len;
+    if (frame_read(received, &frame, &len) != ERR_OK || frame.kind != FRAME_REFUSE) return false;
+    *ret_reason = frame.body;
+    return true;
+}

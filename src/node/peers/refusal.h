@@ -9,5 +9,7 @@
 bool refusal_is_understood(struct bytes received);
 /* NULL: no memory. */
 MUST_USE struct shared *refusal_frame(const char *reason);
+/* Whether the bytes begin with a whole refusal. Its reason is the peer's unchecked text, a view into them. */
+bool refusal_read(struct bytes received, struct bytes *ret_reason);
 
 #endif

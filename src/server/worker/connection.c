@@ -161,7 +161,6 @@ static void hand_over_peer(struct connection *c, struct bytes first)
         log_event(LOG_WARN, "connection of the peer at {peer} closed: {detail}", log_kind("link_refused"),
                   log_text("peer", c->peer.address), log_text("detail", loop_strerror(-errno)));
     } else {
-        tls_context_warn_key_usage(c->set->options.tls, c->tls, c->peer.address);
         c->set->options.peer(c->set->options.peer_context, moved, c->tls, first, c->peer.address);
         c->tls = NULL;
     }
@@ -177,7 +176,7 @@ static const char *refusal_reason(const struct connection *c, enum sniff kind)
     if (!c->tls && tls_context_is_tls_only(context)) return "it does not use TLS (--tls-only)";
     if (kind == SNIFF_PEER && c->is_writing) return "it sent data before the handshake finished";
     if (kind == SNIFF_PEER && !tls_context_admits_peer(context, c->tls))
-        return "a peer must present a trusted server certificate";
+        return "a peer must present a trusted server certificate: issue it from --tls-ca, with serverAuth";
     if (kind != SNIFF_PEER && !tls_context_admits_client(context, c->tls))
         return "a client must use TLS and present a certificate";
     return NULL;

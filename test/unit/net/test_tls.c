@@ -252,6 +252,79 @@ static void test_client_certificate_policy_is_enforced(void **state)
     }
 }
 
+/* A finished handshake in which both ends have such a certificate. */
+static struct pair pair_presenting(const char *name, const char *purpose)
+{
+    struct pair p =
+        pair_of(end_new(keys_of(&ours, name, purpose, &ours), (struct tls_options){ .is_client = true }),
+                end_new(keys_of(&ours, name, purpose, &ours), (struct tls_options){ .requests_certificate = true }));
+    exchange(&p, 4096);
+    assert_true(tls_is_ready(p.client) && tls_is_ready(p.server));
+    return p;
+}
+
+static void test_only_an_explicit_server_auth_is_listed(void **state)
+{
+    (void)state;
+    const char *const purposes[] = { GNUTLS_KP_TLS_WWW_SERVER, NULL, GNUTLS_KP_ANY, GNUTLS_KP_TLS_WWW_CLIENT,
+                                     GNUTLS_KP_TLS_WWW_SERVER "0" };
+    for (size_t i = 0; i < sizeof purposes / sizeof *purposes; i++) {
+        struct pair p = pair_presenting("node", purposes[i]);
+        assert_int_equal(tls_lists_server_auth(p.server), i == 0);
+        assert_int_equal(tls_lists_server_auth(p.client), i == 0);
+        pair_free(&p);
+    }
+}
+
+static void test_which_hosts_a_certificate_names(void **state)
+{
+    (void)state;
+    const struct {
+        const char *name, *host;
+        bool is_named;
+    } cases[] = {
+        { "a.example", "a.example", true },
+        { "a.example", "A.Example.", true },
+        { "a.example", "a.example.org", false },
+        { "a.example", "a", false },
+        { "a.example", ".", false },
+        { "a.example", "somebody", false }, /* its common name */
+        { "*.db.example", "a.db.example", true },
+        { "*.db.example", "a.b.db.example", false },
+        { "*.db.example", "db.example", false },
+        { "*", "localhost", false },
+        { "*.0.0.1", "10.0.0.1", false },
+        { "10.0.0.1", "10.0.0.1", true },
+        { "10.0.0.1", "10.0.0.10", false },
+        { "10.0.0.1", "somebody", false },
+        { "fd00::1", "FD00:0::1", true },
+        { "fd00::1", "fd00::2", false },
+        { "CN=a.example", "a.example", true },
+        { "CN=10.0.0.1", "10.0.0.1", true },
+        { "CN=*.0.0.1", "10.0.0.1", false },
+        { "CN=app", "a.example", false },
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct pair p = pair_presenting(cases[i].name, NULL);
+        if (tls_names_host(p.server, cases[i].host) != cases[i].is_named ||
+            tls_names_host(p.client, cases[i].host) != cases[i].is_named)
+            fail_msg("wrong result for the certificate %s and the host %s", cases[i].name, cases[i].host);
+        pair_free(&p);
+    }
+}
+
+static void test_a_missing_certificate_lists_and_names_nothing(void **state)
+{
+    (void)state;
+    struct pair p = pair_new("node.example", &ours); /* the server requests none */
+    assert_false(tls_names_host(p.client, "node.example"));
+    exchange(&p, 4096);
+    assert_true(tls_names_host(p.client, "node.example"));
+    assert_false(tls_names_host(p.server, "me"));
+    assert_false(tls_lists_server_auth(p.server));
+    pair_free(&p);
+}
+
 static void refuse_files(const char *cert, const char *key, const char *ca, const char *expected)
 {
     const struct tls_files files = { .cert = cert, .key = key, .ca = ca };
@@ -496,6 +569,9 @@ int main(void)
         cmocka_unit_test(test_handshake_message_size_is_limited),
         cmocka_unit_test(test_a_server_of_another_name_or_authority_is_refused),
         cmocka_unit_test(test_client_certificate_policy_is_enforced),
+        cmocka_unit_test(test_only_an_explicit_server_auth_is_listed),
+        cmocka_unit_test(test_which_hosts_a_certificate_names),
+        cmocka_unit_test(test_a_missing_certificate_lists_and_names_nothing),
         cmocka_unit_test(test_bad_files_are_named),
         cmocka_unit_test(test_old_versions_are_refused),
         cmocka_unit_test(test_renegotiation_is_refused),

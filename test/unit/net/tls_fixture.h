@@ -7,6 +7,7 @@
 
 #include "net/tls_keys.h"
 
+#include <arpa/inet.h>
 #include <gnutls/x509.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -27,6 +28,22 @@ static inline void write_pem(const char *path, const gnutls_datum_t *pem)
     assert_int_equal(fclose(file), 0);
 }
 
+/* name: a DNS name, an IP address, or "CN=..." for a certificate without alternative names. */
+static inline void certificate_set_name(gnutls_x509_crt_t cert, const char *name)
+{
+    uint8_t ip[sizeof(struct in6_addr)];
+    const bool is_common_name = strncmp(name, "CN=", 3) == 0;
+    const unsigned ip_bytes = inet_pton(AF_INET, name, ip) == 1 ? 4 : inet_pton(AF_INET6, name, ip) == 1 ? 16 : 0;
+    assert_int_equal(gnutls_x509_crt_set_dn(cert, is_common_name ? name : "CN=somebody", NULL), 0);
+    if (ip_bytes > 0)
+        assert_int_equal(
+            gnutls_x509_crt_set_subject_alt_name(cert, GNUTLS_SAN_IPADDRESS, ip, ip_bytes, GNUTLS_FSAN_SET), 0);
+    else if (!is_common_name)
+        assert_int_equal(gnutls_x509_crt_set_subject_alt_name(cert, GNUTLS_SAN_DNSNAME, name, (unsigned)strlen(name),
+                                                              GNUTLS_FSAN_SET),
+                         0);
+}
+
 /* purpose: the extended key usage; NULL: any. signer: NULL for a self-signed certificate. */
 static inline gnutls_x509_crt_t certificate_new(gnutls_x509_privkey_t key, const char *name, const char *purpose,
                                                 const struct authority *signer)
@@ -39,13 +56,9 @@ static inline gnutls_x509_crt_t certificate_new(gnutls_x509_privkey_t key, const
     serial++;
     assert_int_equal(gnutls_x509_crt_set_activation_time(cert, time(NULL) - 3600), 0);
     assert_int_equal(gnutls_x509_crt_set_expiration_time(cert, time(NULL) + 3600), 0);
-    assert_int_equal(gnutls_x509_crt_set_dn(cert, signer ? "CN=somebody" : "CN=authority", NULL), 0);
+    certificate_set_name(cert, name);
     assert_int_equal(gnutls_x509_crt_set_key(cert, key), 0);
     assert_int_equal(gnutls_x509_crt_set_ca_status(cert, signer == NULL), 0);
-    if (signer)
-        assert_int_equal(gnutls_x509_crt_set_subject_alt_name(cert, GNUTLS_SAN_DNSNAME, name, (unsigned)strlen(name),
-                                                              GNUTLS_FSAN_SET),
-                         0);
     if (purpose) assert_int_equal(gnutls_x509_crt_set_key_purpose_oid(cert, purpose, 0), 0);
     assert_int_equal(
         gnutls_x509_crt_sign2(cert, signer ? signer->cert : cert, signer ? signer->key : key, GNUTLS_DIG_SHA256, 0), 0);
@@ -71,7 +84,7 @@ static inline void authority_init(struct authority *a)
     (void)snprintf(a->cert_path, sizeof a->cert_path, "%s/cert.pem", a->folder);
     (void)snprintf(a->key_path, sizeof a->key_path, "%s/key.pem", a->folder);
     a->key = key_new();
-    a->cert = certificate_new(a->key, "authority", NULL, NULL);
+    a->cert = certificate_new(a->key, "CN=authority", NULL, NULL);
     assert_int_equal(gnutls_x509_crt_export2(a->cert, GNUTLS_X509_FMT_PEM, &pem), 0);
     write_pem(a->ca, &pem);
     gnutls_free(pem.data);

@@ -2,6 +2,7 @@
 unit_tests = {
   'balance': { 'link': server, 'threaded': false },
   'connections': { 'link': server, 'threaded': false },
+  'known_hosts': { 'link': server, 'threaded': false },
   'logins': { 'link': server, 'threaded': true },
   'batching': { 'link': base, 'threaded': false },
   'request_metrics': { 'link': server, 'threaded': false },
