@@ -31,14 +31,14 @@ def load_with(program, node, text):
                               timeout=30).stdout.split(" ")[0])
 
 
-def record_everywhere(nodes, old_program, step):
+def record_everywhere(nodes, old_program, step, new_program=QUIPU):
     """Records four events on each node: live, and from files with either program. Returns them for `rows`."""
     events = []
     for number, node in enumerate(nodes):
         name = f"{step}-{number}"
         old, new = [(f"old{name}", AT), ("", AT + 10 * step + number)], (f"new{name}", AT)
         assert record(node, AT, f"live{name}") == 1
-        assert load_with(old_program, node, rows(*old)) == 2 and load(node, rows(new))[0] == (1, 0, 0)
+        assert load_with(old_program, node, rows(*old)) == 2 and load_with(new_program, node, rows(new)) == 1
         events += [(f"live{name}", AT), *old, new]
     return events
 
@@ -109,9 +109,9 @@ def test_events_are_recognized_during_and_after_a_rolling_upgrade(cluster):
 def test_events_of_release_0_5_are_recognized_after_an_upgrade(cluster):
     old_program = release("0.5.0")
     nodes = start_earlier(cluster, old_program, 3, *SHORT_WINDOW)
-    events = record_everywhere(nodes, old_program, 0)
+    events = record_everywhere(nodes, old_program, 0, new_program=old_program)
     pass_window(nodes)
-    events += record_everywhere(nodes, old_program, 1)
+    events += record_everywhere(nodes, old_program, 1, new_program=old_program)
     upgrade_all_at_once(nodes)
     check_recognized(nodes, old_program, events)
     assert [total(node) for node in nodes] == [24] * 3
@@ -121,7 +121,9 @@ def test_a_reused_id_that_release_0_5_skipped_counts_after_the_upgrade(cluster):
     nodes = start_earlier(cluster, release("0.5.0"), 2)
     assert record(nodes[0], AT, "line") == 1
     text = rows(("line", AT), ("line", AT + DAY))
-    counts, errors = load(nodes[0], text)
-    assert counts == (0, 2, 0) and "after the upgrade" in errors
+    assert load_with(release("0.5.0"), nodes[0], text) == 0
+    with pytest.raises(subprocess.CalledProcessError) as refusal:
+        load_with(QUIPU, nodes[0], text)
+    assert "upgrade it first" in refusal.value.stderr
     upgrade_all_at_once(nodes)
     assert load(nodes[1], text)[0] == (1, 1, 0) and [total(node) for node in nodes] == [2, 2]

@@ -50,9 +50,9 @@ static void inspect_node(struct event_sender *s, size_t shard)
     buffer_u8(&s->awaits_peer,
               !s->report->is_dry_run && strstr(text, "quipu_peers:") && !strstr(text, "quipu_peers:0"));
     if (s->awaits_peer.failed) pipeline_fail(&s->node, "%s", err_text(ERR_NOMEM));
-    if (strstr(text, "quipu_version:0.4.")) /* it would count the events again in a later run */
-        pipeline_fail(&s->node, "%s runs release 0.4; upgrade it first", s->node.server);
-    s->lacks_dated_ids |= strstr(text, "quipu_version:0.5.") != NULL;
+    /* These would count some events again in a later run. */
+    if (strstr(text, "quipu_version:0.4.") || strstr(text, "quipu_version:0.5."))
+        pipeline_fail(&s->node, "%s runs a release before 0.6.0; upgrade it first", s->node.server);
     const char *retention = strstr(text, ID_RETENTION_FIELD);
     if (retention) s->id_retention_ms = strtoull(retention + strlen(ID_RETENTION_FIELD), NULL, 10);
 }
@@ -80,7 +80,7 @@ bool event_sender_reconnect(struct event_sender *s)
 static void queue_event(struct event_sender *s, const struct event_row *row)
 {
     /* A derived id includes the time. */
-    const char *id_option = row->has_derived_id || s->lacks_dated_ids ? "ID" : "DATEDID";
+    const char *id_option = row->has_derived_id ? "ID" : "DATEDID";
     if (s->report->is_dry_run)
         meter_queue_dry_run(&s->node, row->name, bucket_at(RESOLUTION_DAY, (uint64_t)row->at_ms));
     else
@@ -131,7 +131,6 @@ static void take_check(struct event_sender *s, struct queued_event *event, bool 
 static void take_reply(struct event_sender *s, struct queued_event *event, const redisReply *reply)
 {
     const bool is_error = redis_reply_is_error(reply, "");
-    s->lacks_dated_ids |= is_error && redis_reply_is_error(reply, "ERR syntax"); /* if the user may not run INFO */
     event->is_due = redis_reply_is_error(reply, "OOM ");
     if (event->is_due) s->full_node = s->node.server;
     if (event->is_due)
@@ -246,7 +245,6 @@ static bool complete_sent(struct event_sender *s)
         s->derived_duplicates += was_known && e->row.has_derived_id;
         s->has_later_duplicate |= was_known && e->row.has_derived_id && s->has_recorded;
         s->has_recorded |= e->outcome == EVENT_RECORDED;
-        s->undated_duplicates += was_known && !e->row.has_derived_id && s->lacks_dated_ids;
         s->recorded_beyond_retention +=
             e->outcome == EVENT_RECORDED && (uint64_t)e->row.at_ms + s->id_retention_ms < now_ms;
         if (e->outcome == EVENT_REFUSED) e->row.refusal = (const char *)batch->refusals.ptr + e->refusal_at;
@@ -321,9 +319,6 @@ void event_sender_warn(const struct event_sender *s)
                      "different events that equal rows of another file, delete the meters and load each file with its "
                      "own --source NAME",
                      s->derived_duplicates);
-    if (s->undated_duplicates > 0)
-        output_error(out, "warning: release 0.5 takes a recent id for a duplicate even in another minute; if the file "
-                          "reuses ids, run the command again after the upgrade");
     if (s->recorded_beyond_retention > 0)
         output_error(out,
                      "warning: rows older than --meter-id-retention (%" PRIu64 " days): %" PRIu64

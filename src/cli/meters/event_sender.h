@@ -44,12 +44,11 @@ struct event_sender {
     char no_room[256];     /* the node's last error of (3) */
     const char *full_node; /* which gave it; valid while the pipeline is open */
     struct event_batch filling, sent;
-    bool lacks_dated_ids;     /* it has met a node of release 0.5.0 */
     uint64_t id_retention_ms; /* of the last node that has reported it */
     bool has_recorded,
         has_later_duplicate; /* with a derived id, after a recorded row: so rows were not just appended */
     /* Rows whose outcome may be wrong: */
-    uint64_t derived_duplicates, undated_duplicates, recorded_beyond_retention;
+    uint64_t derived_duplicates, recorded_beyond_retention;
 };
 
 /* Each is false after a message. Call event_sender_close in any case. */
