@@ -20,7 +20,7 @@
 
 #define SUBJECT_PAGE 2u
 #define CURSOR_TAG_BITS 20u
-#define CURSOR_FIRST_TAGGED (UINT64_C(1) << 44) /* above the cursors of release 0.6.0 */
+#define CURSOR_FIRST_TAGGED (UINT64_C(1) << 44) /* lower numbers are untagged */
 /* The tag of a lower number, which no node returns. As in Redis, it is taken as some position on this node. */
 #define CURSOR_UNTAGGED (1u << CURSOR_TAG_BITS)
 

@@ -114,7 +114,7 @@ static void set_result(const struct limit_state *s, bool is_allowed)
 /* --- Counting --- */
 
 /* The TTL that the key needs, or 0 if its own is enough. It ends at a multiple of the window, so that it is written
- * once in each, and covers a legacy bucket that a peer of release 0.8.0 writes concurrently. */
+ * once in each. */
 static uint64_t needed_ttl_ms(const struct limit_state *s)
 {
     const int64_t ms = s->item->request.window_ms, expires_ms = (s->now_ms / ms + 2) * ms;

@@ -4,9 +4,8 @@
  * A field's name is the window, "@", the bucket's start in seven base-64 digits, and the limit in further ones, as in
  * "1m@aMYXFAABk". Usual names thus fit into a cell, which saves about a fifth of a busy client's memory.
  *
- * Release 0.7.0 stored one *legacy* bucket for each multiple of the window since 1970, as in "1m:30000000". Release
- * 0.8.0 also writes them on its first run, until it has met all members. This release counts them and takes refunds
- * from them, but never creates one. */
+ * Release 0.7.0 stored one *legacy* bucket for each multiple of the window since 1970, as in "1m:30000000". This
+ * release counts them and takes refunds from them, but never creates one. */
 #ifndef QUIPU_COMMAND_LIMIT_HASH_H
 #define QUIPU_COMMAND_LIMIT_HASH_H
 

@@ -87,7 +87,7 @@ struct credits {
     struct grant *grants;
     uint32_t count, cap;
 
-    /* Not encoded with the above, since release 0.7.0 accepts no further words. */
+    /* Not encoded with the above. */
     struct jump_origin origin;
     struct carried carried;
     int64_t cut_ms;        /* the period that contains this time ends there; 0: there is none */

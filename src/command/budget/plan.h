@@ -3,7 +3,7 @@
  *
  *  (1) A scheduled allowance replaces the current one at its start. The period that contains that time ends there.
  *  (2) The replaced allowance is kept, and applies again if a wrong clock has caused the switch.
- *  (3) Both are in the field `allowance`, the current one first, which is all that release 0.7.0 reads. */
+ *  (3) Both are in the field `allowance`, the current one first. */
 #ifndef QUIPU_COMMAND_BUDGET_PLAN_H
 #define QUIPU_COMMAND_BUDGET_PLAN_H
 
