@@ -189,6 +189,15 @@ static void on_range_requests(struct mesh *m, uint32_t node, struct bytes body)
     }
 }
 
+static void on_ping(struct mesh *m, struct stub_peer *p, struct bytes token)
+{
+    const uint64_t wall_ms = m->now_ms + 1700000000000u;
+    struct buffer body = { 0 };
+    buffer_bytes(&body, token);
+    clock_report_write(&body, &(struct clock_report){ wall_ms, wall_ms, .is_confirmed = true });
+    send_frame(m, p, FRAME_PONG, &body);
+}
+
 void stub_peer_receive(struct mesh *m, uint32_t node, struct wire *w, const struct shared *bytes)
 {
     struct stub_peer *p = m->members[node].stub_peer;
@@ -209,7 +218,7 @@ void stub_peer_receive(struct mesh *m, uint32_t node, struct wire *w, const stru
         if (!p->has_digest) on_first_digest(m, node, frame.body);
         break;
     case FRAME_PING:
-        mesh_send(m, w, 1, frame_new(FRAME_PONG, frame.body));
+        on_ping(m, p, frame.body);
         break;
     case FRAME_BLOCK:
         on_block(p, frame.body);

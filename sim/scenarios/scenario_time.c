@@ -15,12 +15,7 @@
 
 void scenario_run_ahead(struct sim *s, uint32_t node, uint32_t ms)
 {
-    for (uint32_t i = 0; i < s->options.nodes; i++) {
-        struct node *n = sim_node(s, i);
-        FOR_EACH_PEER (n, l) {
-            if (strcmp(link_name(n, l), sim_machine(s, node)->name) == 0) l->options &= ~(uint64_t)OPTION_CLOCK;
-        }
-    }
+    frames_hide_clocks(s, node);
     sim_run_ms(s, SIM_HEARTBEAT_MS);
     FOR_EACH_PEER (sim_node(s, node), l) l->clock = (struct peer_clock){ 0 };
     sim_wall_offset(s, node, ms);

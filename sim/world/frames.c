@@ -102,9 +102,22 @@ static void keep(struct sim *s, struct stash *stash, struct shared *frame, uint6
     *k = (struct stashed){ shared_hold(frame), due_ms };
 }
 
+void frames_hide_clocks(struct sim *s, uint32_t node)
+{
+    for (struct wire *w = s->network.wires; w < s->network.wires + s->network.wires_count; w++) {
+        for (uint32_t end = 0; end < 2; end++) w->ends[end].gets_no_clocks |= w->ends[end].node == node;
+    }
+}
+
 static void put(struct sim *s, uint32_t wire, uint32_t end, const struct shared *frame)
 {
+    struct shared *token = NULL;
+    if (s->network.wires[wire].ends[!end].gets_no_clocks && frame->ptr[4] == FRAME_PONG) {
+        frame = token = frame_new(FRAME_PONG, bytes_of(frame->ptr + FRAME_HEADER_BYTES, BEAT_BYTES));
+        REQUIRE(token);
+    }
     network_put(s, wire, end, bytes_of(frame->ptr, frame->len));
+    shared_drop(token);
 }
 
 static void count_fault(struct sim *s, uint32_t wire, uint32_t end, enum fault fault)

@@ -38,6 +38,7 @@ struct wire_end {
     uint64_t unreported;        /* bytes sent from this end and not yet reported in LINK_SENT */
     bool has_had_one_read;      /* under INTAKE_ONE_READ */
     bool is_paused;             /* ACTION_PAUSE */
+    bool gets_no_clocks;        /* frames_hide_clocks */
     bool is_read;               /* LINK_UP has been delivered: a busy node takes its tasks in any order */
 };
 struct wire {
@@ -93,6 +94,8 @@ void network_put(struct sim *s, uint32_t wire, uint32_t end, struct bytes bytes)
 
 /* frames.c: forwards a frame, or tampers with it. */
 void frames_pass(struct sim *s, uint32_t wire, uint32_t end, struct shared *frame);
+/* Removes the clock reports from the heartbeat replies that the node gets on its current connections. */
+void frames_hide_clocks(struct sim *s, uint32_t node);
 void frames_release(struct stash *stash);
 
 /* tunnels.c: passes any tunnelled frames in `sent` to the oracles. */

@@ -104,7 +104,6 @@ bool range_item_next(struct reader *items, struct range_item *ret_item);
 #define OPTION_UNSYNCED 4096u               /* it takes FRAME_UNSYNCED, and the entries that this announces */
 #define OPTION_PAXOS 16384u                 /* it takes types 5 to 9 of FRAME_VOTE */
 #define OPTION_VOTERS 32768u                /* it takes announcements and stops */
-#define OPTION_CLOCK 65536u                 /* it takes and sends clock reports */
 #define OPTION_READS_FORMAT_8 (1u << 20)    /* see node/peers/format.h */
 #define OPTION_USES_FORMAT_8 (1u << 21)     /* ... and what it sends next may be in that version */
 #define OPTION_ALIAS_PROBE (1u << 24)       /* it understands a HELLO with is_probe */
@@ -116,7 +115,7 @@ bool range_item_next(struct reader *items, struct range_item *ret_item);
 #define OPTION_UNREPLICATED_EVENTS (UINT64_C(1) << 32)
 /* Every release since 0.9.0 sends these bits in every state, and a peer without them is refused. The unnamed ones
  * have no other meaning. */
-#define OPTIONS_REQUIRED (256u | 512u | 8192u | OPTION_CLOCK | 131072u | 262144u | 524288u | OPTION_ALIAS_PROBE)
+#define OPTIONS_REQUIRED (256u | 512u | 8192u | 65536u | 131072u | 262144u | 524288u | OPTION_ALIAS_PROBE)
 
 /* UNSYNCED: the sender's appends up to `synced` are on its disk, and the items will be with `append`. The first item is
  * the end of the next block, and the others are what that block may depend on. */

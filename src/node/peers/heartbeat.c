@@ -24,7 +24,7 @@ void heartbeat_ping(struct node *n, struct peer_link *l, struct bytes token)
     const struct clock_report own = timekeeper_report(n);
     struct buffer body = { 0 };
     buffer_bytes(&body, token);
-    if (l->options & OPTION_CLOCK) clock_report_write(&body, &own);
+    clock_report_write(&body, &own);
     node_send_body(n, l, FRAME_PONG, &body);
 }
 
@@ -32,7 +32,7 @@ void heartbeat_pong(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct beat beat;
     struct clock_report report;
-    const bool has_report = body.len > BEAT_BYTES;
+    const bool has_report = body.len > BEAT_BYTES; /* only the simulator and tests omit it */
     if (beat_read(bytes_of(body.ptr, lesser(body.len, BEAT_BYTES)), &beat) != ERR_OK ||
         (has_report && clock_report_read(bytes_after(body, BEAT_BYTES), &report) != ERR_OK)) {
         link_broken(n, l, "malformed heartbeat");

@@ -173,7 +173,7 @@ static void update_ready(struct node *n)
 {
     bool alone = membership_is_alone(&n->members);
     bool met = false;
-    FOR_EACH_PEER (n, l) met |= l->digest.received_full && (l->clock.is_known || !(l->options & OPTION_CLOCK));
+    FOR_EACH_PEER (n, l) met |= l->digest.received_full && l->clock.is_known;
     if (!n->readiness->caught_up && n->commits.synced >= 1 && met && bootstrap_knows_cluster(n) && !pull_is_behind(n) &&
         !resync_is_pending(n)) {
         n->readiness->caught_up = true;

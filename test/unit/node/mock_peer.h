@@ -118,6 +118,16 @@ static inline enum err mock_ping(struct mock_env *w, const struct mock_link *l)
     return mock_send_buffer(w, l, FRAME_PING, &token);
 }
 
+/* Answers a heartbeat of this moment, with a clock that agrees with the node's. */
+static inline enum err mock_pong(struct mock_env *w, const struct mock_link *l)
+{
+    const uint64_t wall_ms = 1700000000000u + w->now_ms;
+    struct buffer body = { 0 };
+    beat_write(&body, &(struct beat){ w->now_ms * 1000, wall_ms / 1000 });
+    clock_report_write(&body, &(struct clock_report){ wall_ms, wall_ms, .is_confirmed = false });
+    return mock_send_buffer(w, l, FRAME_PONG, &body);
+}
+
 static inline struct hello peer_hello(const char *name, uint8_t number)
 {
     return (struct hello){ .version = PROTOCOL_VERSION,
@@ -135,13 +145,14 @@ static inline enum err mock_send_hello(struct mock_env *w, const struct mock_lin
     return mock_send_buffer(w, l, FRAME_HELLO, &body);
 }
 
-/* Connects a peer that sends its hello and an empty digest. */
+/* Connects a peer that sends its hello, its clock and an empty digest. */
 static inline enum err mock_connect_peer(struct mock_env *w, const char *name, uint8_t number,
                                          struct mock_link **ret_link)
 {
     struct hello hello = peer_hello(name, number);
     enum err err = mock_accept(w, ret_link);
     if (err == ERR_OK) err = mock_send_hello(w, *ret_link, &hello);
+    if (err == ERR_OK) err = mock_pong(w, *ret_link);
     return err == ERR_OK ? mock_send(w, *ret_link, FRAME_DIGEST, bytes_of("\1", 1)) : err;
 }
 

@@ -215,6 +215,7 @@ static void test_round_trips_under_load_do_not_make_a_peer_distant(void **state)
         struct peer_fixture *s = peer_fixture_new();
         struct node *n = s->w.node;
         n->members.members[n->links[0]->member].status.rank = 1;
+        n->links[0]->distance = (struct region_distance){ 0 }; /* the fixture's first reply takes no time */
         assert_ok(mock_run_ms(&s->w, 100));
         for (int i = 0; i < 20; i++) {
             stats_add(n->stats, STAT_peer_bytes_in, is_loaded ? 1u << 20 : 100);
