@@ -427,7 +427,7 @@ static void send_admin_request(struct world *w)
     static const char *const names[] = { "p2:1", "p3:1", "m:1", "nobody:1" };
     uint8_t dice = reader_u8(&w->in);
     struct event event = { .kind = EVENT_ADMIN_REQUEST };
-    event.as.admin.kind = dice & 128 ? ADMIN_LEAVE : ADMIN_FORGET;
+    event.as.admin.kind = dice & 128 ? ADMIN_LEAVE : dice & 64 ? ADMIN_FORGET : ADMIN_FORGET_OVERRIDING;
     event.as.admin.ticket = ++w->admin_requests;
     event.as.admin.name = bytes_of_text(names[dice % 4]);
     step(w, event);

@@ -144,6 +144,7 @@ void sim_seed(struct sim *s, uint32_t node, const char *address);              /
 
 /* Admin requests. sim_admin_result returns whether the last one has completed, and its result. */
 void sim_forget(struct sim *s, uint32_t node, const char *member);
+void sim_override_vote(struct sim *s, uint32_t node, const char *member); /* forget --override-vote */
 void sim_leave(struct sim *s, uint32_t node);
 bool sim_admin_result(const struct sim *s, uint32_t node, enum admin_result *ret_result);
 /* Total bytes that the node has passed to its links. */

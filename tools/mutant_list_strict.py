@@ -11,6 +11,7 @@ QUORUM = "src/node/strict/vote_quorum.c"
 FOUNDING = "src/node/strict/founding.c"
 ANNOUNCER = "src/node/strict/announcer.c"
 CHANGE = "src/node/strict/reconfiguration.c"
+OVERRIDE = "src/node/strict/override.c"
 ADMIN = "src/node/peers/admin_requests.c"
 FRONTIER = "src/node/strict/frontier.c"
 UNDO = "src/keyspace/merge/proposal.c"
@@ -174,17 +175,23 @@ VOTERS = tuple(Mutant(*fields, scenario="SIM-43u") for fields in (
      "return report->flags & REPORT_DURABLE && report", "return report"),
     ("strict_left_voter_stays", "a voter that has left without a vote is gone", "src/node/peers/roster.c",
      "    electorate_force_out(n, m->name_hash); ", "    "),
-    ("strict_forget_always_overrides", "a forget overrides the vote only without a quorum", ADMIN,
-     "may_override && reconfiguration_needs_override(n, m->name_hash)", "may_override"),
+    ("strict_forget_always_overrides", "a forget overrides the vote only without a quorum", OVERRIDE,
+     "if (c && !has_quorum(n, c)) return assess_voter", "if (c) return assess_voter"),
     ("strict_forget_never_overrides", "... but then it does", ADMIN,
-     "        electorate_force_out(n, m->name_hash);\n", ""),
+     "    electorate_force_out(n, m->name_hash);\n", ""),
     ("strict_override_is_displaced", "... and wins over configurations that the node has missed", CHANGE,
      "(UINT64_C(1) << 20)", "1"),
     ("strict_foreign_voters_unknown", "a node passes on the configurations of other regions", ELECTORATE,
      "if (known && configuration_merge(known, c)) note_change(n);",
      "if (known && n->failed) note_change(n);"),
     ("strict_scaling_overrides", "an automatic forget overrides no vote", ADMIN,
-     "request->kind == ADMIN_FORGET || !acceptor_is_used(n) ||", "!n->failed ||"),
+     "risk == OVERRIDE_DANGEROUS && !has_consent", "risk == OVERRIDE_DANGEROUS && n->failed"),
+    ("strict_minority_forgets_voter", "a minority refuses to forget a voter", OVERRIDE,
+     "if (electorate_is_used(n, c)) return", "if (n->failed) return"),
+    ("strict_minority_forgets_member", "... or another member of its region", OVERRIDE,
+     "if (acceptor_is_used(n)) return", "if (n->failed) return"),
+    ("strict_first_use_is_missed", "a minority that knows of no use keeps the voters", OVERRIDE,
+     "return 2 * count > c->count;", "return count > c->count;"),
     ("strict_ignores_stop", "a probe completes the stop that it finds", PROPOSER,
      "    request->next = latest->next;\n", ""),
     ("strict_keeps_absent_voters", "new voters replace those that do not answer", CHANGE,

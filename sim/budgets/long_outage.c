@@ -291,7 +291,7 @@ void scenario_events_after_removal(uint64_t seed, struct tally *tally)
     for (uint32_t node = 0; node < r.sim->options.nodes; node++)
         keyspace_limit_bytes(node_keyspace(sim_node(r.sim, node)), r.max_memory);
     begin_outage(&r);
-    sim_forget(r.sim, sweeper_of(&r), sim_machine(r.sim, r.absent)->name);
+    sim_override_vote(r.sim, sweeper_of(&r), sim_machine(r.sim, r.absent)->name);
     sim_run_ms(r.sim, RECONNECT_MS);
     const struct footprint after = run_with_events(&r, EVENT_ROUNDS);
     scenario_expect(r.sim, after.peaks[GAUGE_KEY_BYTES] < r.max_memory + SPARE_BYTES / 2,

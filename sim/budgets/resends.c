@@ -212,7 +212,7 @@ static void run_outage(struct outage *o)
     if (resends <= AT_FAILOVER && one_in(o, 2)) crash(o, o->absent);
     if (o->plan.forgets_early) {
         sim_run_ms(o->sim, RECONNECT_MS + sim_random(o->sim, WINDOW_MS));
-        sim_forget(o->sim, draw_home_survivor(o), sim_machine(o->sim, o->absent)->name);
+        sim_override_vote(o->sim, draw_home_survivor(o), sim_machine(o->sim, o->absent)->name);
         sim_run_ms(o->sim, RECONNECT_MS);
     }
     run_load(o, o->plan.has_no_id_memory ? 8 : FILLING_STEPS);
@@ -248,7 +248,7 @@ static void end_outage(struct outage *o)
     if (o->plan.ending == IS_FORGOTTEN) {
         if (sim_is_up(s, o->absent)) crash(o, o->absent);
         o->client.lost_nodes = 1u << o->absent;
-        sim_forget(s, survivor, sim_machine(s, o->absent)->name);
+        sim_override_vote(s, survivor, sim_machine(s, o->absent)->name);
         sim_run_ms(s, RECONNECT_MS);
         return;
     }

@@ -241,6 +241,9 @@ void deployment_forget(struct deployment *d, const char *name)
         node = nodes_pick(&d->random, running_nodes(d));
         sim_trace(d->sim, node, "operator runs forget", 0, 0);
         sim_forget(d->sim, node, name);
+        enum admin_result result;
+        if (sim_admin_result(d->sim, node, &result) && result == ADMIN_RESULT_OVERRIDES_VOTE)
+            sim_override_vote(d->sim, node, name); /* as the refusal says, since that node stays stopped */
     } while (!await_command(d, node, since_ms));
 }
 

@@ -82,7 +82,7 @@ static void forget_first_name(struct strict_clients *c, uint32_t node, uint32_t 
 {
     char name[16];
     (void)snprintf(name, sizeof name, "n%u:1", member);
-    sim_forget(c->sim, node, name);
+    sim_override_vote(c->sim, node, name);
 }
 
 /* A fourth node leaves. The others lose power just after a reply, and return as copies or under new names. */

@@ -75,7 +75,8 @@ static void run_first_to_boot(uint64_t seed, struct tally *tally, uint32_t node,
     (is_overridden ? sim_kill : stop)(s, node);
     sim_start(s, node);
     expect_lone_service(&c, node);
-    for (uint32_t i = 1; i < NODES && is_overridden; i++) sim_forget(s, node, sim_machine(s, (node + i) % NODES)->name);
+    for (uint32_t i = 1; i < NODES && is_overridden; i++)
+        sim_override_vote(s, node, sim_machine(s, (node + i) % NODES)->name);
     if (!is_overridden) sim_start(s, 1);
     expect_recovery(&c, node);
     increments_finish(&c);

@@ -148,9 +148,9 @@ static void run_removals(uint64_t seed, struct tally *tally)
     sim_start(s, 3);
     sim_start(s, 4);
     strict_clients_serve(c, 2 * SIM_PEER_TIMEOUT_MS);
-    sim_forget(s, 3, "n0:1");
+    sim_override_vote(s, 3, "n0:1");
     strict_clients_serve(c, 200);
-    sim_forget(s, 3, "n1:1");
+    sim_override_vote(s, 3, "n1:1");
     const bool has_served = scripted_serves(c, 3, 2000);
     sim_start(s, 2);
     scenario_expect(s, scripted_serves(c, 3, REPAIR_MS_MAX), "the three remaining voters have a majority");

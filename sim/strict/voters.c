@@ -26,6 +26,25 @@ static enum admin_result leave(struct strict_clients *c, uint32_t node)
     return result;
 }
 
+static void override_vote(struct strict_clients *c, uint32_t node, uint32_t member)
+{
+    sim_override_vote(c->sim, node, sim_machine(c->sim, member)->name);
+    strict_clients_serve(c, 300);
+}
+
+static void expect_forget(struct strict_clients *c, uint32_t node, uint32_t member, bool is_refused, const char *what)
+{
+    const char *name = sim_machine(c->sim, member)->name;
+    enum admin_result result;
+    scripted_forget(c, node, member);
+    const struct member *m = membership_find_hash(&sim_node(c->sim, node)->members, member_name_hash(name));
+    scenario_expect(c->sim,
+                    sim_admin_result(c->sim, node, &result) &&
+                        result == (is_refused ? ADMIN_RESULT_OVERRIDES_VOTE : ADMIN_RESULT_DONE) &&
+                        (!m || member_is_active(m)) == is_refused,
+                    what);
+}
+
 static void replace_disk(struct sim *s, uint32_t node)
 {
     sim_kill(s, node);
@@ -188,7 +207,7 @@ static void run_refused_leave(uint64_t seed, struct tally *tally)
     scenario_expect(s, scripted_status(s, 0).spare == 0, "no second one may");
     scenario_expect(s, leave(c, 1) == ADMIN_RESULT_LAST_MAJORITY, "a leave that would end the majority is refused");
     scenario_expect(s, sim_notices(s, 1, NOTICE_LEAVING) == 0, "the node has not begun to leave");
-    scripted_forget(c, 0, 2);
+    override_vote(c, 0, 2);
     scenario_expect(s, sim_notices(s, 0, NOTICE_VOTE_OVERRIDDEN) == 0,
                     "with a majority, a forget is only a suggestion");
     sim_slow_disk(s, 0, 100);
@@ -267,16 +286,62 @@ static void run_override(uint64_t seed, struct tally *tally)
                   &(struct event){ .kind = EVENT_ADMIN_REQUEST, .as.admin = { ADMIN_FORGET_AUTOMATICALLY, i, name } });
     }
     scripted_expect_service(c, 0, false, "an automatic forget overrides no vote");
-    scripted_forget(c, 0, 1);
+    override_vote(c, 0, 1);
     scenario_expect(s, sim_notices(s, 0, NOTICE_VOTE_OVERRIDDEN) == 1, "a forget says that it overrides the vote");
     sim_kill(s, 0);
     sim_start(s, 0);
     scripted_expect_service(c, 0, false, "a voter that is not forgotten may still have a majority");
-    scripted_forget(c, 0, 2);
+    override_vote(c, 0, 2);
     scripted_expect_service(c, 0, true, "the region recovers once all lost voters are forgotten");
     sim_start(s, 3);
     sim_seed(s, 3, "n0:1");
     scripted_expect_service(c, 3, true, "the configuration of a node that returns does not displace the new one");
+    scripted_finish(c);
+}
+
+/* n3 has no seat when n0 is cut off, but the others can give it one. */
+static void run_minority_forgets(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients *c = start(seed, tally, 4);
+    struct sim *s = c->sim;
+    sim_kill(s, 3);
+    strict_clients_serve(c, 2 * DOWN_MS);
+    sim_isolate(s, 0);
+    strict_clients_serve(c, DOWN_MS);
+    for (uint32_t i = 1; i < 3; i++) expect_forget(c, 0, i, true, "a minority refuses to forget a voter");
+    expect_forget(c, 0, 3, true, "a minority refuses to forget a member that may have become a voter");
+    scripted_expect_service(c, 0, false, "a refused forget overrides no vote");
+    sim_heal_all(s);
+    scripted_finish(c);
+}
+
+static void run_unused_minority_forgets(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients *c = scripted_prepare((struct sim_options){ .seed = seed, .nodes = 3, .seeds = 2 }, tally);
+    struct sim *s = c->sim;
+    c->is_resting = true;
+    sim_start_all(s);
+    sim_run_ms(s, 3000);
+    sim_isolate(s, 0);
+    sim_run_ms(s, DOWN_MS);
+    for (uint32_t i = 1; i < 3; i++) expect_forget(c, 0, i, false, "an unused region needs no flag");
+    c->is_resting = false;
+    scripted_expect_service(c, 0, false, "a minority that may have missed the first use keeps the voters");
+    sim_heal_all(s);
+    scripted_expect_service(c, 0, true, "it serves after the partition");
+    scripted_finish(c);
+}
+
+static void run_empty_node_forgets(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients *c = scripted_start((struct sim_options){ .seed = seed, .nodes = 3, .seeds = 3 }, tally);
+    struct sim *s = c->sim;
+    sim_isolate(s, 0);
+    replace_disk(s, 0);
+    strict_clients_serve(c, DOWN_MS);
+    for (uint32_t i = 1; i < 3; i++) expect_forget(c, 0, i, true, "an empty node refuses to forget its peers");
+    sim_heal_all(s);
+    scripted_expect_service(c, 0, true, "it joins them after the partition");
     scripted_finish(c);
 }
 
@@ -322,8 +387,9 @@ static void run_lost_region(uint64_t seed, struct tally *tally)
     sim_kill(s, 4);
     sim_start(s, sim_add_node(s));
     sim_run_ms(s, DOWN_MS);
-    scripted_forget(c, 0, 3);
-    scripted_forget(c, 1, 4);
+    strict_clients_serve(c, 1000);
+    override_vote(c, 0, 3);
+    override_vote(c, 1, 4);
     scripted_expect_service(c, 5, true,
                             "a region is rebuilt once its voters are forgotten, on nodes of another region");
     scripted_finish(c);
@@ -431,6 +497,9 @@ void scenario_strict_voters(uint64_t seed, struct tally *tally)
         run_half_with_lost_disk,
         run_even_number,
         run_override,
+        run_minority_forgets,
+        run_unused_minority_forgets,
+        run_empty_node_forgets,
         run_new_node_beyond_partition,
         run_lost_region,
         run_interrupted_change,

@@ -447,6 +447,12 @@ void sim_forget(struct sim *s, uint32_t node, const char *member)
     send_admin_request(s, node, ADMIN_FORGET, member);
 }
 
+void sim_override_vote(struct sim *s, uint32_t node, const char *member)
+{
+    oracle_forgets(s, node, member);
+    send_admin_request(s, node, ADMIN_FORGET_OVERRIDING, member);
+}
+
 void sim_leave(struct sim *s, uint32_t node)
 {
     s->ids_forced++; /* a node that runs on after its handover takes a new ID */

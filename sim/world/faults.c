@@ -3,8 +3,7 @@
 
 #include "cluster/member_status.h"
 #include "journal/segment.h"
-#include "node/peers/bootstrap.h"
-#include "node/strict/reconfiguration.h"
+#include "node/strict/override.h"
 #include "sim/oracle/oracle_save.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
@@ -234,13 +233,20 @@ static void stop(struct run *r, uint32_t node)
     }
 }
 
-/* A paused node would decide later, by what it reaches then. One that does not know its cluster would found a region
- * without the forgotten peer, which the manual allows only if that peer will not run. */
-static bool would_override_vote(struct run *r, uint32_t node, uint32_t dead)
+/* The forgotten node starts again later, so an operator who follows the manual leaves it to the node to refuse an
+ * override. That excludes the overrides that need no consent, and a paused node, which would decide later. */
+static bool forget(struct run *r, uint32_t node, uint32_t dead)
 {
     const struct machine *m = machine_of(r, node);
-    if (m->paused || !bootstrap_knows_cluster(m->node)) return true;
-    return reconfiguration_needs_override(m->node, member_name_hash(machine_of(r, dead)->name));
+    const char *name = machine_of(r, dead)->name;
+    bool overrides = r->sim->now_ms % 2 == 0;
+    if (r->follows_manual) {
+        const enum override_risk risk = override_assess(m->node, member_name_hash(name));
+        if (m->paused || risk == OVERRIDE_HARMLESS) return false;
+        overrides &= risk == OVERRIDE_NONE;
+    }
+    (overrides ? sim_override_vote : sim_forget)(r->sim, node, name);
+    return true;
 }
 
 static bool inject_lifecycle(struct run *r, enum fault fault)
@@ -258,8 +264,7 @@ static bool inject_lifecycle(struct run *r, enum fault fault)
     if (node == UINT32_MAX) return false;
     if (fault == FAULT_FORGET) {
         const uint32_t dead = next_down(r, run_draw(r, nodes_of(r)));
-        if (dead == UINT32_MAX || (r->follows_manual && would_override_vote(r, node, dead))) return false;
-        sim_forget(s, node, machine_of(r, dead)->name);
+        if (dead == UINT32_MAX || !forget(r, node, dead)) return false;
     }
     if (fault == FAULT_LEAVE) {
         const uint32_t other = run_draw(r, nodes_of(r)); /* sometimes two at once */

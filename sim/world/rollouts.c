@@ -3,7 +3,7 @@
 
 #include "node/context.h"
 #include "node/strict/electorate.h"
-#include "node/strict/reconfiguration.h"
+#include "node/strict/override.h"
 #include "sim/world/world.h"
 
 #include <stdio.h>
@@ -107,7 +107,7 @@ static void forget_without_override(struct rollouts *o)
     char name[SIM_NAME_BYTES];
     o->forget_due_ms = s->now_ms + draw(o, 2000);
     if (!sim_is_up(s, node) || sim_machine(s, node)->paused || !find_former_name(s, node, name)) return;
-    if (!reconfiguration_needs_override(sim_node(s, node), member_name_hash(name))) sim_forget(s, node, name);
+    if (override_assess(sim_node(s, node), member_name_hash(name)) != OVERRIDE_HARMLESS) sim_forget(s, node, name);
 }
 
 void rollouts_step(struct rollouts *o)
@@ -154,6 +154,6 @@ void rollouts_finish(struct rollouts *o)
         const uint32_t node = draw(o, s->options.nodes);
         char name[SIM_NAME_BYTES];
         if (s->now_ms > deadline_ms) oracle_fail(s, node, "ROLLOUT", "a former name cannot be forgotten");
-        if (find_former_name(s, node, name)) sim_forget(s, node, name);
+        if (find_former_name(s, node, name)) sim_override_vote(s, node, name);
     }
 }

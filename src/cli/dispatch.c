@@ -172,9 +172,9 @@ static const struct subcommand subcommands[] = {
       "  quipu leave --node 10.0.0.3\n" },
     { "forget", "NODE", subcommand_forget, 1, 1, ON_NODE,
       "remove a member that is permanently down; its counts are kept",
-      "If the member is a voter and its region has no majority, this overrides the vote: acknowledged strict writes "
-      "that only the forgotten voters hold are lost. Keep those voters stopped, or they can grant the same credit "
-      "again. Strict resumes once every voter that does not answer is forgotten.",
+      "The node refuses if that would let a minority vote on strict commands and budgets. With --override-vote, "
+      "acknowledged strict writes that only the forgotten nodes hold are lost. Keep those nodes stopped, or they can "
+      "grant the same credit again. Strict resumes once every member of the region that is down is forgotten.",
       "  quipu forget 10.0.0.3:8000 --node 10.0.0.1\n" },
     { "status", "", subcommand_status, 0, 0, ON_NODE | TAKES_CHECK,
       "show the members of the cluster as the node sees them",

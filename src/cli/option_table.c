@@ -152,6 +152,9 @@ const struct option_row option_table[] = {
     { "export", "--format", "FORMAT", FIELD(flags.format), ONLY_ONCE, "jsonl (default), csv or tsv" },
     { "export", "--match", "PATTERN", FIELD(flags.match), ONLY_ONCE, "only keys that match this glob pattern" },
 
+    { "forget", "--override-vote", NULL, FIELD(flags.override_vote), 0,
+      "also if that lets a minority vote; only for nodes that will stay stopped" },
+
     { "bench", "--connections", "N", FIELD(flags.connections), 0, "concurrent connections, 1 to 10000 (default: 50)" },
     { "bench", "--pipeline", "N", FIELD(flags.pipeline), 0,
       "pipelined increments per connection, 1 to 10000 (default: 1)" },

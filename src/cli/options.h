@@ -39,6 +39,8 @@ struct option_flags {
     /* ledger */
     const char *when_full, *max_age;
     bool discard, follow, take_over;
+    /* forget */
+    bool override_vote;
     /* bench */
     const char *connections, *pipeline, *counters, *seconds;
     bool keep;

@@ -8,7 +8,8 @@
 
 enum admin_request_kind {
     ADMIN_FORGET,               /* remove a member; done once that is durable on this node */
-    ADMIN_FORGET_AUTOMATICALLY, /* the same, but it overrides no vote in a region that has used `strict` */
+    ADMIN_FORGET_OVERRIDING,    /* the same, even if that lets a minority vote (strict/override.h) */
+    ADMIN_FORGET_AUTOMATICALLY, /* for a deleted pod: never refused, and overrides no vote that is known to be used */
     ADMIN_LEAVE,                /* done once the peers have all its data and were notified; then it stops */
     ADMIN_SYNC_SCRIPTS,         /* exchange loaded scripts with the peers (scripts/sharing.h) */
     ADMIN_FLUSH_SCRIPTS,        /* the peers empty their script caches */
@@ -17,6 +18,11 @@ enum admin_request_kind {
     ADMIN_CONFIRM,  /* this node holds all that was recorded before a time, in decimal ms (meters/confirmation.h) */
     ADMIN_SNAPSHOT, /* done once a snapshot has replaced the files with all earlier writes (snapshots.h) */
 };
+
+static inline bool admin_request_forgets(enum admin_request_kind kind)
+{
+    return kind == ADMIN_FORGET || kind == ADMIN_FORGET_OVERRIDING || kind == ADMIN_FORGET_AUTOMATICALLY;
+}
 
 #define QUERY_BYTES_MAX (64u << 10)       /* of a question, and of an answer about busy keys */
 #define QUERY_ANSWER_BYTES_MAX (4u << 20) /* of one peer's answer */
@@ -28,6 +34,11 @@ typedef bool query_responder(void *context, struct bytes question, struct buffer
     X(UNKNOWN, "no member has this node ID; see quipu status")                                                         \
     X(SELF, "a node cannot forget itself; use leave to remove it from the cluster")                                    \
     X(REACHABLE, "this member is still reachable; stop it first, or use leave on it")                                  \
+    X(OVERRIDES_VOTE,                                                                                                  \
+      "this would override the vote, because this node reaches no majority of the voters or does not know them yet. "  \
+      "Strict writes that only the forgotten nodes hold would be lost, and if those still run, both sides can grant "  \
+      "the same credit. If they will stay stopped, add --override-vote (HTTP: ?override_vote=true, Redis: "            \
+      "OVERRIDE-VOTE)")                                                                                                \
     X(UNSAFE,                                                                                                          \
       "no reachable peer has all of this node's data on disk; the node remains a member and accepts writes again")     \
     X(LAST_MAJORITY,                                                                                                   \

@@ -9,8 +9,8 @@
 
 /* Each text follows "waiting for " and the peer, if there is one. It must fit a notice's detail. */
 #define BOOTSTRAP_WAIT_LIST(X)                                                                                         \
-    X(AWAITS_PEER, ", which may hold the cluster's data; start it, or run quipu forget with that address if it will "  \
-                   "not run")                                                                                          \
+    X(AWAITS_PEER, ", which may hold the cluster's data; start it, or run quipu forget --override-vote with that "     \
+                   "address if it will not run")                                                                       \
     X(AWAITS_PEERS_PEER, ", which has not reached one of its own --peers; its log and quipu status name that peer")    \
     X(AWAITS_LOAD, ", because it or one of its peers is loading its data directory")                                   \
     X(AWAITS_POD, "another pod of the StatefulSet; start one, or set its replicas to 1")                               \

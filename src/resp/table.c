@@ -462,7 +462,7 @@ static const struct command commands[] = {
     { NAME("quipu.explain"), NEEDS(READ), .arity = 2, .flags = FAST_READ, .categories = CATEGORY_STRING, ONE_KEY,
       .traits = TRAIT_NODE_LOCAL, .handler = quipu_explain,
       ABOUT("0.1.0", "string", "Returns each replica's contribution to a counter.") },
-    { NAME("quipu.forget"), NEEDS(ADMIN), .arity = 2, .flags = ADMINISTRATIVE, .handler = quipu_forget,
+    { NAME("quipu.forget"), NEEDS(ADMIN), .arity = -2, .flags = ADMINISTRATIVE, .handler = quipu_forget,
       ABOUT("0.1.0", "server", "Removes a member that is permanently down; its counts are kept.") },
     { NAME("quipu.join"), NEEDS(ADMIN), .arity = 2, .flags = ADMINISTRATIVE, .handler = quipu_join,
       ABOUT("0.1.0", "server", "Connects this node to another, and returns its peers.") },

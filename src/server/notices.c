@@ -51,9 +51,8 @@ static const char *const templates[NOTICE_COUNT] = {
     [NOTICE_STRICT_WARNING] = "this node %d",
     [NOTICE_VOTERS_CHANGED] = "the region has new voters for strict commands, %u in all",
     [NOTICE_REGION_RENAMED] = "the voters have renamed the region to this node's --region",
-    [NOTICE_VOTE_OVERRIDDEN] =
-        ("forgetting the voter %n overrides the vote: strict writes that only forgotten voters hold "
-         "are lost, and if they still run, they can grant the same credit again"),
+    [NOTICE_VOTE_OVERRIDDEN] = ("forgetting %n overrides the vote: strict writes that only the forgotten nodes hold "
+                                "are lost, and if they still run, they can grant the same credit again"),
     [NOTICE_ROTATED] = "continuing under the new replica ID %d",
     [NOTICE_SNAPSHOT_FAILED] = "snapshot failed: %d",
     [NOTICE_CLOCK_OFF] = "this node's clock is %u s %d; check NTP",

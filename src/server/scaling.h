@@ -5,7 +5,7 @@
  *  (1) On SIGTERM, a removed node leaves the cluster. It retries until a remaining peer has all its data on disk,
  *      and the remaining voters have a majority.
  *  (2) A remaining node forgets a removed member that is down: one that had crashed, or could not leave in time.
- *      It may only be cut off, so that overrides no vote.
+ *      It may only be cut off, so that overrides no vote in a region that has used `strict`.
  *  (3) If the number is 0 or cannot be read, no pod counts as removed.
  *  (4) The node is told the number, since a pod may found a cluster alone only if it is 1 (node/node.h).
  *

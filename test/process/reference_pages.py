@@ -140,7 +140,7 @@ ARGUMENTS = {
     "quipu.consistency": "[strict|exact|fresh|local]",
     "quipu.drain": "key [WITHREMAINDER]",
     "quipu.explain": "key",
-    "quipu.forget": "host:port",
+    "quipu.forget": "host:port [OVERRIDE-VOTE]",
     "quipu.join": "host:port",
     "quipu.limit": "key limit window [COST cost] [LIMIT key limit window ...] [FORCE] [NOSYNC] [CONSISTENCY level]",
     "quipu.pfdump": "key",

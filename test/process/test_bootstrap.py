@@ -116,7 +116,7 @@ def test_forgetting_a_peer_that_never_ran_ends_the_wait_on_all_nodes(cluster):
     *running, missing = new_nodes(cluster, 3)
     wait_mesh(start_together(running))
     wait_for_text(running[1], "/readyz/synced", f"waiting for {missing.id}")
-    output_at(running[0], "forget", missing.id)
+    output_at(running[0], "forget", missing.id, "--override-vote")
     wait_synced(wait_voters(running))
     fund(running[0])
     check_budget(wait_voters([*running, missing.start()]))

@@ -305,7 +305,7 @@ def test_a_step_survives_a_power_loss_of_all_nodes(cluster, durability, addresse
     wait_mesh(start_together(nodes))
     for member in set(former) - set(nodes):
         if nodes[0].members().get(member.id, {"state": "left"})["state"] != "left":
-            forget(nodes[0], member)
+            forget(nodes[0], member, "--override-vote")
     end = (int(time.time() * 1000) // HOUR + 1) * HOUR
     assert [wait_complete(node, end) for node in nodes] == ["2"] * 3
     for node in nodes:

@@ -126,7 +126,7 @@ def test_a_resend_at_failover_counts_once_although_the_ids_fill_their_memory(clu
         east.start()
         wait_digests(nodes, 30)
     else:
-        forget(west, east)
+        forget(west, east, "--override-vote")
         nodes.remove(east)
     wait_counted(nodes, 3, 2)
     wait_equal(lambda: [answer(node) for node in nodes], [(3, True, None)] * len(nodes))

@@ -654,7 +654,7 @@ def test_two_regions(cluster, database):
 
     west[0].kill()
     for node in west:
-        forget(east, node)
+        forget(east, node, "--override-vote")
     assert export(east, database)["complete_until"] > after["", "east"]
     assert set(complete_until(database)) == {("", "east")}
 

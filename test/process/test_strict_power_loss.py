@@ -105,7 +105,7 @@ def test_the_keys_of_the_last_vote_are_refused_until_it_is_decided(cluster, reme
     eventually(lambda: "refuses to read the keys of its last strict write" in str(strict_status(node)))
     if remedy == "forget":
         for peer in peers:
-            forget(node, peer)
+            forget(node, peer, "--override-vote")
     else:
         peers[0].start()
     eventually(lambda: node.count("n") == count + 300, 20)

@@ -43,7 +43,7 @@ def test_noreplicas(cluster):
     b.kill()
     eventually(lambda: f"NOREPLICAS {documented('no majority')}" in ask(a, "GET", "n").decode())
     eventually(lambda: documented("down") in output_at(a, "status"))
-    output_at(a, "forget", b.id)
+    output_at(a, "forget", b.id, "--override-vote")
     wait_strict([a])
     assert a.redis().incr("n") == 1
 

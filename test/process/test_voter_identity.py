@@ -68,7 +68,7 @@ def forget_all(nodes, former):
                "the first node knows all members")
     for member in former:
         if nodes[0].members().get(member.id, {"state": "left"})["state"] != "left":
-            forget(nodes[0], member)
+            forget(nodes[0], member, "--override-vote")
 
 
 # --- Naming a region
@@ -293,7 +293,7 @@ def test_removed_nodes_whose_volumes_were_deleted_form_no_majority(cluster):
         node.stop()
     wait_state([survivor], removed, "down")
     for node in removed:
-        forget(survivor, node)
+        forget(survivor, node, "--override-vote")
         shutil.rmtree(node.data)
     wait_voters([survivor])
     survivor.stop()

@@ -26,9 +26,9 @@ def test_a_lost_majority_is_recovered_by_forgetting_each_lost_voter(cluster):
     wait_state([survivor], lost, "down")
     check_refusing([survivor], "no majority")
     assert [survivor.members()[node.id].get("forget_overrides_vote") for node in lost] == [True, True]
-    forget(survivor, lost[0])
+    forget(survivor, lost[0], "--override-vote")
     check_refusing([survivor], "no majority")
-    forget(survivor, lost[1])
+    forget(survivor, lost[1], "--override-vote")
     check_serving(wait_voters([survivor]))
     assert len(survivor.log_lines(OVERRIDE)) == 2
     start_together(lost)
@@ -42,7 +42,7 @@ def test_empty_nodes_do_not_replace_a_lost_majority_before_it_is_forgotten(clust
     nodes = [survivor, *start_together(new_nodes(cluster, 2, peers=[survivor]))]
     check_refusing(nodes)
     for node in lost:
-        forget(nodes[-1], node)
+        forget(nodes[-1], node, "--override-vote")
     check_budget(wait_voters(nodes))
 
 
@@ -58,7 +58,7 @@ def test_a_lost_region_is_rebuilt_after_the_other_has_forgotten_it(cluster, remo
     rebuilt = start_together(new_nodes(cluster, 3, *flags, *EAST, peers=west))
     check_refusing(rebuilt)
     for node in east:
-        forget(west[0], node)
+        forget(west[0], node, "--override-vote")
     check_budget(wait_voters(rebuilt))
     check_serving(west)
     assert len(west[0].log_lines(OVERRIDE)) == len(east)

@@ -72,12 +72,10 @@ def test_status_and_metrics_follow_the_voters_until_they_are_forgotten(cluster):
     for lost in b, c:
         assert f"voter {lost.id} does not answer (down)" in warnings
 
-    assert "overrides" not in output_at(a, "forget", a.id, status=1)
+    assert "override" not in output_at(a, "forget", a.id, status=1)
     for lost in b, c:
-        run = run_at(a, "forget", lost.id, "--json")
-        assert (run.returncode, json.loads(run.stdout)["state"]) == (0, "left")
-        for words in "overrides the vote", "are lost", "grant the same credit again", "strict resumes once":
-            assert words in run.stderr
+        assert "--override-vote" in output_at(a, "forget", lost.id, "--json", status=1)
+        assert json.loads(output_at(a, "forget", lost.id, "--override-vote", "--json"))["state"] == "left"
     eventually(lambda: "strict: 1 voter, 1 reachable, no more may fail" in shown(a))
     eventually(lambda: run_at(a, "status", "--check").returncode == 0)
 
@@ -92,7 +90,8 @@ def test_a_voter_that_has_left_is_named(cluster):
     eventually(lambda: a.members()[b.id]["state"] == "left", 20)
     assert f"voter {b.id} has left but still counts" in output_at(a, "status", "--check", status=1)
     assert f"{a.id} refuses strict commands and budgets: no majority" in output_at(far, "status", "--check", status=1)
-    assert "overrides the vote" in run_at(a, "forget", b.id).stderr
+    assert "would override the vote" in output_at(a, "forget", b.id, status=1)
+    output_at(a, "forget", b.id, "--override-vote")
     wait_strict([a])
 
 
@@ -138,16 +137,17 @@ def test_forget_is_silent_with_a_majority_or_without_use(cluster, is_used, lost_
     assert (run.returncode, run.stderr) == (0, "")
 
 
-def test_forget_warns_of_a_voter_of_another_region_that_is_named_by_its_host(cluster):
+def test_forget_is_refused_for_a_voter_of_another_region_that_is_named_by_its_host(cluster):
     near = cluster.new(*FLAGS, "--region", "eu").start()
     far = cluster.new(*FLAGS, "--region", "us", peers=[near])
     far.id = far.flags[1] = f"127.0.0.1:{far.port}"
     far.start()
     eventually(lambda: near.members()[far.id].get("voter") and near.members()[near.id].get("voter"), 15)
     eventually(lambda: "strict in region eu: 1 voter, 1 reachable" in shown(near))
+    fund(wait_probes([far])[0])
+    eventually(lambda: near.http.get("/v1/budgets/acme?consistency=local").status == 200)
     kill([far], near)
-    run = run_at(near, "forget", "127.0.0.1")
-    assert run.returncode == 0 and "overrides the vote" in run.stderr
+    assert "would override the vote" in output_at(near, "forget", "127.0.0.1", status=1)
 
 
 def test_leave_is_refused_if_it_would_end_a_majority_that_is_used(cluster):
@@ -174,5 +174,5 @@ def test_each_shard_has_its_own_voters(cluster):
     eventually(lambda: broken[0].http.get("/v1/counters?consistency=strict").status == 200)
     kill(broken[1:], broken[0])
     assert f"voter {broken[1].id} does not answer" in output_at(healthy[0], "status", "--check", status=1)
-    run = run_at(healthy[0], "forget", broken[1].id)
-    assert run.returncode == 0 and run.stderr.count("overrides the vote") == 1
+    assert output_at(healthy[0], "forget", broken[1].id, status=1).count("would override the vote") == 1
+    output_at(healthy[0], "forget", broken[1].id, "--override-vote")

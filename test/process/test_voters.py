@@ -212,7 +212,7 @@ def test_a_node_changes_its_address(cluster, count):
     old.stop()
     moved = cluster.new(*FLAGS, peers=others, data=old.data).start()
     for node in others[:1]:
-        forget(node, old)
+        forget(node, old, *["--override-vote"] * (count == 2))
     check_budget(wait_voters([moved, *others]))
 
 

@@ -120,12 +120,10 @@ static int forget_member(const struct options *o, struct output *out, void *cont
 {
     bool *is_forgotten = context, is_elsewhere = false;
     if (*is_forgotten) return EXIT_OK;
-    json_t *cluster = ask_quietly(&o->node, &o->caller, "/v1/cluster", CLIENT_TIMEOUT_MS, NULL);
-    voters_warn_of_forget(out, cluster, o->words[0]);
-    json_decref(cluster);
     const struct question q = { .method = "DELETE",
                                 .path = "/v1/cluster/members/",
                                 .name = o->words[0],
+                                .suffix = o->flags.override_vote ? "?override_vote=true" : NULL,
                                 .missing = o->shard ? &is_elsewhere : NULL };
     *is_forgotten = ask_done(o, out, &q);
     return *is_forgotten || is_elsewhere ? EXIT_OK : EXIT_FAILED;

@@ -2,7 +2,6 @@
 #include "cli/commands/voters.h"
 
 #include "cli/ask.h"
-#include "cluster/link.h"
 #include "config/help_text.h"
 #include "os/text.h"
 
@@ -38,33 +37,21 @@ static bool is_foreign(const json_t *member)
     return json_is_true(json_object_get(member, "other_region"));
 }
 
-/* As the node does, takes a host to mean the member on the default port, or else the only member on that host. */
-static const json_t *find_member(const json_t *cluster, const char *name)
+static const char *own_region(const json_t *cluster)
 {
-    const json_t *members = json_object_get(cluster, "members"), *found = NULL;
-    size_t count = 0;
-    char room[ADDRESS_BYTES_MAX];
-    if (name) name = (const char *)endpoint_unbracket_ipv4(bytes_of_text(name), room).ptr;
-    for (size_t i = 0; name && i < json_array_size(members); i++) {
-        const json_t *member = json_array_get(members, i);
-        const char *node = ask_text(member, "node"), *colon = node ? strrchr(node, ':') : NULL;
-        if (!colon) continue;
-        if (strcmp(node, name) == 0) return member;
-        struct bytes host = bytes_of(node, (size_t)(colon - node));
-        if (node[0] == '[' && name[0] != '[' && host.len >= 2) host = bytes_of(node + 1, host.len - 2);
-        if (!bytes_equal(host, bytes_of_text(name))) continue;
-        if (strcmp(colon + 1, LINK_PORT_DEFAULT) == 0) return member;
-        found = member;
-        count++;
+    const json_t *members = json_object_get(cluster, "members");
+    const char *own = ask_text(cluster, "node");
+    for (size_t i = 0; own && i < json_array_size(members); i++) {
+        if (ask_text_is(json_array_get(members, i), "node", own)) return ask_text(json_array_get(members, i), "region");
     }
-    return count == 1 ? found : NULL;
+    return NULL;
 }
 
 void voters_show(struct output *out, const json_t *cluster)
 {
     if (!json_object_get(cluster, "strict")) return;
     const struct voters v = voters_of(cluster);
-    const char *region = ask_text(find_member(cluster, ask_text(cluster, "node")), "region");
+    const char *region = own_region(cluster);
     buffer_text(&out->text, region ? "strict in region " : "strict");
     if (region) output_shown(out, bytes_of_text(region));
     if (v.is_chosen) {
@@ -98,7 +85,8 @@ static void warn_of_absent(const struct output *out, const json_t *cluster)
         const char *node = ask_text(member, "node"), *state = ask_text(member, "state");
         if (!node || !state || !voters_include(member) || is_foreign(member) || strcmp(state, "alive") == 0) continue;
         if (strcmp(state, "left") == 0)
-            output_error(out, "voter %s has left but still counts; start it, or run quipu forget %s", node, node);
+            output_error(out, "voter %s has left but still counts; start it, or run quipu forget %s --override-vote",
+                         node, node);
         else
             output_error(out, "voter %s does not answer (%s)", node, state);
     }
@@ -121,18 +109,6 @@ bool voters_warn(const struct output *out, const json_t *cluster, json_t *report
         warned = true;
     }
     return warned;
-}
-
-void voters_warn_of_forget(const struct output *out, const json_t *cluster, const char *name)
-{
-    const json_t *member = find_member(cluster, name);
-    if (!json_is_true(json_object_get(member, "forget_overrides_vote"))) return;
-    if (ask_text_is(member, "state", "alive") || ask_text_is(member, "state", "indirect")) return; /* it is refused */
-    if (!voters_of(cluster).is_used && !is_foreign(member)) return; /* another region may use strict */
-    output_error(out, "warning: %s is a voter and its region has no majority, so this overrides the vote", name);
-    output_error(out, "acknowledged strict writes that only the forgotten voters hold are lost");
-    output_error(out, "keep the forgotten voters stopped, or they can grant the same credit again");
-    output_error(out, "strict resumes once every voter that does not answer is forgotten");
 }
 
 void voters_warn_of_leave(const struct output *out, const json_t *cluster)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* voters: what status, forget and leave say about the voters of the level `strict`. `cluster` is a node's /v1/cluster.
+/* voters: what status and leave say about the voters of the level `strict`. `cluster` is a node's /v1/cluster.
  * These print nothing if it is NULL, or comes from a release up to 0.6.0, which reports no voters. */
 #ifndef QUIPU_CLI_COMMANDS_VOTERS_H
 #define QUIPU_CLI_COMMANDS_VOTERS_H
@@ -15,8 +15,7 @@ void voters_show(struct output *out, const json_t *cluster);
  * name. True if --check should fail. */
 bool voters_warn(const struct output *out, const json_t *cluster, json_t *reports);
 
-/* Call before the request. `name` is a node ID or a host. */
-void voters_warn_of_forget(const struct output *out, const json_t *cluster, const char *name);
+/* Call before the request. */
 void voters_warn_of_leave(const struct output *out, const json_t *cluster);
 
 #endif

@@ -243,7 +243,12 @@ static void admin_request_submit(struct exchange *x, enum admin_request_kind kin
 void cluster_forget(struct exchange *x)
 {
     struct name node;
-    if (exchange_decode(x, x->segment, false, &node)) admin_request_submit(x, ADMIN_FORGET, name_view(&node));
+    const struct query_value option = exchange_parameter(x, "override_vote");
+    const bool overrides = bytes_equal_folded(option.text, "true");
+    if (option.times > 0 && !overrides && !bytes_equal_folded(option.text, "false"))
+        (void)exchange_fail(x, FAULT_INVALID, "override_vote must be true or false");
+    else if (exchange_decode(x, x->segment, false, &node))
+        admin_request_submit(x, overrides ? ADMIN_FORGET_OVERRIDING : ADMIN_FORGET, name_view(&node));
 }
 
 /* False: the exchange was answered. */

@@ -2,7 +2,7 @@
 /* admin_requests: executes `forget` and `leave`, and dispatches the other requests.
  *
  *  (1) `forget` removes the member locally at once, replies when that is durable, and is gossiped like any change.
- *      If the member is a voter and the node reaches no quorum, it also overrides the vote (strict/reconfiguration.h).
+ *      It is refused if it would let a minority vote, unless the operator overrides the vote (strict/override.h).
  *  (2) `leave` refuses writes until the peers have all of this node's data on disk, then sends LEAVE and stops. If that
  *      takes over ten seconds, the node resumes normal operation.
  *  (3) A voter also waits until the others have dropped it, and does not begin to leave if they would have no
@@ -24,8 +24,8 @@
 #include "node/rotation.h"
 #include "node/snapshots.h"
 #include "node/strict/electorate.h"
+#include "node/strict/override.h"
 #include "node/strict/reconfiguration.h"
-#include "node/strict/vote_quorum.h"
 
 #define STOP_WITHIN_MS 1000u
 #define HANDOVER_WITHIN_MS 2000u /* at least, even if the leave has used up its time */
@@ -153,6 +153,20 @@ static enum admin_result forget_objection(const struct node *n, struct bytes nam
     return n->journal_full ? ADMIN_RESULT_FULL : ADMIN_RESULT_DONE;
 }
 
+static void override_vote(struct node *n, enum admin_request_kind kind, enum override_risk risk, const struct member *m)
+{
+    const bool has_consent = kind == ADMIN_FORGET_OVERRIDING;
+    if (risk == OVERRIDE_NONE || (risk == OVERRIDE_DANGEROUS && !has_consent)) return;
+    if (risk == OVERRIDE_UNCERTAIN && kind == ADMIN_FORGET) {
+        node_notice(n, NOTICE_STRICT_WARNING, n->name, 0,
+                    "keeps the forgotten member as a voter, because it may still run and use strict; if it will stay "
+                    "stopped, forget it again with --override-vote");
+        return;
+    }
+    electorate_force_out(n, m->name_hash);
+    if (has_consent && risk != OVERRIDE_HARMLESS) node_notice(n, NOTICE_VOTE_OVERRIDDEN, m->name, 0, "");
+}
+
 static void forget(struct node *n, struct admin_request *request, struct bytes name)
 {
     enum admin_result objection = forget_objection(n, name);
@@ -161,20 +175,19 @@ static void forget(struct node *n, struct admin_request *request, struct bytes n
         return;
     }
     uint32_t member = membership_find(&n->members, name);
+    const char *id =
+        member != MEMBER_NONE ? n->members.members[member].name : membership_find_contact(&n->members, name)->address;
+    const enum override_risk risk = override_assess(n, member_name_hash(id));
+    if (risk == OVERRIDE_DANGEROUS && request->kind == ADMIN_FORGET) {
+        node_admin_reply(n, request->ticket, ADMIN_RESULT_OVERRIDES_VOTE);
+        return;
+    }
     if (member == MEMBER_NONE && roster_add_left(n, name, &member) != ERR_OK) {
         node_admin_reply(n, request->ticket, ADMIN_RESULT_UNKNOWN);
         return;
     }
-    const struct member *m = &n->members.members[member];
-    /* An operator who restores a backup has given up the later writes of its voters. */
-    const bool is_restoring =
-        rotation_restore_point(n).replica != REPLICA_NONE && vote_quorum_reachable(n, electorate_voters(n)).intact == 0;
-    const bool may_override = request->kind == ADMIN_FORGET || !acceptor_is_used(n) || is_restoring;
+    override_vote(n, request->kind, risk, &n->members.members[member]);
     request->kind = ADMIN_FORGET;
-    if (may_override && reconfiguration_needs_override(n, m->name_hash)) {
-        electorate_force_out(n, m->name_hash);
-        if (acceptor_is_used(n) || m->coordination.is_foreign) node_notice(n, NOTICE_VOTE_OVERRIDDEN, m->name, 0, "");
-    }
     roster_forget(n, member, "a local command");
     const bool is_staged = staging_is_requested(n, RECORD_MEMBERS) || staging_is_requested(n, RECORD_ACCEPTOR);
     request->append = n->commits.appended + is_staged;
@@ -353,7 +366,7 @@ void admin_requests_take(struct node *n, const struct event *event)
     struct admin_request request = { .kind = event->as.admin.kind, .ticket = event->as.admin.ticket };
     if (n->stopping) {
         node_admin_reply(n, request.ticket, ADMIN_RESULT_STOPPING);
-    } else if (request.kind == ADMIN_FORGET || request.kind == ADMIN_FORGET_AUTOMATICALLY) {
+    } else if (admin_request_forgets(request.kind)) {
         forget(n, &request, complete_name(n, event->as.admin.name));
     } else if (request.kind == ADMIN_QUERY || request.kind == ADMIN_QUERY_ONE) {
         query_request(n, event);

@@ -42,6 +42,15 @@ static void note_configuration(struct node *n)
     a->own_version++;
 }
 
+static bool awaits_members_of_backup(const struct node *n)
+{
+    if (!electorate_is_restored(n)) return false;
+    FOR_EACH_MEMBER (n, m) {
+        if (member_is_active(m) && m->added_ms == 0 && !m->ever_heard) return true;
+    }
+    return false;
+}
+
 static void review(struct node *n)
 {
     struct announcer *a = n->announcer;
@@ -51,7 +60,8 @@ static void review(struct node *n)
                            (a->retires || n->leave != LEAVE_NONE ? REPORT_RETIRING : 0) |
                            (!electorate_voters(n) && founding_may_take_part(n) ? REPORT_FOUNDING : 0) |
                            (n->journal_full ? REPORT_DISK_FULL : 0) | (electorate_is_durable(n) ? REPORT_DURABLE : 0) |
-                           (acceptor_is_used(n) ? REPORT_USED : 0) | (acceptor_has_orphan(n) ? REPORT_ORPHAN : 0);
+                           (acceptor_is_used(n) ? REPORT_USED : 0) | (acceptor_has_orphan(n) ? REPORT_ORPHAN : 0) |
+                           (awaits_members_of_backup(n) ? REPORT_RESTORED : 0);
     if (a->own.flags & REPORT_ORPHAN) a->orphan_ms = n->now_ms;
     a->own_version += flags != a->own.flags;
     a->own.flags = flags;

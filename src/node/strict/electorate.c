@@ -2,6 +2,7 @@
 #include "node/strict/electorate.h"
 
 #include "node/context.h"
+#include "node/rotation.h"
 #include "node/strict/founding.h"
 
 struct electorate {
@@ -11,7 +12,9 @@ struct electorate {
     uint32_t foreign_count, foreign_cap;
     uint64_t current_id, latest_id, installed_append;
     uint64_t version, view_version; /* the second is that for which is_founding was computed */
-    bool is_founding;
+    bool is_founding, is_restored;
+    uint64_t used_regions[REGIONS_MAX]; /* of which a peer has reported a strict client since the start */
+    uint32_t used_count;
     uint64_t named_region;   /* the hash of --region */
     uint64_t recovered_name; /* the hash of the name in the journal */
 };
@@ -270,10 +273,32 @@ void electorate_note_use(struct node *n)
     note_change(n);
 }
 
+static bool was_reported_used(const struct electorate *e, uint64_t region)
+{
+    for (uint32_t i = 0; i < e->used_count; i++) {
+        if (e->used_regions[i] == region) return true;
+    }
+    return false;
+}
+
+bool electorate_is_used(const struct node *n, const struct configuration *c)
+{
+    const bool is_own = c == &acceptor_state(n)->next || c->region == n->electorate->current.region;
+    return is_own ? acceptor_is_used(n) : was_reported_used(n->electorate, c->region);
+}
+
+bool electorate_is_restored(const struct node *n)
+{
+    return n->electorate->is_restored;
+}
+
 void electorate_note_peer_use(struct node *n, const struct voter_report *peer)
 {
+    struct electorate *e = n->electorate;
+    if (e->used_count < REGIONS_MAX && !was_reported_used(e, peer->region))
+        e->used_regions[e->used_count++] = peer->region;
     rejoin_former_region(n, peer);
-    if (peer->region == n->electorate->current.region) electorate_note_use(n);
+    if (peer->region == e->current.region) electorate_note_use(n);
 }
 
 uint64_t electorate_version(const struct node *n)
@@ -325,9 +350,19 @@ void electorate_discard(struct node *n)
     e->foreign_count = 0;
 }
 
+/* The mark of a restore stays in the data directory for good, so it counts only until the node is a voter again. */
+static bool resumes_restore(const struct node *n)
+{
+    const struct electorate *e = n->electorate;
+    const uint32_t seat = configuration_find(&e->current, e->own.name_hash);
+    return rotation_restore_point(n).replica != REPLICA_NONE && seat != SEAT_NONE &&
+           e->current.seats[seat].token != e->own.token;
+}
+
 void electorate_finish_recovery(struct node *n, enum directory_state directory)
 {
     struct electorate *e = n->electorate;
+    e->is_restored = directory == DIRECTORY_RESTORED || resumes_restore(n);
     e->latest = e->current;
     e->current_id = e->latest_id = configuration_id(&e->current);
     const bool is_shared = acceptor_is_used(n) || (n->config.gc_enabled && membership_has_members(&n->members));

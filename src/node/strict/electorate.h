@@ -64,6 +64,10 @@ bool electorate_cannot_move(const struct node *n);
 void electorate_note_use(struct node *n);
 /* The same for a peer's region, to which this node may belong. */
 void electorate_note_peer_use(struct node *n, const struct voter_report *peer);
+/* Whether the region of these voters is known to have had one. A restart loses that knowledge of other regions. */
+bool electorate_is_used(const struct node *n, const struct configuration *c);
+/* Whether the node has started with the configurations of a backup. */
+bool electorate_is_restored(const struct node *n);
 /* Rises with each change of a configuration, and at the first use. */
 uint64_t electorate_version(const struct node *n);
 /* Whether the region's configuration is on this node's disk. */

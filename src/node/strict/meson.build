@@ -7,6 +7,7 @@ node_sources += files(
   'founding.c',
   'frontier.c',
   'origin.c',
+  'override.c',
   'proposer.c',
   'reconfiguration.c',
   'recovered_vote.c',

@@ -98,7 +98,7 @@ bool reconfiguration_can_found(const struct node *n)
     return fit.intact + fit.no_history == fit.voters;
 }
 
-/* Rule (8). */
+/* Rule (7). */
 static bool all_are_moving(const struct node *n)
 {
     if (!electorate_is_moving(n) || electorate_cannot_move(n)) return false;
@@ -209,18 +209,6 @@ bool reconfiguration_is_awaited(const struct node *n)
     if (!(announcer_own_report(n)->flags & REPORT_RETIRING) || !c) return false;
     if (vote_quorum_own_standing(n, c) != STANDING_NO_VOTER) return has_staying_member(n);
     return has_quorum(n, c) && !vote_quorum_is_met(vote_quorum_count(n, c, false, has_configuration_on_disk));
-}
-
-/* A node that has moved may still have a seat in its former region, so the own region comes first. */
-bool reconfiguration_needs_override(const struct node *n, uint64_t name_hash)
-{
-    const struct configuration *c = &acceptor_state(n)->next;
-    if (configuration_find(c, name_hash) != SEAT_NONE && !has_quorum(n, c)) return true;
-    for (uint32_t i = 0; (c = electorate_configuration(n, i)) != NULL; i++) {
-        if (configuration_find(c, name_hash) != SEAT_NONE) return !has_quorum(n, c);
-    }
-    const struct member *m = membership_find_hash(&n->members, name_hash);
-    return m && region_includes(m) && !electorate_voters(n) && !has_quorum(n, NULL);
 }
 
 static void init(struct node *n, const struct node_options *options)

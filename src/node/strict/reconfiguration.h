@@ -14,9 +14,7 @@
  *  (6) A node that leaves stays until a quorum of the next voters has the configuration on disk, unless all members
  *      of the region leave. With --forget-after-ms a stopped node may never return, so a voter whose stop would end
  *      the quorum does the same.
- *  (7) An operator's forget overrides the vote only where the node reaches no quorum. A node without a
- *      configuration may have lost it, so there every member of the region counts as a voter.
- *  (8) Once all members of the region are fit and moving to the same name, the suggestion renames the region,
+ *  (7) Once all members of the region are fit and moving to the same name, the suggestion renames the region,
  *      unless that name has voters. */
 #ifndef QUIPU_NODE_STRICT_RECONFIGURATION_H
 #define QUIPU_NODE_STRICT_RECONFIGURATION_H
@@ -28,7 +26,7 @@
 void reconfiguration_step(struct node *n, bool timed);
 /* Whether all members of the region are connected and fit, as rule (1) requires. */
 bool reconfiguration_can_found(const struct node *n);
-/* Rules (1) to (4), and (8). False: no change is needed or possible. */
+/* Rules (1) to (4), and (7). False: no change is needed or possible. */
 bool reconfiguration_suggest(const struct node *n, struct configuration *ret_next);
 /* Rule (5): when this node should run a probe. UINT64_MAX: it has no reason to. */
 uint64_t reconfiguration_due_ms(const struct node *n);
@@ -39,7 +37,5 @@ bool reconfiguration_needs_node(const struct node *n);
 bool reconfiguration_prepare_stop(struct node *n);
 /* Rule (6): whether the node retires, and the region has yet to replace it. */
 bool reconfiguration_is_awaited(const struct node *n);
-/* Rule (7). */
-bool reconfiguration_needs_override(const struct node *n, uint64_t name_hash);
 
 #endif

@@ -4,6 +4,7 @@
 #include "node/context.h"
 #include "node/strict/announcer.h"
 #include "node/strict/electorate.h"
+#include "node/strict/override.h"
 #include "node/strict/reconfiguration.h"
 #include "node/strict/recovered_vote.h"
 #include "node/strict/turns.h"
@@ -92,7 +93,7 @@ void strict_status_show(const struct node *n, struct view *v)
         struct view_member *m = &v->members[i];
         const uint64_t name_hash = member_name_hash(m->node);
         m->is_voter = has_seat(n, name_hash);
-        m->lacks_quorum = m->is_voter && reconfiguration_needs_override(n, name_hash);
+        m->lacks_quorum = m->is_voter && override_assess(n, name_hash) != OVERRIDE_NONE;
     }
 }
 

@@ -30,6 +30,7 @@ enum vote_message {
 #define REPORT_DISK_FULL 64u
 #define REPORT_SAME_REGION 128u /* the receiver has been in its region, and has not left the cluster since */
 #define REPORT_ORPHAN 256u      /* acceptor_has_orphan */
+#define REPORT_RESTORED 512u    /* it was restored, and still waits for a member that its backup lists (override.h) */
 
 /* What a node announces about itself. */
 struct voter_report {

@@ -66,10 +66,14 @@ static void put_result(struct resp_session *s)
 
 void quipu_forget(struct resp_session *s, const struct request *q)
 {
-    if (s->context.is_atomic && command_is_proposing(&s->context)) /* it would wait for the transaction's commit */
+    const bool overrides = q->argc == 3 && bytes_equal_folded(request_arg(q, 2), "override-vote");
+    const enum admin_request_kind kind = overrides ? ADMIN_FORGET_OVERRIDING : ADMIN_FORGET;
+    if (q->argc > 2 && !overrides)
+        reply_error(&s->reply, "ERR syntax error");
+    else if (s->context.is_atomic && command_is_proposing(&s->context)) /* it would wait for the transaction's commit */
         reply_error(&s->reply, "ERR QUIPU.FORGET is not allowed inside a strict transaction");
     else
-        session_block(s, command_admin_request(&s->context, ADMIN_FORGET, request_arg(q, 1)), put_result);
+        session_block(s, command_admin_request(&s->context, kind, request_arg(q, 1)), put_result);
 }
 
 void quipu_leave(struct resp_session *s, const struct request *q)

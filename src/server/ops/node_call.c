@@ -66,7 +66,7 @@ void *node_call_admin_request(void *worker, enum admin_request_kind kind, struct
                               void *context)
 {
     char room[ADDRESS_BYTES_MAX];
-    if (kind == ADMIN_FORGET) name = endpoint_unbracket_ipv4(name, room);
+    if (admin_request_forgets(kind)) name = endpoint_unbracket_ipv4(name, room);
     struct node_call *call = call_new(worker, done, NULL, context);
     if (call && node_thread_admin_request(call->node_thread, kind, name, &call->request) == ERR_OK) return call;
     call_free(call);

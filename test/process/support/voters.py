@@ -8,6 +8,7 @@ from waiting import eventually
 FLAGS = (*Cluster.QUICK, *STRICT, *TOLERANT)
 EAST, WEST = ("--region", "east"), ("--region", "west")
 HOLD_MS = 600_000
+OVERRIDE = "--override-vote"
 
 
 def probe(node):
@@ -112,9 +113,10 @@ def wait_state(observers, members, state):
     eventually(agree, 20, f"the members are {state}")
 
 
-def forget(node, member):
+def forget(node, member, *flags):
     """The command is refused for as long as any member still hears the other."""
-    eventually(lambda: output_at(node, "forget", member.id) is not None, 20, f"{node.id} forgets {member.id}")
+    eventually(lambda: output_at(node, "forget", member.id, *flags) is not None, 20,
+               f"{node.id} forgets {member.id}")
 
 
 def leave(node):

@@ -439,6 +439,8 @@ static void test_admin_request_reports_its_result(void **state)
     ask(&w, "DELETE /v1/cluster/members/localhost%3A8002", NULL, "204\n");
     assert_int_equal(w.stub.kind, ADMIN_FORGET);
     assert_string_equal(w.stub.name, "localhost:8002");
+    ask(&w, "DELETE /v1/cluster/members/x:1?override_vote=true", NULL, "204\n");
+    assert_int_equal(w.stub.kind, ADMIN_FORGET_OVERRIDING);
     ask(&w, "POST /v1/cluster/leave", NULL, "204\n");
     assert_int_equal(w.stub.kind, ADMIN_LEAVE);
     assert_string_equal(w.stub.name, "");
