@@ -473,7 +473,8 @@ tests:
           - exp_labels: { instance: bad, severity: critical }
             exp_annotations:
               summary: >-
-                Budgets and strict commands are refused. Start the voters that quipu status names, or forget them.
+                Budgets and strict commands are refused. Start the voters that quipu status names, or forget them
+                with --override-vote.
   - interval: 1m
     input_series:
       - { series: 'quipu_strict_refusals_total{instance="bad"}', values: '0+50x60' }

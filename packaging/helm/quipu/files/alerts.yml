@@ -34,7 +34,9 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: Budgets and strict commands are refused. Start the voters that quipu status names, or forget them.
+          summary: >-
+            Budgets and strict commands are refused. Start the voters that quipu status names, or forget them
+            with --override-vote.
       - alert: QuipuStrictRefused
         # The wait is longer than the range, so that the refusals of one restart do not count.
         expr: rate(quipu_strict_refusals_total[3m]) > 0
