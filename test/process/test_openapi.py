@@ -367,7 +367,7 @@ def ask_without_room(cluster: Cluster, contract: Contract) -> None:
         assert http("DELETE", f"/v1/cluster/members/{gone.id}").status == 507
         powered.mend()
         assert waiting.result(10).status == 200
-    assert http("DELETE", f"/v1/cluster/members/{gone.id}").status == 204
+    assert http("DELETE", f"/v1/cluster/members/{gone.id}?override_vote=true").status == 204
 
 
 def ask_without_memory(cluster: Cluster, contract: Contract) -> None:
