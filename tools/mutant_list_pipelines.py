@@ -61,7 +61,7 @@ COSTS = tuple(Mutant(*fields, scenario="SIM-90q") for fields in (
     ("every_step_marks_budgets", "a step with a record does not hold up its followers", MARKS,
      "if (has_left_record(call)) return;", "if (has_left_record(call) && false) return;"),
     ("reads_run_on_origin", "a budget's read is forwarded", ORIGIN,
-     "if (!runner || step->request.len", "if (!runner || !step->writes || step->request.len"),
+     "!runner || step->request.len", "!runner || !step->writes || step->request.len"),
 ))
 
 PIPELINE_MUTANTS = ORDER + FAULTS + COSTS

@@ -121,7 +121,7 @@ def test_a_reused_id_that_release_0_5_skipped_counts_after_the_upgrade(cluster):
     nodes = start_earlier(cluster, release("0.5.0"), 2)
     assert record(nodes[0], AT, "line") == 1
     text = rows(("line", AT), ("line", AT + DAY))
-    assert load_with(release("0.5.0"), nodes[0], text) == 0
+    assert record(nodes[0], AT + DAY, "line") == 0
     with pytest.raises(subprocess.CalledProcessError) as refusal:
         load_with(QUIPU, nodes[0], text)
     assert "upgrade it first" in refusal.value.stderr
