@@ -2,6 +2,7 @@
 #include "sim/operator/requests.h"
 
 #include "command/meter/meters.h"
+#include "command/meter/peer_ack.h"
 #include "sim/budgets/budget_step.h"
 #include "sim/shorthands.h"
 #include "sim/world/world.h"
@@ -133,7 +134,10 @@ static bool record_event(const struct requests *r, struct requester *c)
         .amount = DECIMAL_ONE, .at_ms = r->first_minute_ms + c->item * MINUTE_MS, .has_id = true, .id.low = c->item + 1
     };
     struct record_result result;
-    return command_record(context, command_key(context, bytes_of_text(METER_NAME)), &event, &result) == ERR_OK;
+    if (command_record(context, command_key(context, bytes_of_text(METER_NAME)), &event, &result) != ERR_OK)
+        return false;
+    command_await_peer(context);
+    return true;
 }
 
 /* The members have confirmed the range. Succeeds if the answer is complete. */

@@ -120,6 +120,7 @@ void oracle_outcome_unknown(struct sim *s, const struct operation *o); /* it may
 /* oracle_acks.c: some clients wait for replication */
 void oracle_wait(struct sim *s, uint32_t node, uint64_t commit);
 void oracle_acked(struct sim *s, uint32_t node, uint64_t commit, const struct acked *acked);
+void oracle_peer_wait_stepped(struct sim *s, uint32_t node);
 
 /* oracle.c: journal appends */
 void oracle_started(struct sim *s, uint32_t node); /* after recovery, before its first actions */

@@ -1,10 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Some clients wait until their increment is on other nodes' disks. Every peer that the node counts must really have
- * it. */
+ * it. They also wait as a meter's event does: a peer must have it then, unless the node announces otherwise. */
 #include "node/context.h"
+#include "node/meters/event_acks.h"
 #include "sim/world/world.h"
 
 #define WAIT_ONE_IN 16u /* one operation in this many waits */
+
+static void begin_peer_wait(struct machine *m, uint64_t commit)
+{
+    if (m->peer_wait.round > 0 && m->peer_wait.incarnation == m->incarnation) return;
+    m->peer_wait.round = peer_rounds_request(node_peer_rounds(m->node), commit);
+    m->peer_wait.commit = greater(commit, m->node->commits.published);
+    m->peer_wait.incarnation = m->incarnation;
+}
+
+/* A round that ends without a peer is checked once the node stops announcing that. */
+void oracle_peer_wait_stepped(struct sim *s, uint32_t node)
+{
+    struct machine *m = sim_machine(s, node);
+    if (m->peer_wait.round == 0 || m->peer_wait.incarnation != m->incarnation) return;
+    if (peer_rounds_ended(node_peer_rounds(m->node)) < m->peer_wait.round || event_acks_options(m->node) != 0) return;
+    m->peer_wait.round = 0;
+    oracle_acked(s, node, m->peer_wait.commit, &(struct acked){ .peers = 1, .local = true });
+}
 
 void oracle_wait(struct sim *s, uint32_t node, uint64_t commit)
 {
@@ -18,6 +37,7 @@ void oracle_wait(struct sim *s, uint32_t node, uint64_t commit)
                                                .peers = 1 + (uint32_t)(dice % s->options.nodes),
                                                .local = dice % 2 == 0,
                                                .timeout_ms = 1 + dice % 3 * 700 };
+    begin_peer_wait(sim_machine(s, node), commit);
     sim_event(s, node, &event);
 }
 

@@ -186,6 +186,7 @@ void sim_session_end_feed(struct sim_session *x)
 enum reply_verdict sim_session_reply(struct sim_session *x)
 {
     if (sim_session_poll(x) == ADMIT_WAIT) return REPLIES_WAIT;
+    if (peer_rounds_ended(x->waits.options.admission.events) < x->context.wait_round) return REPLIES_WAIT;
     x->context.has_replaced_meter = false; /* the simulator's service cannot wait for acknowledgements */
     return command_release_replies(&x->context, 0, true);
 }

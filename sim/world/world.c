@@ -298,6 +298,7 @@ void sim_event(struct sim *s, uint32_t node, struct event *event)
     machine_expedite(s, node);
     oracle_barrier_stepped(s, node);
     oracle_query_stepped(s, node);
+    oracle_peer_wait_stepped(s, node);
     oracle_release_replies(s, node);
     sim_arm(s, node);
 }

@@ -102,6 +102,10 @@ struct machine {
     struct oracle_votes votes;
     struct barrier_check barrier;
     struct query_check queries;
+    struct {
+        uint64_t round, commit; /* round 0: none is open */
+        uint32_t incarnation;
+    } peer_wait;       /* for oracle_acks.c */
     uint32_t *dialled; /* wire index + 1, by link id / 2; 0: none */
     uint32_t dialled_cap;
     uint64_t bytes_sent;

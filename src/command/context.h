@@ -49,6 +49,7 @@ struct command_context {
     uint32_t merge_ticket;          /* of the atomic section (keyspace/gate.h) */
     lock_set section;               /* the keys of the atomic section */
     uint64_t wait_commit;           /* 0: the reply need not wait. The session resets it */
+    uint64_t wait_round;            /* for which the replies wait too (meter/peer_ack.h); it never falls */
     uint64_t skipped_commit;        /* the latest that command_skip_sync has taken out of wait_commit */
     struct key_job *jobs;           /* unfinished work of the last write (jobs.h); usually NULL */
     uint64_t confirmed_ms;          /* the time in the latest ADMIN_CONFIRM */

@@ -185,6 +185,7 @@ struct session_result {
     size_t consumed;      /* input bytes processed; the rest is passed again, with any new input appended */
     size_t memory_bytes;  /* memory that the session keeps until the next call */
     uint64_t wait_commit; /* the replies appended in this call must wait for this commit; 0: none */
+    uint64_t wait_round;  /* ... and for this round (command/meter/peer_ack.h); 0: none */
     bool close;           /* send `out`, then close; further input is ignored */
     bool wait;            /* a reply is pending: pass no more input until the session calls its wake function */
     bool reads_ahead;     /* despite `wait`, it may be passed more input */

@@ -136,6 +136,7 @@ enum call_progress redis_call_step(struct redis_call *c, struct command_context 
     c->session_bytes = result.memory_bytes;
     c->fell_back |= c->executor->fell_back(c->session);
     owner->wait_commit = greater(owner->wait_commit, result.wait_commit);
+    owner->wait_round = greater(owner->wait_round, result.wait_round);
     if (result.close || c->replies.failed) return result.wait && redis_call_must_finish(c) ? CALL_WORKS : CALL_FAILED;
     if (result.wait || c->is_abandoned) return result.is_working ? CALL_WORKS : CALL_WAITS;
     if (!may_start) refuse_commands_left(c);

@@ -6,7 +6,8 @@
  * response. The request itself is not admitted, because each command is.
  *
  *  (1) The finish handler finds exactly one RESP2 reply for each command, in order.
- *  (2) Those replies may leave once the context's wait_commit is durable; all other waits are over.
+ *  (2) Those replies may leave once the context's wait_commit is durable and its wait_round has ended; all other
+ *      waits are over.
  *  (3) The executor's session lasts as long as the connection, but keeps nothing that a later request could observe.
  *  (4) A client resends a request whose connection closes. So once commands have run, lack of memory costs the long
  *      replies first, then all replies, but never the response. */

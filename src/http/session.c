@@ -180,11 +180,12 @@ static void feed_consume(struct feed_state *f, size_t len)
     f->result.consumed += len;
 }
 
-/* The output of this call waits for the commits that it depends on. */
+/* The output of this call waits for the commits that it depends on, and for a peer to have its events. */
 static void feed_await_commit(struct http_session *s, struct feed_state *f)
 {
     if (s->context.wait_commit > f->result.wait_commit) f->result.wait_commit = s->context.wait_commit;
     s->context.wait_commit = 0;
+    f->result.wait_round = s->context.wait_round;
 }
 
 /* Appends the response to the output and prepares for the next request. */

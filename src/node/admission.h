@@ -8,6 +8,7 @@
 
 #include "node/barrier_rounds.h"
 #include "node/bulk_gate.h"
+#include "node/peer_rounds.h"
 #include "node/stall.h"
 #include "node/turn_queue.h"
 
@@ -54,6 +55,7 @@ struct admission {
     struct region_lock *lock;
     struct bulk_gate *bulk;
     const atomic_bool *lacks_cluster; /* it does not know its cluster (peers/bootstrap.h); may be NULL in tests */
+    struct peer_rounds *events;
 };
 
 /* Valid as long as the node. */

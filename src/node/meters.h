@@ -7,5 +7,6 @@
 #include "keyspace/meter_reserve.h"
 #include "keyspace/ops/memory_contents.h"
 #include "keyspace/ops/receipt_transfer.h"
+#include "keyspace/proposal.h"
 
 #endif

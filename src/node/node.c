@@ -19,6 +19,7 @@
 #include "node/ids/step_round.h"
 #include "node/ids/step_sync.h"
 #include "node/meters/confirmation.h"
+#include "node/meters/event_acks.h"
 #include "node/meters/sweeper.h"
 #include "node/peers/admin_requests.h"
 #include "node/peers/alias_probe.h"
@@ -376,6 +377,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     readiness_step(n, timed);
     n->wake.acks |= timed;
     acks_step(n);
+    event_acks_step(n);
     sharing_step(n);
     queries_step(n);
     read_barrier_step(n, timed, catch_up_state(n) == CATCH_UP_BLOCKING);
@@ -429,6 +431,7 @@ uint64_t node_wake_at_ms(const struct node *n)
         wake = lesser(lesser(wake, step_round_wake_at_ms(n)), lesser(corrector_wake_at_ms(n), sweeper_wake_at_ms(n)));
     wake = lesser(wake, confirmation_wake_at_ms(n));
     wake = lesser(wake, acks_wake_at_ms(n));
+    wake = lesser(wake, event_acks_wake_at_ms(n));
     wake = lesser(wake, divergence_wake_at_ms(n));
     wake = lesser(wake, read_barrier_wake_at_ms(n));
     wake = lesser(wake, origin_wake_at_ms(n));

@@ -12,12 +12,15 @@
 #include "resp/lookahead.h"
 #include "resp/transaction.h"
 
-#define EVENT_OPTION_WORD 3u /* the first; each has a value */
+#define EVENT_OPTION_WORD 3u /* the first; each but NOWAIT has a value */
 
 bool request_may_be_replay(const struct request *q, const struct command *c)
 {
-    for (uint32_t i = EVENT_OPTION_WORD; c->traits & TRAIT_RECORDS_EVENT && i < q->argc; i += 2) {
-        if (!arg_is(request_arg(q, i), "at")) return true;
+    for (uint32_t i = EVENT_OPTION_WORD; c->traits & TRAIT_RECORDS_EVENT && i < q->argc; i++) {
+        if (arg_is(request_arg(q, i), "at"))
+            i++;
+        else if (!arg_is(request_arg(q, i), "nowait"))
+            return true;
     }
     return false;
 }

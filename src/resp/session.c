@@ -577,6 +577,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
         .consumed = s->close ? input.len : used,
         .memory_bytes = atomic_load_explicit(&s->client.memory_bytes, memory_order_relaxed) + s->held.bytes.cap,
         .wait_commit = out->len > out_start ? s->context.wait_commit : 0,
+        .wait_round = s->context.wait_round,
         .close = s->close && !resp_session_must_finish(s) && !holds_replies,
         .wait = s->pause.waits || holds_replies,
         .reads_ahead = reads_ahead,

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/budget/usage.h"
 
+#include "command/meter/peer_ack.h"
 #include "command/shard_table.h"
 
 #include <stdio.h>
@@ -171,12 +172,15 @@ static void record_event(struct budget_run *r, const struct named_meter *meter, 
         const enum err err = command_record(r->context, command_key(r->context, meter->name), &event, &result);
         is_known = err == ERR_ID_REUSED || (run_note(r, err) && result.is_replay);
     } while (is_known && ids->skips_known);
+    command_await_peer(r->context);
 }
 
 void usage_finish(struct budget_run *r, enum usage_mode mode, const struct step_ids *ids)
 {
     struct budget_call *call = r->call;
     if (r->err == ERR_OK) (void)run_note(r, command_limit_pass(r->context, &call->batch, LIMIT_PASS_FINISH));
+    /* The first attempt's events may be on no peer yet. */
+    if (mode == USAGE_RESENT && call->meters_count > 0) command_await_peer(r->context);
     if (mode == USAGE_RESENT || call->batch.is_rejected) return;
     for (uint32_t i = 0; i < call->meters_count && r->err == ERR_OK; i++) record_event(r, &call->meters[i], ids);
 }

@@ -3,6 +3,7 @@ command_sources += files(
   'calendar.c',
   'leases.c',
   'meters.c',
+  'peer_ack.c',
   'time_zone.c',
   'usage_range.c',
 )

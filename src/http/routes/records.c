@@ -4,6 +4,7 @@
 #include "http/routes/meters.h"
 
 #include "command/meter/meters.h"
+#include "command/meter/peer_ack.h"
 #include "http/precondition.h"
 #include "http/query.h"
 #include "http/routes/batch.h"
@@ -115,6 +116,7 @@ static enum fault record(struct exchange *x, struct item *item, struct record_re
     if (err == ERR_NOMEM)
         *ret_detail = memory_report_refusal(x->service, *ret_detail ? *ret_detail : fault_title(FAULT_MEMORY));
     if (err != ERR_OK) return err == ERR_STALE ? FAULT_INVALID : fault_of_err(err);
+    if (!x->ack->is_given) command_await_peer(x->context); /* ?ack= replaces the default */
     if (item->lacks_offset) stats_add(x->service->stats, STAT_times_without_offset, 1);
     buffer_u8(&x->answer->body, '{');
     json_write_name(&x->answer->body, key.name);

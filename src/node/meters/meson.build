@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 node_sources += files(
   'confirmation.c',
+  'event_acks.c',
   'full_poll.c',
   'sweeper.c',
 )

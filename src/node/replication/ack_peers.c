@@ -76,6 +76,11 @@ static bool has_target(const struct node *n, const struct peer_link *l, const st
            has_on_disk(n, l, target->last_read);
 }
 
+bool ack_peers_link_has(const struct node *n, const struct peer_link *l, struct ack_mark mark)
+{
+    return has_target(n, l, &(struct ack_target){ .last_write = mark, .first_write = mark, .last_read = mark });
+}
+
 /* --- Counting each disk once: rule (3) --- */
 
 /* Whether the peer has answered something that this node sent at that time or later; answered_us is when the heartbeat

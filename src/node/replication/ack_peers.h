@@ -39,6 +39,7 @@ struct ack_target {
     size_t elsewhere_count;
 };
 
+bool ack_peers_link_has(const struct node *n, const struct peer_link *l, struct ack_mark mark);
 uint32_t ack_peers_count(const struct node *n, const struct ack_target *target);
 /* Call while a client waits. After a link has come up, it sends the heartbeats that rule (3) needs, instead of waiting
  * for the regular ones. Returns when to call it again, or UINT64_MAX. */

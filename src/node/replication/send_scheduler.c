@@ -7,6 +7,7 @@
 
 #include "base/force.h"
 #include "node/context.h"
+#include "node/meters/event_acks.h"
 #include "node/peers/region.h"
 #include "node/replication/frame_cache.h"
 
@@ -26,6 +27,11 @@ static uint32_t frame_goal(void)
 static uint64_t own_top(const struct node *n)
 {
     return n->syncs[n->own].backlog.top;
+}
+
+static uint64_t awaited_seq(const struct node *n, const struct peer_link *l)
+{
+    return greater(acks_awaited_seq(n), event_acks_awaited_seq(n, l));
 }
 
 static bool has_range(const struct range_list *list, uint32_t replica)
@@ -204,7 +210,7 @@ static void pump_own(struct node *n, struct peer_link *l)
     }
     /* Under `async` the syncs already batch entries. Waiting again would only add to the delay after a slow one. */
     bool may_wait =
-        n->config.durability_sync && l->cursor >= acks_awaited_seq(n) && top - l->cursor < BACKLOG_OWN_BASE / 2;
+        n->config.durability_sync && l->cursor >= awaited_seq(n, l) && top - l->cursor < BACKLOG_OWN_BASE / 2;
     may_wait &= !barrier_is_awaited(&l->barrier) && l->cursor >= l->votes.awaited_seq;
     may_wait &= top - l->cursor < n->config.slice_cells || !atomic_load(&bulk_gate(n)->is_paced);
     /* The next holder's entries will depend on these (unsynced.h). */
@@ -303,7 +309,7 @@ void send_scheduler_pump(struct node *n, struct peer_link *l)
     if (!l->digest.received_full || !unsynced_may_send(n, l)) return;
     pump_own(n, l);
     if (l->cursor == own_top(n)) own_sent(n, l);
-    ack_peers_ask_to_confirm(n, l, acks_awaited_seq(n));
+    ack_peers_ask_to_confirm(n, l, awaited_seq(n, l));
     pump_serving(n, l);
     pump_scan(n, l);
 }

@@ -5,6 +5,7 @@
 #include "command/bucket_text.h"
 #include "command/memory_report.h"
 #include "command/meter/meters.h"
+#include "command/meter/peer_ack.h"
 #include "resp/commands/counter.h"
 #include "resp/commands/scan.h"
 #include "resp/consistency.h"
@@ -31,31 +32,35 @@ static bool read_decimal_amount(struct resp_session *s, struct bytes text, decim
 struct valued_option {
     const char *name;
     struct bytes *value; /* keeps a NULL `ptr` if the option is absent */
+    bool is_flag;        /* no value follows, so it gets its own name */
 };
 
-/* Reads name-value pairs from argument `first` on. `options` ends with a NULL name. */
+/* Reads the options from argument `first` on. `options` ends with a NULL name. */
 static bool read_options(struct resp_session *s, const struct request *q, uint32_t first,
                          const struct valued_option *options)
 {
-    for (uint32_t i = first; i < q->argc; i += 2) {
+    for (uint32_t i = first; i < q->argc; i++) {
         const struct valued_option *option = options;
         while (option->name && !arg_is(request_arg(q, i), option->name)) option++;
         struct bytes *value = option->value;
-        if (!value || value->ptr || i + 1 == q->argc) {
+        if (!option->is_flag) i++;
+        if (!value || value->ptr || i == q->argc) {
             reply_syntax_error(s);
             return false;
         }
-        *value = request_arg(q, i + 1);
+        *value = request_arg(q, i);
     }
     return true;
 }
 
-/* QUIPU.RECORD name amount [AT time] [ID id | DATEDID id] */
+/* QUIPU.RECORD name amount [AT time] [ID id | DATEDID id] [NOWAIT] */
 void quipu_record(struct resp_session *s, const struct request *q)
 {
     struct meter_event event = { .at_ms = METER_NOW };
-    struct bytes at = { 0 }, id = { 0 }, dated_id = { 0 };
-    const struct valued_option options[] = { { "at", &at }, { "id", &id }, { "datedid", &dated_id }, { 0 } };
+    struct bytes at = { 0 }, id = { 0 }, dated_id = { 0 }, no_wait = { 0 };
+    const struct valued_option options[] = {
+        { "at", &at, false }, { "id", &id, false }, { "datedid", &dated_id, false }, { "nowait", &no_wait, true }, { 0 }
+    };
     if (!read_decimal_amount(s, request_arg(q, 2), &event.amount) || !read_options(s, q, 3, options)) return;
     const char *error = NULL;
     bool lacks_offset = false;
@@ -72,6 +77,7 @@ void quipu_record(struct resp_session *s, const struct request *q)
     if (event.has_id) event.id = request_id_of(id);
     struct record_result result;
     const enum err err = command_record(&s->context, request_key(q), &event, &result);
+    if (err == ERR_OK && !no_wait.ptr) command_await_peer(&s->context);
     if (err == ERR_OK && lacks_offset) stats_add(s->service->stats, STAT_times_without_offset, 1);
     const char *no_memory = record_memory_detail(&s->context, err);
     if (no_memory)
@@ -158,7 +164,7 @@ void quipu_usage(struct resp_session *s, const struct request *q)
 {
     struct range_words words = { .from = request_arg(q, 2), .to = request_arg(q, 3) };
     const struct valued_option options[] = {
-        { "step", &words.step }, { "tz", &words.zone }, { "round", &words.round }, { 0 }
+        { "step", &words.step, false }, { "tz", &words.zone, false }, { "round", &words.round, false }, { 0 }
     };
     if (!read_options(s, q, 4, options)) return;
     struct meter_query *query = mem_alloc_zero(1, sizeof *query);
@@ -306,5 +312,6 @@ void quipu_setbucket(struct resp_session *s, const struct request *q)
     }
     if (!read_decimal_amount(s, request_arg(q, 3), &bucket.amount)) return;
     const enum err err = command_set_bucket(&s->context, request_key(q), bucket, is_dry_run, &is_set, detail);
+    if (err == ERR_OK && is_set && !is_dry_run) command_await_peer(&s->context);
     if (meter_succeeded(s, err, detail)) reply_integer(&s->reply, is_set);
 }

@@ -75,6 +75,7 @@ void connection_close(struct connection *c)
     if (c->timer.weight > 0) request_timer_stop(&c->timer, clock_us()); /* the client may have timed out */
     connections_charge(c, 0);
     connections_remove_waiting(c);
+    connection_end_peer_wait(c);
     connections_remove_silent(c);
     if (!must_finish(c))
         session_free(c);
@@ -118,7 +119,7 @@ static void refuse_client(struct connection *c, enum sniff kind, const struct re
     } else {
         buffer_printf(&c->out.bytes, "-%s\r\n", refusal->resp);
     }
-    outbox_close(&c->out, 0, watermark_released(c->set->options.watermark));
+    outbox_close(&c->out, (struct reply_point){ 0 }, connections_released(c->set));
     stats_add(c->set->options.service.stats, STAT_connections_refused, 1);
     c->phase = PHASE_FLUSHING;
 }
@@ -299,10 +300,10 @@ static void feed_once(struct connection *c, struct bytes input, struct session_r
     big_reader_unlock_shared(c->set->options.big_reader_lock, c->set->options.worker);
     REQUIRE(ret_result->consumed <= input.len);
     c->set->fed_bytes += ret_result->consumed;
-    const uint64_t released = watermark_released(c->set->options.watermark);
-    outbox_close(&c->out, ret_result->wait_commit, released);
+    const struct reply_point released = connections_released(c->set);
+    outbox_close(&c->out, (struct reply_point){ ret_result->wait_commit, ret_result->wait_round }, released);
     request_timer_note_feed(&c->timer, ret_result->consumed, out->len > before);
-    c->set->has_immediate_reply |= ret_result->wait_commit <= released && out->len > before;
+    c->set->has_immediate_reply |= ret_result->wait_commit <= released.commit && out->len > before;
 }
 
 void connection_end_session(struct connection *c)
@@ -353,7 +354,7 @@ static size_t feed(struct connection *c, struct bytes input, size_t read_bytes)
         c->listens = result.is_subscribed;
         c->streams = result.is_streaming;
         c->session_bytes = result.memory_bytes;
-        if (outbox_waits_for(&c->out) > 0) c->uncommitted_bytes += result.consumed;
+        if (outbox_waits_for(&c->out).commit > 0) c->uncommitted_bytes += result.consumed;
         c->is_paused = connection_unread_bytes(c) > unread_bytes_max(c) || is_ahead_of_disk(c);
         if (result.close) connection_end_session(c);
         const bool waits = result.wait || result.is_streaming || c->is_paused;

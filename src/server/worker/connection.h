@@ -70,6 +70,7 @@ struct connections_options {
     bool has_users;          /* input may then contain passwords, and is wiped */
     const struct commit_watermark *watermark;
     struct watermark_waiter *waiter;
+    const struct peer_rounds *events;
     struct wait_times *wait_times;
     struct traffic *traffic;
     void (*commit_early)(void *context); /* after a read, at EARLY_COMMIT_BYTES; may release replies */
@@ -90,8 +91,9 @@ struct connections {
     uint8_t *read_buffer; /* READ_BYTES */
     struct buffer plain;  /* decrypted input; empty between reads */
     struct connection *all, *spare;
-    LIST_HEAD(, connection) waiting;
-    TAILQ_HEAD(, connection) silent; /* protocol still unknown; oldest first */
+    LIST_HEAD(, connection) waiting, awaiting_peer;
+    atomic_uint_fast64_t awaited_round; /* that wakes the worker for awaiting_peer; 0: none */
+    TAILQ_HEAD(, connection) silent;    /* protocol still unknown; oldest first */
     uint32_t count, spare_count;
     struct buffer spare_buffers[SPARE_BUFFERS_MAX];
     uint32_t spare_buffers_count;
@@ -118,11 +120,15 @@ void connection_queue(struct connection **list, struct connection *c);
 void connections_adopt(struct connections *set, struct connection *list, bool is_input_over);
 /* The watermark advanced: sends the replies that it releases. */
 void connections_release_replies(struct connections *set);
+/* Any thread, after a step of the node. True: the caller has to wake the worker, for the next function. */
+bool connections_claim_wakeup(struct connections *set);
+/* Sends the replies that have waited for a peer, if their rounds have ended. */
+void connections_release_events(struct connections *set);
 /* Closes connections that have timed out; call once a second. Time during which the process stalled does not count. */
 void connections_sweep(struct connections *set);
 /* Stops or resumes reading from Redis clients. Input that has been read is still served. */
 void connections_drain(struct connections *set, bool is_draining);
-/* Whether no Redis client has a command that waits or runs, or a reply that waits for a commit. */
+/* Whether no Redis client has a command that waits or runs, or a reply that waits for a commit or a peer. */
 bool connections_are_drained(const struct connections *set);
 /* Stops reading input. Each connection closes once its replies are sent. */
 void connections_finish(struct connections *set);

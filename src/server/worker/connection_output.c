@@ -122,17 +122,22 @@ static bool write_encrypted(struct connection *c)
     return true;
 }
 
-/* True: nothing is waiting, or a wake-up is registered. False: the watermark has advanced meanwhile. */
-static bool wait_for_commit(struct connection *c)
+/* True: nothing is waiting, or a wake-up is registered. False: the commit or round was reached meanwhile. */
+static bool wait_for_release(struct connection *c)
 {
-    uint64_t commit = outbox_waits_for(&c->out);
-    if (commit == 0) {
+    const struct reply_point next = outbox_waits_for(&c->out);
+    if (next.round > 0 && next.commit <= watermark_released(c->set->options.watermark)) {
+        connections_remove_waiting(c);
+        return connection_await_peer(c, next.round);
+    }
+    if (c->awaits_peer) connection_end_peer_wait(c);
+    if (next.commit == 0) {
         c->uncommitted_bytes = 0;
         connections_remove_waiting(c);
         return true;
     }
     if (c->is_waiting) return true; /* the worker's wake-up is for this commit or an earlier one */
-    if (!watermark_wait(c->set->options.watermark, c->set->options.waiter, commit)) return false;
+    if (!watermark_wait(c->set->options.watermark, c->set->options.waiter, next.commit)) return false;
     connections_add_waiting(c);
     return true;
 }
@@ -141,7 +146,7 @@ static bool wait_for_commit(struct connection *c)
 __attribute__((cold, noinline)) static void time_reply(struct connection *c)
 {
     if (c->is_held && !c->streams && !(c->reads_ahead && c->timer.has_reply)) return;
-    if (request_timer_is_released(&c->timer, &c->out, watermark_released(c->set->options.watermark)))
+    if (request_timer_is_released(&c->timer, &c->out, connections_released(c->set)))
         request_timer_stop(&c->timer, clock_us());
 }
 
@@ -149,10 +154,10 @@ bool connection_flush(struct connection *c)
 {
     if (c->phase == PHASE_CLOSED) return false;
     do {
-        outbox_release(&c->out, watermark_released(c->set->options.watermark));
+        outbox_release(&c->out, connections_released(c->set));
         if (c->timer.weight > 0) time_reply(c);
         if (!(c->tls ? write_encrypted(c) : write_now(c))) return false;
-    } while (!wait_for_commit(c));
+    } while (!wait_for_release(c));
     if (c->out.bytes.ptr && c->out.bytes.len == 0) connections_give_buffer(c->set, &c->out.bytes);
     return true;
 }

@@ -26,7 +26,7 @@ struct connection {
     struct connections *set;
     struct tls *tls;                /* NULL: plaintext, or no input yet */
     struct connection *next, *prev; /* in all, or spare (next alone) */
-    LIST_ENTRY(connection) waiting_entry;
+    LIST_ENTRY(connection) waiting_entry, peer_entry;
     TAILQ_ENTRY(connection) silent_entry;
     bool is_silent; /* is in set->silent */
     enum connection_phase phase;
@@ -36,6 +36,7 @@ struct connection {
         struct http_session *http;
     } session;
     bool is_waiting;  /* for a commit: is in set->waiting */
+    bool awaits_peer; /* is in set->awaiting_peer */
     bool is_held;     /* the session waits for connection_wake */
     bool reads_ahead; /* it takes input meanwhile */
     bool listens;     /* it may be woken at any time to deliver a notification */
@@ -75,6 +76,11 @@ static inline int connection_fd(const struct connection *c)
     return uv_fileno((const uv_handle_t *)&c->tcp, &fd) == 0 ? fd : -1;
 }
 
+static inline struct reply_point connections_released(const struct connections *set)
+{
+    return (struct reply_point){ watermark_released(set->options.watermark), peer_rounds_ended(set->options.events) };
+}
+
 /* A macro, so that each call site has its own rate limit. */
 #define log_closed(level, c, reason)                                                                                   \
     log_event(level, "connection from {address} closed: {detail}", log_kind("connection_closed"),                      \
@@ -108,6 +114,9 @@ MUST_USE bool connection_end_tls(struct connection *c);
 /* connection_output.c: writes the released replies. False: the connection was closed. */
 MUST_USE bool connection_flush(struct connection *c);
 size_t connection_unread_bytes(const struct connection *c);
+/* connection_peer_wait.c. True: a wake-up is registered. False: the round has ended meanwhile. */
+MUST_USE bool connection_await_peer(struct connection *c, uint64_t round);
+void connection_end_peer_wait(struct connection *c);
 /* connection_move.c: call when no output is pending. True: the connection has left this worker. */
 MUST_USE bool connection_try_move(struct connection *c);
 /* connections.c */

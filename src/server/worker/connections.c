@@ -231,10 +231,10 @@ static uint64_t release_once(struct connections *set)
     struct connection *next;
     for (struct connection *c = LIST_FIRST(&set->waiting); c; c = next) {
         next = LIST_NEXT(c, waiting_entry); /* advancing unlinks at most c, and inserts only at the front */
-        if (outbox_waits_for(&c->out) <= watermark_released(set->options.watermark)) connection_advance(c);
+        if (outbox_waits_for(&c->out).commit <= watermark_released(set->options.watermark)) connection_advance(c);
     }
     for (struct connection *c = LIST_FIRST(&set->waiting); c; c = LIST_NEXT(c, waiting_entry)) {
-        uint64_t commit = outbox_waits_for(&c->out);
+        uint64_t commit = outbox_waits_for(&c->out).commit;
         if (commit < lowest) lowest = commit;
     }
     return lowest;
@@ -429,7 +429,8 @@ void connections_drain(struct connections *set, bool is_draining)
 bool connections_are_drained(const struct connections *set)
 {
     for (const struct connection *c = set->all; c; c = c->next) {
-        if (c->phase == PHASE_OPEN && c->protocol == PROTOCOL_RESP && (c->is_held || c->is_waiting)) return false;
+        const bool waits = c->is_held || c->is_waiting || c->awaits_peer;
+        if (c->phase == PHASE_OPEN && c->protocol == PROTOCOL_RESP && waits) return false;
     }
     return true;
 }

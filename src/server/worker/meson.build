@@ -5,6 +5,7 @@ server_sources += files(
   'connection.c',
   'connection_move.c',
   'connection_output.c',
+  'connection_peer_wait.c',
   'connection_stall.c',
   'connection_tls.c',
   'connections.c',

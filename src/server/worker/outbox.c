@@ -1,38 +1,40 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "server/worker/outbox.h"
 
-void outbox_close(struct outbox *o, uint64_t commit, uint64_t released)
+void outbox_close(struct outbox *o, struct reply_point wanted, struct reply_point released)
 {
     size_t end = o->bytes.len;
     if (o->marks_count == 0) {
-        if (commit <= released) {
+        if (reply_point_is_reached(wanted, released)) {
             o->open = end;
         } else if (end > o->open) {
-            o->marks[o->marks_count++] = (struct outbox_mark){ end, commit };
+            o->marks[o->marks_count++] = (struct outbox_mark){ end, wanted };
         }
         return;
     }
     struct outbox_mark *last = &o->marks[o->marks_count - 1];
-    if (commit > last->commit && end > last->end && o->marks_count < OUTBOX_MARKS_MAX) {
-        o->marks[o->marks_count++] = (struct outbox_mark){ end, commit };
-        return;
+    if (end > last->end && !reply_point_is_reached(wanted, last->point)) {
+        wanted.commit = greater(wanted.commit, last->point.commit);
+        wanted.round = greater(wanted.round, last->point.round);
+        if (o->marks_count < OUTBOX_MARKS_MAX) last = &o->marks[o->marks_count++];
+        last->point = wanted;
     }
-    if (commit > last->commit && end > last->end) last->commit = commit;
     last->end = end;
 }
 
-void outbox_release(struct outbox *o, uint64_t released)
+void outbox_release(struct outbox *o, struct reply_point released)
 {
     uint32_t done = 0;
-    while (done < o->marks_count && o->marks[done].commit <= released) o->open = o->marks[done++].end;
+    while (done < o->marks_count && reply_point_is_reached(o->marks[done].point, released))
+        o->open = o->marks[done++].end;
     if (done == 0) return;
     o->marks_count -= done;
     memmove(o->marks, o->marks + done, o->marks_count * sizeof *o->marks);
 }
 
-uint64_t outbox_waits_for(const struct outbox *o)
+struct reply_point outbox_waits_for(const struct outbox *o)
 {
-    return o->marks_count > 0 ? o->marks[0].commit : 0;
+    return o->marks_count > 0 ? o->marks[0].point : (struct reply_point){ 0 };
 }
 
 struct bytes outbox_ready(const struct outbox *o)

@@ -17,14 +17,16 @@ void request_timer_start(struct request_timer *t, uint64_t started_us, size_t in
     s->countdown = (int32_t)s->skips;
 }
 
-bool request_timer_is_released(struct request_timer *t, const struct outbox *out, uint64_t released)
+bool request_timer_is_released(struct request_timer *t, const struct outbox *out, struct reply_point released)
 {
-    if (t->commit == 0 && out->marks_count > 0) t->commit = out->marks[out->marks_count - 1].commit;
-    return t->commit <= released;
+    const bool is_known = t->point.commit > 0 || t->point.round > 0;
+    if (!is_known && out->marks_count > 0) t->point = out->marks[out->marks_count - 1].point;
+    return reply_point_is_reached(t->point, released);
 }
 
 void request_timer_stop(struct request_timer *t, uint64_t now_us)
 {
     durations_add(&t->sampler->durations, now_us - t->started_us, t->weight);
-    t->weight = t->commit = 0;
+    t->weight = 0;
+    t->point = (struct reply_point){ 0 };
 }

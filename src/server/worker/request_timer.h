@@ -29,8 +29,8 @@ struct request_timer {
     struct request_sampler *sampler; /* NULL until the protocol is known */
     uint64_t weight;                 /* requests that the running sample counts for; 0: none is running */
     uint64_t started_us;
-    uint64_t commit;   /* that the reply waits for; 0: not known yet */
-    size_t input_left; /* rule (3) */
+    struct reply_point point; /* that the reply waits for; zero: not known yet */
+    size_t input_left;        /* rule (3) */
     bool has_reply;
 };
 
@@ -55,7 +55,7 @@ static inline void request_timer_note_feed(struct request_timer *t, size_t consu
     t->has_reply |= t->input_left == 0 && has_output;
 }
 /* For a running sample whose reply is in the outbox: whether that reply may be sent. */
-bool request_timer_is_released(struct request_timer *t, const struct outbox *out, uint64_t released);
+bool request_timer_is_released(struct request_timer *t, const struct outbox *out, struct reply_point released);
 void request_timer_stop(struct request_timer *t, uint64_t now_us);
 
 #endif

@@ -365,6 +365,7 @@ static void on_async(uv_async_t *async)
     connections_drain(&w->connections, is_draining);
     if (asked_to_end_killed) connections_end_killed(&w->connections);
     send_replies(w);
+    connections_release_events(&w->connections);
     resume_waits(w);
     finish_begin(w, finish_deadline_ms);
     if (asked_to_quit) quit(w);
@@ -430,6 +431,7 @@ static enum err connections_open(struct worker *w)
         .tls = server->tls,
         .watermark = &server->watermark,
         .waiter = w->waiter,
+        .events = server->admission.events,
         .wait_times = &w->waits.times,
         .traffic = &server->traffic,
         .commit_early = on_commit_early,
@@ -553,6 +555,7 @@ void worker_notify(struct worker *w)
 {
     if (atomic_load(&w->listens) && atomic_exchange(&w->listens, false)) loop_wake(&w->async);
     if (wait_queue_claim_wakeup(&w->waits)) loop_wake(&w->async);
+    if (connections_claim_wakeup(&w->connections)) loop_wake(&w->async);
 }
 
 void worker_quit(struct worker *w)

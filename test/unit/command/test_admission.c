@@ -24,6 +24,7 @@ struct world {
     struct catch_up_status catch_up;
     struct region_lock lock;
     struct bulk_gate bulk;
+    struct peer_rounds events;
     struct strict_gate strict;
     struct wait_queue waits;
     struct key_claims claims;
@@ -122,8 +123,9 @@ static void world_init(struct world *w)
     service->is_consistency_set = true;
     for (size_t i = 0; i < 3; i++) service->meter_retention_ms[i] = UINT64_C(1) << 40;
     run_resp(w, "SET k 10\r\nQUIPU.RECORD m 5\r\n");
-    wait_queue_init(&w->waits, &(struct wait_queue_options){
-                                   { &w->reads, &w->catch_up, &w->lock, &w->bulk, NULL }, &w->strict, now_ms, NULL });
+    wait_queue_init(&w->waits,
+                    &(struct wait_queue_options){
+                        { &w->reads, &w->catch_up, &w->lock, &w->bulk, NULL, &w->events }, &w->strict, now_ms, NULL });
     key_claims_init(&w->claims);
     w->locks.users = &w->lock_users;
     w->catch_up.current_until_ms = UINT64_MAX;

@@ -2,6 +2,8 @@
 /* Clients that wait for their writes to be durable on peers, with scripted peers. */
 #include "test/unit/node/protocol_fixture.h"
 
+#include "node/meters/event_acks.h"
+
 #include <stdio.h>
 
 /* Increments a counter, and returns the commit that a client would wait for. */
@@ -450,9 +452,80 @@ static void test_peer_that_lacks_the_counter_does_not_count_after_a_reassignment
     peer_fixture_free(s);
 }
 
+/* --- Meters' events (node/meters/event_acks.h) --- */
+
+static uint64_t record_one(struct peer_fixture *s)
+{
+    const uint64_t round = peer_rounds_request(node_peer_rounds(s->w.node), write_one(s));
+    step(s, EVENT_DIRTY);
+    return round;
+}
+
+static bool round_has_ended(const struct peer_fixture *s, uint64_t round)
+{
+    return peer_rounds_ended(node_peer_rounds(s->w.node)) >= round;
+}
+
+static void test_an_event_waits_for_the_disk_of_one_peer(void **state)
+{
+    (void)state;
+    struct peer_fixture *s = peer_fixture_new();
+    struct mock_link *silent;
+    assert_ok(mock_connect_peer(&s->w, "other:1", 4, &silent));
+    const uint64_t first = record_one(s), seq = s->w.node->own_seq;
+    const uint64_t replay = peer_rounds_request(node_peer_rounds(s->w.node), 0);
+    step(s, EVENT_DIRTY);
+    const uint64_t second = record_one(s);
+    confirm(s, s->good, seq, seq - 1); /* received, but not durable */
+    assert_false(round_has_ended(s, first));
+    confirm(s, s->good, seq, seq);
+    assert_true(round_has_ended(s, replay) && !round_has_ended(s, second));
+    confirm(s, s->good, seq + 1, seq + 1);
+    assert_true(round_has_ended(s, second));
+    assert_int_equal(event_acks_options(s->w.node), 0);
+    peer_fixture_free(s);
+}
+
+static void test_a_silent_peer_costs_events_one_timeout(void **state)
+{
+    (void)state;
+    struct peer_fixture *s = peer_fixture_new();
+    const uint64_t first = record_one(s);
+    assert_ok(mock_run_ms(&s->w, BARRIER_TIMEOUT_MS_DEFAULT - 1));
+    assert_false(round_has_ended(s, first));
+    assert_ok(mock_run_ms(&s->w, 1));
+    assert_true(round_has_ended(s, first));
+    const uint64_t probed_seq = s->w.node->own_seq;
+    assert_true(round_has_ended(s, record_one(s)));
+    confirm(s, s->good, probed_seq, probed_seq);
+    assert_int_equal(event_acks_options(s->w.node), OPTION_UNREPLICATED_EVENTS); /* the peer lacks the second */
+    const uint64_t third = record_one(s), seq = s->w.node->own_seq;
+    assert_false(round_has_ended(s, third));
+    confirm(s, s->good, seq, seq);
+    assert_true(round_has_ended(s, third));
+    assert_int_equal(event_acks_options(s->w.node), 0);
+    peer_fixture_free(s);
+}
+
+static void test_a_stall_of_the_node_does_not_count_against_its_peer(void **state)
+{
+    (void)state;
+    struct peer_fixture *s = peer_fixture_new();
+    const uint64_t round = record_one(s), seq = s->w.node->own_seq;
+    s->w.now_ms += 2 * BARRIER_TIMEOUT_MS_DEFAULT;
+    step(s, EVENT_TICK);
+    assert_false(round_has_ended(s, round));
+    confirm(s, s->good, seq, seq);
+    assert_true(round_has_ended(s, round));
+    peer_fixture_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_an_event_waits_for_the_disk_of_one_peer),
+        cmocka_unit_test(test_a_silent_peer_costs_events_one_timeout),
+        cmocka_unit_test(test_a_stall_of_the_node_does_not_count_against_its_peer),
         cmocka_unit_test(test_wait_is_not_delayed_by_later_writes),
         cmocka_unit_test(test_full_request_reaches_its_end_under_load),
         cmocka_unit_test(test_hot_counters_all_replicate_promptly),

@@ -17,6 +17,7 @@ static struct {
     struct catch_up_status catch_up;
     struct region_lock lock;
     struct bulk_gate bulk;
+    struct peer_rounds events;
     struct strict_gate strict;
     struct wait_queue waits;
     struct resp_session *s;
@@ -35,8 +36,9 @@ static int set_up(void **state)
     (void)state;
     memset(&w, 0, sizeof w);
     cursor_fixture_init(&w.f);
-    wait_queue_init(&w.waits, &(struct wait_queue_options){
-                                  { &w.reads, &w.catch_up, &w.lock, &w.bulk, NULL }, &w.strict, now_ms, NULL });
+    wait_queue_init(&w.waits,
+                    &(struct wait_queue_options){
+                        { &w.reads, &w.catch_up, &w.lock, &w.bulk, NULL, &w.events }, &w.strict, now_ms, NULL });
     w.catch_up.current_until_ms = UINT64_MAX;
     w.f.serving.service.waits = &w.waits;
     w.s = resp_session_new(&w.f.serving.service, &w.f.serving.peer);

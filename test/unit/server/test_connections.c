@@ -17,6 +17,7 @@ struct worker_fixture {
     uv_loop_t loop;
     struct commit_watermark watermark;
     struct watermark_waiter waiter;
+    struct peer_rounds events;
     struct wait_times wait_times;
     struct traffic traffic;
     struct connections set;
@@ -45,6 +46,7 @@ static struct worker_fixture *worker_fixture_new(void)
                                                  .service = g->f.service,
                                                  .watermark = &g->watermark,
                                                  .waiter = &g->waiter,
+                                                 .events = &g->events,
                                                  .wait_times = &g->wait_times,
                                                  .traffic = &g->traffic };
     assert_ok(connections_init(&g->set, &options));

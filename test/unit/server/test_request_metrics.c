@@ -62,10 +62,11 @@ static void test_a_sample_waits_for_its_own_commit_only(void **state)
     struct outbox out = { 0 };
     for (uint64_t commit = 5; commit <= 6; commit++) {
         buffer_text(&out.bytes, ":1\r\n");
-        outbox_close(&out, commit, 4);
-        assert_false(request_timer_is_released(&timer, &out, 4));
+        outbox_close(&out, (struct reply_point){ commit, 1 }, (struct reply_point){ 4, 0 });
+        assert_false(request_timer_is_released(&timer, &out, (struct reply_point){ 4, 1 }));
     }
-    assert_true(request_timer_is_released(&timer, &out, 5));
+    assert_false(request_timer_is_released(&timer, &out, (struct reply_point){ 5, 0 }));
+    assert_true(request_timer_is_released(&timer, &out, (struct reply_point){ 5, 1 }));
     buffer_release(&out.bytes);
 }
 

@@ -8,10 +8,15 @@
 #include "server/notices.h"
 #include "server/worker/outbox.h"
 
+static struct reply_point at_commit(uint64_t commit)
+{
+    return (struct reply_point){ .commit = commit };
+}
+
 static void add_reply(struct outbox *o, const char *text, uint64_t commit, uint64_t released)
 {
     buffer_text(&o->bytes, text);
-    outbox_close(o, commit, released);
+    outbox_close(o, at_commit(commit), at_commit(released));
 }
 
 static void assert_ready(const struct outbox *o, const char *expected)
@@ -27,12 +32,12 @@ static void test_reply_waits_for_its_commit(void **state)
     struct outbox o = { 0 };
     add_reply(&o, "a", 7, 6);
     assert_ready(&o, "");
-    assert_int_equal(outbox_waits_for(&o), 7);
-    outbox_release(&o, 6);
+    assert_int_equal(outbox_waits_for(&o).commit, 7);
+    outbox_release(&o, at_commit(6));
     assert_ready(&o, "");
-    outbox_release(&o, 7);
+    outbox_release(&o, at_commit(7));
     assert_ready(&o, "a");
-    assert_int_equal(outbox_waits_for(&o), 0);
+    assert_int_equal(outbox_waits_for(&o).commit, 0);
     buffer_release(&o.bytes);
 }
 
@@ -45,7 +50,7 @@ static void test_reply_that_need_not_wait_stays_behind_one_that_must(void **stat
     add_reply(&o, "c", 0, 5);
     add_reply(&o, "d", 4, 5);
     assert_ready(&o, "a");
-    outbox_release(&o, 6);
+    outbox_release(&o, at_commit(6));
     assert_ready(&o, "abcd");
     buffer_release(&o.bytes);
 }
@@ -57,10 +62,10 @@ static void test_more_commits_than_marks_let_nothing_out_early(void **state)
     for (uint64_t commit = 1; commit <= 3 * OUTBOX_MARKS_MAX; commit++) add_reply(&o, "x", commit, 0);
     assert_true(o.marks_count <= OUTBOX_MARKS_MAX);
     for (uint64_t commit = 1; commit < 3 * OUTBOX_MARKS_MAX; commit++) {
-        outbox_release(&o, commit);
+        outbox_release(&o, at_commit(commit));
         assert_true(outbox_ready(&o).len <= commit);
     }
-    outbox_release(&o, 3 * OUTBOX_MARKS_MAX);
+    outbox_release(&o, at_commit(3 * OUTBOX_MARKS_MAX));
     assert_int_equal(outbox_ready(&o).len, 3 * OUTBOX_MARKS_MAX);
     buffer_release(&o.bytes);
 }
@@ -79,9 +84,9 @@ static void test_detach_keeps_the_waiting_replies(void **state)
     assert_int_equal(ready.len - from, 2);
     assert_memory_equal(ready.ptr + from, "bc", 2);
     assert_ready(&o, "");
-    outbox_release(&o, 2);
+    outbox_release(&o, at_commit(2));
     assert_ready(&o, "de");
-    outbox_release(&o, 3);
+    outbox_release(&o, at_commit(3));
     assert_ready(&o, "def");
     outbox_take(&o, 3);
     assert_true(outbox_is_empty(&o));
@@ -96,7 +101,7 @@ static void test_sent_bytes_are_reclaimed(void **state)
     struct outbox o = { 0 };
     for (uint64_t commit = 1; commit < 1000; commit++) {
         add_reply(&o, "0123456789", commit + 1, commit);
-        outbox_release(&o, commit);
+        outbox_release(&o, at_commit(commit));
         assert_ready(&o, commit == 1 ? "" : "0123456789");
         outbox_take(&o, outbox_ready(&o).len);
         assert_in_range(o.bytes.len, 10, 40);
@@ -124,9 +129,9 @@ static void test_random_histories_agree_with_a_list_of_bytes(void **state)
                 buffer_u8(&o.bytes, (uint8_t)appended);
                 needs[appended++] = highest;
             }
-            outbox_close(&o, commit, released);
+            outbox_close(&o, at_commit(commit), at_commit(released));
             released += random_below(&random, 2);
-            outbox_release(&o, released);
+            outbox_release(&o, at_commit(released));
             struct bytes ready = outbox_ready(&o);
             size_t taken = (size_t)random_below(&random, ready.len + 1);
             for (size_t i = 0; i < ready.len; i++) {
@@ -136,10 +141,32 @@ static void test_random_histories_agree_with_a_list_of_bytes(void **state)
             outbox_take(&o, taken);
             sent += taken;
         }
-        outbox_release(&o, highest);
+        outbox_release(&o, at_commit(highest));
         assert_int_equal(outbox_ready(&o).len, appended - sent);
         buffer_release(&o.bytes);
     }
+}
+
+/* An event, a reply that needs nothing, an increment, and another event. */
+static void test_replies_wait_for_a_commit_and_a_round(void **state)
+{
+    (void)state;
+    static const struct reply_point wanted[] = { { 5, 2 }, { 0, 0 }, { 6, 0 }, { 6, 3 } };
+    struct outbox o = { 0 };
+    for (uint8_t i = 0; i < 4; i++) {
+        buffer_u8(&o.bytes, (uint8_t)('a' + i));
+        outbox_close(&o, wanted[i], (struct reply_point){ 4, 1 });
+    }
+    outbox_release(&o, (struct reply_point){ 5, 1 });
+    assert_ready(&o, "");
+    outbox_release(&o, (struct reply_point){ 5, 2 });
+    assert_ready(&o, "ab");
+    outbox_release(&o, (struct reply_point){ 6, 2 });
+    assert_ready(&o, "abc");
+    assert_int_equal(outbox_waits_for(&o).round, 3);
+    outbox_release(&o, (struct reply_point){ 6, 3 });
+    assert_ready(&o, "abcd");
+    buffer_release(&o.bytes);
 }
 
 static void test_first_bytes_determine_the_protocol(void **state)
@@ -242,6 +269,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_reply_waits_for_its_commit),
+        cmocka_unit_test(test_replies_wait_for_a_commit_and_a_round),
         cmocka_unit_test(test_reply_that_need_not_wait_stays_behind_one_that_must),
         cmocka_unit_test(test_more_commits_than_marks_let_nothing_out_early),
         cmocka_unit_test(test_detach_keeps_the_waiting_replies),
