@@ -9,6 +9,7 @@ from bad_link import BadLink
 from budgets import Reservations
 from bulk_events import EVENT_ROWS
 from cloud import CLOUD_ROWS
+from event_replication import EVENT_REPLICATION_ROWS
 from ledger_export import LEDGER_ROWS
 from meters import METER_ROWS
 from mixed_traffic import TRAFFIC_ROWS
@@ -120,6 +121,7 @@ ROWS: list[Workload] = [
     Memory("memory-ttl", "counters with a TTL", setup=WITH_TTL),
     Memory("memory-cluster", "counters written on 3 nodes", CLUSTER),
     *METER_ROWS,
+    *EVENT_REPLICATION_ROWS,
     *LIMIT_ROWS,
     FullSketches("memory-sketches", "large HyperLogLogs"),
     FullSketches("memory-sketches-3", "large HyperLogLogs written on 3 nodes", CLUSTER),

@@ -9,6 +9,7 @@ DUPLICATES = "src/keyspace/receipts/duplicates.c"
 ID_BLOCKS = "src/keyspace/meter/id_blocks.c"
 RECENT_IDS = "src/keyspace/meter/recent_ids.c"
 ROUND = "src/node/ids/handover_round.c"
+EVENT_ACKS = "src/node/meters/event_acks.c"
 
 # name, rule, file, old text, new text
 METER_MUTANTS = tuple(Mutant(*fields, scenario="SIM-25f") for fields in (
@@ -83,4 +84,8 @@ METER_MUTANTS = tuple(Mutant(*fields, scenario="SIM-25f") for fields in (
            scenario="SIM-25j"),
     Mutant("meter_exists_by_metadata", "only buckets make a meter exist", "src/keyspace/store/collection.c",
            ".len != BUCKET_NAME_BYTES ? GROUP_METADATA", ".len == 0 ? GROUP_METADATA", scenario="SIM-25i"),
+    Mutant("event_acked_without_peer", "the reply to an event waits until a peer has it", EVENT_ACKS,
+           "ack_peers_link_has(n, l, mark)) return true;", "mark.replica == n->own) return true;"),
+    Mutant("unreplicated_events_unannounced", "a node announces the events that it has acknowledged without a peer",
+           EVENT_ACKS, "state == EVENTS_REPLICATED ? 0", "state != EVENTS_RESUMED ? 0"),
 )

@@ -146,7 +146,7 @@ ARGUMENTS = {
     "quipu.pfdump": "key",
     "quipu.pfload": "key bytes",
     "quipu.receipts": "cursor",
-    "quipu.record": "key amount [AT time] [ID|DATEDID id]",
+    "quipu.record": "key amount [AT time] [ID|DATEDID id] [NOWAIT]",
     "quipu.setbucket": "key minute|hour|day:start amount [DRYRUN]",
     "quipu.usage": "key from to [STEP step] [TZ zone] [ROUND unit]",
 }
