@@ -39,10 +39,10 @@ class EventFile(QuipuWorkload):
         events, node = max(1, size.counters // 5), servers[0]
         with tempfile.TemporaryDirectory() as folder:
             path = Path(folder) / "events.csv"
+            words = [*node.product.command, "record", "--file", str(path), "--json", "--node", f"{HOST}:{node.port}"]
             while True:
                 header, row, _ = PAIRS["CSV with ids"][0]
                 write_events(path, (header, f"{time.monotonic_ns()}:{row}", ()), events)
-                words = [*node.product.command, "record", "--file", str(path), "--json", "--node", f"{HOST}:{node.port}"]
                 start = time.monotonic()
                 result = subprocess.run(words, capture_output=True, check=False)
                 seconds = time.monotonic() - start

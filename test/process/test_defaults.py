@@ -58,7 +58,7 @@ def test_every_side_of_a_partition_answers(start_hosts):  # noqa: F811
     wait_counts(hosts, 2, within=30, counter="visits")
 
 
-def test_the_basic_api_and_events_wait_for_no_peer(nodes):
+def test_the_basic_api_and_events_do_not_wait_for_the_region_lock(nodes):
     node, peer, _ = nodes
     assert peer.http.post("/v1/counters/a/increment", {}).headers["Quipu-Consistency"] == "exact"
     peer.freeze()  # it has the region lock
