@@ -19,6 +19,7 @@
 #include "sim/budgets/subscriptions.h"
 #include "sim/exact/exact.h"
 #include "sim/limits/limits.h"
+#include "sim/meters/losing.h"
 #include "sim/meters/metering.h"
 #include "sim/meters/rebuilding.h"
 #include "sim/meters/renaming.h"
@@ -103,6 +104,7 @@ static uint64_t run_once(const struct sim_arguments *a, uint64_t seed, const str
     if (adds_exact_run(a, seed)) scenario_exact(seed, tally);
     if (adds_exact_run(a, seed) && seed % 32 == 2) scenario_exact_with_bursts(seed, tally);
     if (metering_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0) scenario_metering(seed, tally);
+    if (losing_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0) scenario_losing(seed, tally);
     if (renaming_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0) scenario_renaming(seed, tally);
     if (rebuilding_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0) scenario_rebuilding(seed, tally);
     run_seed(&(struct run_options){ .seed = seed, .nodes = a->nodes, .length_s = a->length_s, .tally = tally });

@@ -5,6 +5,7 @@ from mutant_list import Mutant
 CORRECTOR = "src/node/ids/corrector.c"
 EFFECT = "src/keyspace/receipts/effect.c"
 LATE_RETURN = "src/keyspace/receipts/late_return.c"
+LOST_MEMBERS = "src/node/meters/lost_members.c"
 RECEIPT_SYNC = "src/node/ids/receipt_sync.c"
 RECEIPTS = "src/keyspace/receipts/receipts.c"
 REMOVALS = "src/keyspace/receipts/removals.c"
@@ -111,4 +112,21 @@ FULL_MEMORY = (
            "if (chunk->items[i].is_correction) latest_ms", "latest_ms", scenario="SIM-25o"),
 )
 
-RESEND_MUTANTS = ONE_REGION + TWO_REGIONS + FORGOTTEN_MEMBERS + CATCH_UP + LATE_RETURNS + FULL_MEMORY
+LOSSES = tuple(Mutant(*fields, scenario="SIM-25v") for fields in (
+    ("removal_loses_nothing", "a removed member may be gone with events", LOST_MEMBERS,
+     "    end_member_run(n, m, WRITER_LOST);\n", ""),
+    ("empty_disk_loses_nothing", "... and so may one that returns with an empty disk", LOST_MEMBERS,
+     "? WRITER_SETTLED : WRITER_LOST", "? WRITER_SETTLED : WRITER_RUNNING"),
+    ("late_closed_port_counts", "... also if its port is found closed after a partition", LOST_MEMBERS,
+     "    if (!is_seen_to_stop(n, m)) return;\n", ""),
+    ("goodbye_hides_backlog", "... or if it says goodbye before it has sent its entries", LOST_MEMBERS,
+     "if (has_all && m->has_shut_down)", "if (m->has_shut_down)"),
+    ("loss_spares_earlier_sums", "... whatever time its events have", "src/keyspace/receipts/lost_usage.c",
+     "WRITER_LOST || from_ms >", "WRITER_LOST || from_ms < record.contact_ms || from_ms >"),
+    ("closed_port_needs_acceptance", "a stop that a peer has seen needs no acceptance", LOST_MEMBERS,
+     "may_be_stop ? n->now_ms", "may_be_stop && false ? n->now_ms"),
+    ("writers_are_not_recovered", "stops and losses survive restarts", LOST_MEMBERS,
+     "at + 1 == WRITER_NUMBERS &&", "false &&"),
+))
+
+RESEND_MUTANTS = ONE_REGION + TWO_REGIONS + FORGOTTEN_MEMBERS + CATCH_UP + LATE_RETURNS + FULL_MEMORY + LOSSES

@@ -261,7 +261,7 @@ tests:
         exp_alerts:
           - exp_labels: { instance: bad, severity: warning }
             exp_annotations:
-              summary: Steps or events may count twice. Check the range in quipu status, then run quipu accept-usage.
+              summary: Usage may be missing or count twice. Check quipu status, then run quipu accept-usage.
   - interval: 1m
     input_series:
       - { series: 'quipu_ids_refused_total{instance="bad"}', values: '0x54 1x5' }

@@ -18,6 +18,7 @@
 #include "sim/bulk/events.h"
 #include "sim/exact/exact.h"
 #include "sim/limits/limits.h"
+#include "sim/meters/losing.h"
 #include "sim/meters/metering.h"
 #include "sim/meters/rebuilding.h"
 #include "sim/meters/renaming.h"
@@ -141,6 +142,7 @@ static const struct scenario scenarios[] = {
     { "SIM-25m", "... and members that never return cause no refusals", scenario_ids_after_replacements },
     { "SIM-25n", "... and events that can no longer be checked are reported", scenario_ids_after_late_returns },
     { "SIM-25o", "an event counts once although other ids fill the memory", scenario_events_beside_full_memory },
+    { "SIM-25v", "usage is unverified exactly if a member may be gone with events", scenario_lost_members },
     { "SIM-40", "read barriers make sequential commands exact, and skip a stalled or dead peer",
       scenario_read_barrier },
     { "SIM-40b", "a poll waits for every member, and for uncommitted writes", scenario_poll },

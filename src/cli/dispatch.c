@@ -80,10 +80,11 @@ static const struct subcommand subcommands[] = {
       "whole hour, or day under --by day.",
       "  quipu usage usage:acme --last 24h --by hour\n"
       "  quipu usage 'usage:*' --month 2026-12 --complete --format csv\n" },
-    { "accept-usage", "", subcommand_accept_usage, 0, 0, ON_NODE, "accept sums in which resends may count twice",
-      "After a long partition, the cluster may be unable to tell whether a resent step or event has counted on both "
-      "sides. Status then shows the range of time, and usage in that range is not complete. Check the sums first: this "
-      "command only declares them final, in every shard. It needs the admin role.",
+    { "accept-usage", "", subcommand_accept_usage, 0, 0, ON_NODE, "accept sums that may lack or repeat events",
+      "A member that is lost while it is cut off may take events with it. After a long partition, a resent step or "
+      "event may have counted on both sides. Status then shows the range of time, and usage is not complete. Resend "
+      "the events or check the sums first: this command only declares them final, in every shard. It needs the admin "
+      "role.",
       "  quipu accept-usage\n" },
     { "budget", "get NAME | STEP NAME... [AMOUNT]", subcommand_budget, 1, INT_MAX, ON_KEYS | TAKES_ID | TAKES_TTL,
       "read, list, set, import or delete budgets; top up and spend",

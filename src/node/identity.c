@@ -8,6 +8,7 @@
 #include "node/gc/discards.h"
 #include "node/ids/removal_sync.h"
 #include "node/journal.h"
+#include "node/meters/lost_members.h"
 #include "node/peers/bootstrap.h"
 #include "node/peers/format.h"
 #include "node/peers/region.h"
@@ -68,7 +69,7 @@ static enum err recover_incarnation(struct node *n, struct bytes record)
 static bool recover_marker(struct node *n, const struct member_item *item)
 {
     return voters_record_is_item(item) || removal_sync_is_item(item) || boot_marker_recover(n, item) ||
-           bootstrap_recover(n, item) || recovered_vote_recover_marker(n, item);
+           bootstrap_recover(n, item) || recovered_vote_recover_marker(n, item) || lost_members_recover(n, item);
 }
 
 static enum err recover_members(struct node *n, struct bytes record)

@@ -20,6 +20,7 @@
 #include "node/ids/step_sync.h"
 #include "node/meters/confirmation.h"
 #include "node/meters/event_acks.h"
+#include "node/meters/lost_members.h"
 #include "node/meters/sweeper.h"
 #include "node/peers/admin_requests.h"
 #include "node/peers/alias_probe.h"
@@ -185,6 +186,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     membership_restart_timeouts(&n->members, now_ms);
     identity_announce(n);
     corrector_start(n);
+    lost_members_start(n, last_writer);
     acceptor_reset_floor(n);
     initial_sync_start(n);
     bootstrap_start(n, initial_sync_is_unfinished(n));
@@ -349,6 +351,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     if (timed) alias_probe_tick(n);
     if (timed) removal_step(n);
     if (timed) rotation_step(n);
+    if (timed) lost_members_tick(n);
     timekeeper_step(n, timed, catch_up_state(n) == CATCH_UP_BLOCKING);
     if (timekeeper_take_new_options(n)) sync_send_options_to_all(n);
     if (timed) snapshots_tick(n);

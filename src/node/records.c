@@ -4,6 +4,7 @@
 #include "node/boot_marker.h"
 #include "node/context.h"
 #include "node/ids/removal_sync.h"
+#include "node/meters/lost_members.h"
 #include "node/peers/bootstrap.h"
 #include "node/peers/format.h"
 #include "node/peers/region.h"
@@ -94,6 +95,7 @@ static void write_members(const struct node *n, struct buffer *out)
     boot_marker_write(n, out);
     bootstrap_write(n, out);
     removal_sync_put_items(n, out);
+    lost_members_put_items(n, out);
     recovered_vote_write_marker(n, out);
 }
 

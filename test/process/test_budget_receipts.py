@@ -128,6 +128,8 @@ def test_a_resend_at_failover_counts_once_although_the_ids_fill_their_memory(clu
     else:
         forget(west, east, "--override-vote")
         nodes.remove(east)
+        wait_equal(lambda: answer(west), (3, False, "events_unverified"))  # east has served alone
+        assert west.http.post("/v1/cluster/accept-usage").status == 200
     wait_counted(nodes, 3, 2)
     wait_equal(lambda: [answer(node) for node in nodes], [(3, True, None)] * len(nodes))
     assert [metered(node, "x") for node in nodes] == [batches * batch] * len(nodes)

@@ -386,11 +386,17 @@ static bool warn_of_unverified_usage(const struct output *out, const json_t *clu
     const json_t *range = json_object_get(cluster, "unverified_usage");
     const char *from = ask_text(range, "from"), *to = ask_text(range, "to");
     if (!from || !to) return false;
-    output_error(
-        out,
-        "budget steps or events that were resent from %s to %s may count twice, so that usage is not complete; "
-        "check the sums, then run quipu accept-usage",
-        from, to);
+    /* Release 0.9.0 has neither field, and reports only duplicates. */
+    if (!json_is_false(json_object_get(range, "may_count_twice")))
+        output_error(out,
+                     "budget steps or events that were resent from %s to %s may count twice, so that usage is not "
+                     "complete; check the sums, then run quipu accept-usage",
+                     from, to);
+    if (json_is_true(json_object_get(range, "may_be_missing")))
+        output_error(out,
+                     "events that a lost member took from %s to %s may be missing, so usage is not complete; resend "
+                     "them or check the sums, then run quipu accept-usage",
+                     from, to);
     return true;
 }
 

@@ -2,6 +2,7 @@
 #include "command/meter/meters.h"
 
 #include "command/meter/calendar.h"
+#include "node/lost_usage.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -178,6 +179,8 @@ void incompleteness_describe(const struct command_context *c, enum completeness 
         [INCOMPLETE_REPAIR_PENDING] = "an event reached only some of its buckets, which have not been repaired yet",
         [INCOMPLETE_STEPS_UNVERIFIED] =
             "a resent step or event may count twice; check the sums, then run quipu accept-usage",
+        [INCOMPLETE_EVENTS_UNVERIFIED] = "events may be missing, because a member was lost; resend them or check the "
+                                         "sums, then run quipu accept-usage",
     };
     REQUIRE(why != COMPLETE);
     snprintf(ret_detail, METER_DETAIL_BYTES, "%s", details[why]);
@@ -232,6 +235,8 @@ static enum err confirm_range(struct command_context *c, const struct usage_rang
     if (*ret_completeness == INCOMPLETE_RANGE_NOT_ENDED || c->is_atomic) return ERR_OK;
     if (confirmation_applies(c, end_ms)) {
         *ret_completeness = completeness_of(c->confirmation);
+        if (*ret_completeness == COMPLETE && keyspace_may_lack_events(service->keyspace, range->bounds_ms[0]))
+            *ret_completeness = INCOMPLETE_EVENTS_UNVERIFIED;
         if (*ret_completeness == COMPLETE && is_unverified(service, range))
             *ret_completeness = INCOMPLETE_STEPS_UNVERIFIED;
         return ERR_OK;

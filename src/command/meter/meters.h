@@ -49,7 +49,8 @@ MUST_USE enum err command_add_ids(struct command_context *c, struct key key, con
     X(NOT_CONFIRMED, "not_confirmed")                                                                                  \
     X(DUPLICATES_WAITING, "duplicates_waiting")                                                                        \
     X(REPAIR_PENDING, "repair_pending")                                                                                \
-    X(STEPS_UNVERIFIED, "steps_unverified")
+    X(STEPS_UNVERIFIED, "steps_unverified")                                                                            \
+    X(EVENTS_UNVERIFIED, "events_unverified")
 
 #define X(name, text) INCOMPLETE_##name,
 enum completeness { COMPLETE, INCOMPLETENESS_LIST(X) };

@@ -173,11 +173,13 @@ static void write_strict(struct buffer *out, const struct view_strict *strict, c
 }
 
 /* Writes nothing for an empty range. */
-static void write_range(struct buffer *out, const char *prefix, struct time_range range)
+static void write_unverified(struct buffer *out, const char *prefix, struct unverified_usage usage)
 {
+    const struct time_range range = unverified_usage_range(usage);
     if (range.to_ms == 0) return;
-    buffer_printf(out, "%s{\"from\":\"%s\",\"to\":\"%s\"}", prefix, calendar_format((int64_t)range.from_ms, 0).text,
-                  calendar_format((int64_t)range.to_ms, 0).text);
+    buffer_printf(out, "%s{\"from\":\"%s\",\"to\":\"%s\",\"may_count_twice\":%s,\"may_be_missing\":%s}", prefix,
+                  calendar_format((int64_t)range.from_ms, 0).text, calendar_format((int64_t)range.to_ms, 0).text,
+                  usage.duplicated.to_ms > 0 ? "true" : "false", usage.lost.to_ms > 0 ? "true" : "false");
 }
 
 void cluster_get(struct exchange *x)
@@ -205,7 +207,7 @@ void cluster_get(struct exchange *x)
     write_strict(body, &view->strict, command_strict_obstacle(x->service, view));
     write_memory(body, x->service);
     write_ledger(body, x->service);
-    write_range(body, ",\"unverified_usage\":", command_unverified_range(x->service));
+    write_unverified(body, ",\"unverified_usage\":", command_unverified_usage(x->service));
     buffer_u8(body, '}');
     view_drop(view);
 }
@@ -267,7 +269,7 @@ void cluster_accept_usage(struct exchange *x)
 {
     if (!check_empty_body(x)) return;
     buffer_u8(&x->answer->body, '{');
-    write_range(&x->answer->body, "\"accepted\":", command_accept_usage(x->context));
+    write_unverified(&x->answer->body, "\"accepted\":", command_accept_usage(x->context));
     buffer_u8(&x->answer->body, '}');
 }
 

@@ -47,8 +47,8 @@ static void write_ids(struct buffer *out, const struct service *service)
                  "Memory at which the node drops old ids or refuses new ones.");
     metric_gauge(out, "quipu_duplicates_waiting", ids.waiting,
                  "Increments that count twice until all members are reachable.");
-    metric_gauge(out, "quipu_usage_unverified", command_unverified_range(service).to_ms > 0,
-                 "Whether steps or events may have counted twice, until an admin runs quipu accept-usage.");
+    metric_gauge(out, "quipu_usage_unverified", unverified_usage_range(command_unverified_usage(service)).to_ms > 0,
+                 "Whether usage may be missing or may have counted twice, until an admin runs quipu accept-usage.");
     metric_total(out, "quipu_duplicates_corrected_total", ids.corrected,
                  "Duplicate increments that this node has corrected.");
     metric_total(out, "quipu_ids_abandoned_total", ids.abandoned,

@@ -9,6 +9,7 @@
 #include "keyspace/receipts/removals.h"
 #include "keyspace/receipts/step_log.h"
 #include "keyspace/receipts/tables.h"
+#include "keyspace/receipts/writers.h"
 
 #define CHUNK_RECEIPTS 256u
 #define RECEIPT_LOGS_MAX 65535u
@@ -164,6 +165,7 @@ struct receipts {
     struct step_state steps;
     struct removals removals;
     struct late_return late_return;
+    struct writers writers;
 
     /* Only the node writes this group, so the node reads it without the lock. */
     struct receipt_log **logs;

@@ -7,6 +7,7 @@ keyspace_sources += files(
   'event_list.c',
   'ids.c',
   'late_return.c',
+  'lost_usage.c',
   'meter_receipts.c',
   'receipts.c',
   'removals.c',
@@ -17,4 +18,5 @@ keyspace_sources += files(
   'trailers.c',
   'unverified.c',
   'witnesses.c',
+  'writers.c',
 )

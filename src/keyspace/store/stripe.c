@@ -206,6 +206,8 @@ static enum err cell_join_collection(struct stripe *s, struct cell *c, const str
     else
         little_endian_store(c->name + MEMBER_INLINE_MAX, collection, NAME_INLINE_MAX - MEMBER_INLINE_MAX);
     if (!atomic_load(&s->keyspace->has_collections)) atomic_store((atomic_bool *)&s->keyspace->has_collections, true);
+    if (name->kind == NAME_BUCKET && !atomic_load(&s->keyspace->has_had_meters))
+        atomic_store((atomic_bool *)&s->keyspace->has_had_meters, true);
     return ERR_OK;
 }
 

@@ -99,7 +99,7 @@ struct keyspace {
     _Atomic(uint64_t) clock_us, strict_region, strict_electorate;
     _Atomic(int64_t) clock_lead_us, wall_margin_us, wall_ahead_s;
     atomic_bool ttls_refused;
-    atomic_bool has_collections, is_catching_up, supports_format_8, uses_format_8;
+    atomic_bool has_collections, has_had_meters, is_catching_up, supports_format_8, uses_format_8;
     struct unsynced_keys unsynced; /* changes only under `exact` and `strict` */
     uint8_t padding[LINE_BYTES];
     /* These change with every commit, unlike the members above. */

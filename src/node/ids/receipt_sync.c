@@ -6,6 +6,7 @@
 #include "node/context.h"
 #include "node/ids/removal_sync.h"
 #include "node/ids/step_sync.h"
+#include "node/meters/lost_members.h"
 #include "node/records.h"
 
 #define APPEND_RECEIPTS_MIN 8192u /* fewer receipts of peers wait for the append of their entries */
@@ -158,6 +159,7 @@ void receipt_sync_greet(struct node *n, struct peer_link *l)
     spinlock_give(&r->lock);
     if (r->logs_count > 0 || has_state) receipt_sync_report(n, l, REPORT_WITH_LOGS);
     step_sync_send(n, l);
+    lost_members_greet(n, l);
 }
 
 void receipt_sync_note_forgotten(struct node *n, const struct member *m)
@@ -282,6 +284,7 @@ void receipt_sync_receive(struct node *n, struct peer_link *l, struct bytes body
     if (message == RECEIPTS_BATCH) err = receive_batch(n, &l->receipts, reader_bytes(&in, reader_left(&in)));
     if (message == RECEIPTS_REPORT) err = receive_report(n, l, &in);
     if (message == RECEIPTS_STEP_REPORT) err = step_sync_receive(n, l, &in);
+    if (message == RECEIPTS_WRITERS) err = lost_members_receive(n, &in);
     if (err == ERR_NOMEM)
         n->failed = true;
     else if (err != ERR_OK)

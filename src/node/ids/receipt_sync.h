@@ -18,7 +18,7 @@
 
 #define RECEIPTS_UNJOURNALED_MAX 65536u
 
-enum receipt_message { RECEIPTS_BATCH, RECEIPTS_REPORT, RECEIPTS_STEP_REPORT };
+enum receipt_message { RECEIPTS_BATCH, RECEIPTS_REPORT, RECEIPTS_STEP_REPORT, RECEIPTS_WRITERS };
 
 struct receipt_link {
     struct peer_cursors cursors;

@@ -96,6 +96,16 @@ static bool poll_has_ended(struct node *n)
     return false;
 }
 
+/* A peer may be the only one to know that a removed member is lost (lost_members.h), so it has to learn of the removal
+ * before it answers the poll. The node ticks often until it has sent such a change. */
+static bool has_unsent_members(const struct node *n)
+{
+    FOR_EACH_PEER (n, l) {
+        if (l->gossip_seq_sent != n->members.gossip_seq) return true;
+    }
+    return false;
+}
+
 void confirmation_step(struct node *n)
 {
     struct confirmations *c = n->confirmations;
@@ -103,8 +113,8 @@ void confirmation_step(struct node *n)
     const enum admin_result obstacle = n->stopping ? ADMIN_RESULT_STOPPING : full_poll_obstacle(n);
     if (obstacle != ADMIN_RESULT_DONE) answer_oldest(n, waiter_count(c), obstacle);
     while (waiter_count(c) > 0) {
-        if (c->polled == 0) start_poll(n);
-        if (!bootstrap_may_be_dialled(n) && poll_has_ended(n) && !step_audit_is_pending(n->keyspace))
+        if (c->polled == 0 && !has_unsent_members(n)) start_poll(n);
+        if (c->polled > 0 && !bootstrap_may_be_dialled(n) && poll_has_ended(n) && !step_audit_is_pending(n->keyspace))
             answer_oldest(n, c->polled, ADMIN_RESULT_DONE);
         else if (waiter_at(c, 0)->deadline_ms <= n->now_ms)
             answer_oldest(n, 1, ADMIN_RESULT_UNCONFIRMED);

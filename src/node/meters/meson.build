@@ -3,5 +3,6 @@ node_sources += files(
   'confirmation.c',
   'event_acks.c',
   'full_poll.c',
+  'lost_members.c',
   'sweeper.c',
 )

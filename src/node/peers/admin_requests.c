@@ -408,6 +408,8 @@ static void send_goodbye(struct node *n, struct peer_link *l)
 {
     bool is_known = l->stage == LINK_ESTABLISHED || (l->stage == LINK_OPENING && l->dialled);
     struct buffer body = { 0 };
+    /* The peer has to know whether it lacks entries (meters/lost_members.h). */
+    if (n->leave != LEAVE_AGREED && l->stage == LINK_ESTABLISHED) sync_send_digest(n, l, REPLICA_NONE);
     if (n->leave == LEAVE_AGREED) leave_write(&body, n->epoch);
     if (n->leave == LEAVE_AGREED && is_known)
         node_send_body(n, l, FRAME_LEAVE, &body);

@@ -2,6 +2,7 @@
 #include "node/peers/link_monitor.h"
 
 #include "node/context.h"
+#include "node/meters/lost_members.h"
 #include "node/peers/heartbeat.h"
 #include "node/peers/region.h"
 #include "node/peers/relay.h"
@@ -60,6 +61,7 @@ static void end_as_unreachable(struct node *n, struct member *m)
     h->check.state = LINK_CHECK_IDLE;
     if (m->link != 0 || h->port_closed_ms == 0) return;
     membership_port_closed(&n->members, index_of(n, m), h->port_closed_ms);
+    lost_members_note_port_closed(n, m);
 }
 
 static void send_probes(struct node *n, struct member *m)
@@ -327,6 +329,7 @@ void link_monitor_linked(struct node *n, const struct peer_link *l)
 void link_monitor_unlinked(struct node *n, const struct peer_link *l)
 {
     struct member *m = &n->members.members[l->member];
+    lost_members_note_unlinked(n, l);
     if (m->state != MEMBER_ALIVE || n->stopping) return;
     m->health.switched_ms = n->now_ms;
     m->health.reconnect_by_ms = n->now_ms + timeout_ms(n, TIMEOUT_LINK_SWITCH);

@@ -5,6 +5,7 @@
 #include "base/force.h"
 #include "node/context.h"
 #include "node/gc/gc.h"
+#include "node/meters/lost_members.h"
 #include "node/peers/heartbeat.h"
 #include "node/replication/lock.h"
 #include "node/strict/electorate.h"
@@ -39,6 +40,7 @@ static void apply_change(struct node *n, uint32_t index, enum membership_change 
     if (change == MEMBERSHIP_LEFT) {
         node_notice(n, NOTICE_PEER_LEFT, m->name, 0, from);
         close_links(n, m);
+        lost_members_note_removed(n, m);
     }
     m->gossip_source = gossip_source;
     staging_request(n, RECORD_MEMBERS);
@@ -55,6 +57,7 @@ enum err roster_admit(struct node *n, struct peer_link *l, const struct hello *h
 
 void roster_set_replica(struct node *n, const struct peer_link *l, const struct id128 *replica)
 {
+    lost_members_note_replica(n, &n->members.members[l->member], replica);
     if (membership_set_replica(&n->members, l->member, replica))
         apply_change(n, l->member, MEMBERSHIP_UNCHANGED, 0, l->remote);
 }
@@ -249,6 +252,7 @@ void roster_leave(struct node *n, struct peer_link *l, struct bytes body)
         return;
     }
     if (item.epoch < m->epoch) item.epoch = m->epoch;
+    lost_members_note_leave(n, m);
     electorate_force_out(n, m->name_hash);   /* if it could not be replaced by a vote */
     node_fail(n, roster_merge(n, l, &item)); /* the member exists, so only ERR_NOMEM is possible */
 }

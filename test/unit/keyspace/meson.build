@@ -17,6 +17,7 @@ unit_tests = {
   'gate': { 'link': keyspace, 'threaded': true },
   'meter': { 'link': keyspace, 'threaded': false },
   'meter_deletion': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
+  'writers': { 'link': keyspace, 'threaded': false },
   'meter_ids': { 'link': keyspace, 'threaded': false },
   'log_items': { 'link': keyspace, 'threaded': false },
   'proposal': { 'link': [keyspace_cluster, keyspace], 'threaded': false },

@@ -142,7 +142,7 @@ groups:
         expr: quipu_usage_unverified == 1
         labels: { severity: warning }
         annotations:
-          summary: Steps or events may count twice. Check the range in quipu status, then run quipu accept-usage.
+          summary: Usage may be missing or count twice. Check quipu status, then run quipu accept-usage.
       - alert: QuipuIdsRefused
         expr: increase(quipu_ids_refused_total[10m]) > 0
         labels: { severity: critical }
