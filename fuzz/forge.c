@@ -2,6 +2,7 @@
 #include "fuzz/forge.h"
 
 #include "base/alloc.h"
+#include "cluster/cluster_id.h"
 #include "cluster/member_status.h"
 #include "cluster/message.h"
 #include "cluster/relay_message.h"
@@ -230,11 +231,23 @@ static void forge_hello(struct random *r, struct buffer *out)
     if (one_in(r, 8)) hello.replica = forge_id(r);
     if (one_in(r, 8)) hello.cluster = bytes_of_text("another");
     if (one_in(r, 8)) hello.version++;
-    if (one_in(r, 8)) hello.features = 1;
+    if (one_in(r, 8)) hello.features = one_in(r, 2) ? FEATURES_CLUSTER_ID : 8;
     if (one_in(r, 16)) hello.reads_scoped = false;
     if (one_in(r, 8)) hello.incarnation_id = 0x1001; /* the node's own, in most targets */
-    if (one_in(r, 8)) hello.sample = bytes_of_text("a sample");
+    if (one_in(r, 8)) hello.hint = hello.cluster_id = number;
     hello_write(out, &hello);
+}
+
+static void forge_claim(struct random *r, struct buffer *out)
+{
+    struct cluster_claim claim = { .node = forge_address(r), .flags = (uint32_t)random_u64(r) };
+    claim.replica = forge_id(r);
+    claim.identity.id = random_below(r, 4);
+    claim.identity.created_ms = one_in(r, 2) ? CLUSTER_PROPOSAL : random_below(r, 4);
+    claim.identity.is_upgraded = one_in(r, 2);
+    claim.identity.former_count = (uint32_t)random_below(r, CLUSTER_FORMER_IDS_MAX + 1);
+    for (uint32_t i = 0; i < claim.identity.former_count; i++) claim.identity.former[i] = 1 + random_below(r, 32);
+    cluster_claim_write(out, &claim);
 }
 
 static void forge_digest(struct random *r, struct buffer *out)
@@ -628,6 +641,9 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
     case FRAME_VOTE:
     case FRAME_FORWARD:
         (kind == FRAME_VOTE ? forge_vote : forge_forward)(r, out);
+        break;
+    case FRAME_CLUSTER:
+        forge_claim(r, out);
         break;
     case FRAME_RELAY:
         forge_relay(r, out);

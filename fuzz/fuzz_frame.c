@@ -20,7 +20,7 @@ enum how { HOW_HELLO = 1, HOW_DIGEST = 2, HOW_FRAMED = 4, HOW_LATER = 8, HOW_REL
 
 enum feeding { FEED_WHOLE, FEED_SPLIT, FEED_FRAMES, FEED_COUNT };
 
-#define KINDS (FRAME_FORWARD + 1) /* including the invalid kind 0 */
+#define KINDS (FRAME_CLUSTER + 1) /* including the invalid kind 0 */
 
 static void count_one(struct mock_env *w)
 {
@@ -85,7 +85,7 @@ static bool depends_on_commits(enum frame_kind kind)
            kind == FRAME_REPLICATED || kind == FRAME_LZ4 || kind == FRAME_STATUS || kind == FRAME_SCRIPTS ||
            kind == FRAME_BARRIER || kind == FRAME_VOTE || kind == FRAME_MEMBERS || kind == FRAME_RANGE_REQUEST ||
            kind == FRAME_RESYNC || kind == FRAME_CHECKPOINT || kind == FRAME_HORIZONS || kind == FRAME_PART ||
-           kind == FRAME_FORWARD;
+           kind == FRAME_FORWARD || kind == FRAME_CLUSTER;
 }
 
 /* What the node has sent to the peer by the end of the stream. */

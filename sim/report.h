@@ -104,6 +104,7 @@
     X(ROLLOUT, "... and hold through a restart with another name, region, directory or --peers")                       \
     X(GRANTED_ONCE, "while an operator follows the manual, no credit or limit is granted twice")                       \
     X(COMPLETE_SUM, "... a complete answer counts each acknowledged event once")                                       \
+    X(APART, "... separate clusters and restored copies stay apart, and say so")                                       \
     X(SERVICE, "... and every node serves afterwards")                                                                 \
     X(CAUGHT_UP, "after a stall or restart, a read sees what the peers had acknowledged")                              \
     X(LEFT, "4: ... and a node leaves only when other disks hold all its data")                                        \

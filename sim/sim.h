@@ -45,6 +45,7 @@ struct sim_options {
     uint32_t id_window_ms, id_memory_bytes;  /* set both or neither; they apply to recovery too [the defaults] */
     bool grow_only;        /* increments are positive, so reads must be monotonic unless data is lost */
     bool no_seeds;         /* otherwise the first nodes are every node's seeds */
+    bool never_joins;      /* otherwise an operator may join nodes that refuse each other (world/joins.h) */
     uint32_t seeds;        /* how many [1, at most 3] */
     bool seeds_are_newest; /* each node's seed is the node before it, as in a rolling replacement */
     bool unchecked;        /* check only at quiescence, which scales to thousands of nodes */
@@ -141,6 +142,7 @@ MUST_USE enum err sim_change(struct sim *s, uint32_t node, const char *name, con
 MUST_USE enum err sim_set_absent(struct sim *s, uint32_t node, const struct named_amount *items, uint32_t count);
 MUST_USE enum err sim_flush(struct sim *s, uint32_t node, uint32_t cells_max); /* FLUSHALL, in slices of that size */
 void sim_seed(struct sim *s, uint32_t node, const char *address);              /* like a join command */
+void sim_discover(struct sim *s, uint32_t node, uint32_t found);
 
 /* Admin requests. sim_admin_result returns whether the last one has completed, and its result. */
 void sim_forget(struct sim *s, uint32_t node, const char *member);

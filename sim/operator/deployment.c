@@ -233,16 +233,17 @@ void deployment_leave(struct deployment *d, uint32_t node)
     deployment_run_ms(d, PROBE_EVERY_MS); /* the machine outlives the process, and sends its last frames */
 }
 
-void deployment_forget(struct deployment *d, const char *name)
+void deployment_forget(struct deployment *d, const char *name, enum override override)
 {
     const uint64_t since_ms = d->sim->now_ms;
     uint32_t node;
     do {
         node = nodes_pick(&d->random, running_nodes(d));
         sim_trace(d->sim, node, "operator runs forget", 0, 0);
-        sim_forget(d->sim, node, name);
+        (override == OVERRIDE_ALWAYS ? sim_override_vote : sim_forget)(d->sim, node, name);
         enum admin_result result;
-        if (sim_admin_result(d->sim, node, &result) && result == ADMIN_RESULT_OVERRIDES_VOTE)
+        if (override == OVERRIDE_IF_REFUSED && sim_admin_result(d->sim, node, &result) &&
+            result == ADMIN_RESULT_OVERRIDES_VOTE)
             sim_override_vote(d->sim, node, name); /* as the refusal says, since that node stays stopped */
     } while (!await_command(d, node, since_ms));
 }

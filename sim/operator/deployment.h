@@ -35,6 +35,7 @@ struct deployment {
     uint32_t slow_loading_one_in; /* the odds that a node with data takes long to load it */
 
     uint32_t machines_used;
+    uint32_t neighbours;              /* the machines that only other clusters have used */
     uint32_t with_data;               /* the nodes whose data directory is not empty */
     uint32_t starting;                /* the nodes that do not answer yet, ... */
     uint64_t start_ms[MACHINES_MAX];  /* ... until this time */
@@ -58,8 +59,9 @@ void deployment_empty_directory(struct deployment *d, uint32_t node);
 void deployment_drain(struct deployment *d, uint32_t nodes);
 /* `quipu leave`. */
 void deployment_leave(struct deployment *d, uint32_t node);
-/* `quipu forget`, on any node that runs. */
-void deployment_forget(struct deployment *d, const char *name);
+/* `quipu forget`, on any node that runs. The manual says when to add --override-vote. */
+enum override { OVERRIDE_NEVER, OVERRIDE_IF_REFUSED, OVERRIDE_ALWAYS };
+void deployment_forget(struct deployment *d, const char *name, enum override override);
 
 /* Waits until the nodes have started, and then up to limit_ms until they all pass the probe. */
 bool deployment_try_probe(struct deployment *d, uint32_t nodes, enum probe probe, uint32_t limit_ms);

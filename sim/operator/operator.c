@@ -17,6 +17,7 @@ static struct sim *draw_world(struct deployment *d, uint64_t seed)
     struct sim_options options = {
         .seed = seed, .nodes = 1, .commands = true, .has_gc = true, .relays = true, .unchecked = true, .grace_ms = 10000
     };
+    options.never_joins = true;
     options.latency_ms_max = 1 + deployment_draw(d, 10);
     options.sync_ms_max = 1 + deployment_draw(d, 10);
     options.backoff_ms_max = SIM_BACKOFF_MS_MAX >> deployment_draw(d, 4);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/operator/procedures.h"
 
+#include "sim/operator/neighbours.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 
@@ -54,7 +55,7 @@ static uint32_t draw_peers(struct deployment *d, uint32_t candidates)
 /* Sometimes one machine that is gone. */
 static uint32_t draw_stale_peer(struct deployment *d)
 {
-    const uint32_t gone = ((1u << d->machines_used) - 1) & ~deployment_nodes(d);
+    const uint32_t gone = ((1u << d->machines_used) - 1) & ~deployment_nodes(d) & ~d->neighbours;
     return gone != 0 && draw(d, 2) == 0 ? 1u << pick(d, gone) : 0;
 }
 
@@ -273,7 +274,7 @@ static void remove_node(struct deployment *d, uint32_t site, uint32_t node)
 {
     const enum removal removal = draw_removal(d, site);
     take_down(d, site, node, removal);
-    if (removal == REMOVAL_FORGET) deployment_forget(d, sim_machine(d->sim, node)->name);
+    if (removal == REMOVAL_FORGET) deployment_forget(d, sim_machine(d->sim, node)->name, OVERRIDE_IF_REFUSED);
 }
 
 /* The other nodes keep the address in --peers until a procedure changes that. */
@@ -330,15 +331,17 @@ static bool replace(struct deployment *d, uint32_t site)
             const enum removal removal = draw_removal(d, site);
             const bool forgets_first = removal == REMOVAL_FORGET && draw(d, 2) == 0;
             take_down(d, site, node, removal);
-            if (forgets_first) deployment_forget(d, sim_machine(d->sim, node)->name);
+            if (forgets_first) deployment_forget(d, sim_machine(d->sim, node)->name, OVERRIDE_IF_REFUSED);
             names_region &= add_replacement(d, site, names_region);
-            if (removal == REMOVAL_FORGET && !forgets_first) deployment_forget(d, sim_machine(d->sim, node)->name);
+            if (removal == REMOVAL_FORGET && !forgets_first)
+                deployment_forget(d, sim_machine(d->sim, node)->name, OVERRIDE_IF_REFUSED);
         }
         hesitate(d);
     }
     return true;
 }
 
+/* A node without --peers waits for its members only with budget steps, events and complete answers. */
 static bool replace_disk(struct deployment *d, uint32_t site)
 {
     if (site_size(d, site) < 3) return false;
@@ -347,9 +350,10 @@ static bool replace_disk(struct deployment *d, uint32_t site)
     deployment_drain(d, 1u << node);
     deployment_stop(d, node);
     deployment_empty_directory(d, node);
-    const uint32_t stale = draw_stale_peer(d);
-    sim_set_peers(d->sim, node, stale | draw_peers(d, d->sites[site].nodes & ~(1u << node)));
-    deployment_start(d, node, 0);
+    const uint32_t stale = draw_stale_peer(d), others = d->sites[site].nodes & ~(1u << node);
+    const bool has_peers = d->probe == PROBE_READY || d->uses[REQUEST_LIMIT] || draw(d, 4) == 0;
+    sim_set_peers(d->sim, node, has_peers ? stale | draw_peers(d, others) : 0);
+    deployment_start(d, node, has_peers ? 0 : draw(d, 2 * START_DELAY_MS_MAX));
     await_nodes(d, 1u << node);
     return true;
 }
@@ -365,7 +369,7 @@ static bool give_up_region(struct deployment *d, uint32_t site)
         deployment_stop(d, node);
         discard_machine(d, site, node);
     }
-    FOR_EACH_NODE (node, lost) deployment_forget(d, sim_machine(d->sim, node)->name);
+    FOR_EACH_NODE (node, lost) deployment_forget(d, sim_machine(d->sim, node)->name, OVERRIDE_IF_REFUSED);
     return true;
 }
 
@@ -401,8 +405,34 @@ static bool restore(struct deployment *d, uint32_t site)
     if (draw(d, 3) > 0) deployment_await_probe(d, 1u << first, PROBE_READY, PATIENCE_MS);
     start_in_any_order(d, deployment_nodes(d) & ~(1u << first));
     deployment_await_probe(d, deployment_nodes(d), PROBE_READY, PATIENCE_MS);
-    FOR_EACH_NODE (node, replaced) deployment_forget(d, sim_machine(d->sim, node)->name);
+    FOR_EACH_NODE (node, replaced) deployment_forget(d, sim_machine(d->sim, node)->name, OVERRIDE_NEVER);
     await_nodes(d, deployment_nodes(d));
+    return true;
+}
+
+/* --- Other clusters --- */
+
+/* The second cluster may get the machine of a member that has not been forgotten yet. */
+static bool run_second_cluster(struct deployment *d, uint32_t site)
+{
+    const bool reuses = site_size(d, site) >= 3 && draw(d, 2) == 0;
+    const uint32_t reused = reuses ? pick(d, d->sites[site].nodes) : NO_ADDRESS;
+    announce(d, reuses ? "OPERATOR REUSES AN ADDRESS" : "OPERATOR RUNS A SECOND CLUSTER", site);
+    if (reuses) {
+        deployment_drain(d, 1u << reused);
+        deployment_stop(d, reused);
+        deployment_empty_directory(d, reused);
+        d->sites[site].nodes &= ~(1u << reused);
+    }
+    neighbours_run_cluster(d, reused);
+    if (reuses) deployment_forget(d, sim_machine(d->sim, reused)->name, OVERRIDE_IF_REFUSED);
+    return true;
+}
+
+static bool inspect_backup(struct deployment *d, uint32_t site)
+{
+    announce(d, "OPERATOR INSPECTS A BACKUP", site);
+    neighbours_run_copy(d, pick(d, d->sites[site].nodes));
     return true;
 }
 
@@ -452,7 +482,7 @@ static bool change_node_id(struct deployment *d, uint32_t site)
     sim_rename(d->sim, node, m->port_max + 1);
     deployment_start(d, node, 0);
     deployment_await_probe(d, 1u << node, PROBE_READY, PATIENCE_MS);
-    if (nodes_count(deployment_nodes(d)) > 1) deployment_forget(d, former);
+    if (nodes_count(deployment_nodes(d)) > 1) deployment_forget(d, former, OVERRIDE_IF_REFUSED);
     await_nodes(d, 1u << node);
     return true;
 }
@@ -472,7 +502,7 @@ static bool change_all_addresses(struct deployment *d, uint32_t site)
     set_peers(d, nodes, nodes);
     start_in_any_order(d, nodes);
     deployment_await_probe(d, nodes, PROBE_READY, PATIENCE_MS);
-    FOR_EACH_NODE (node, nodes) deployment_forget(d, former[node]);
+    FOR_EACH_NODE (node, nodes) deployment_forget(d, former[node], OVERRIDE_ALWAYS);
     await_nodes(d, nodes);
     return true;
 }
@@ -480,11 +510,25 @@ static bool change_all_addresses(struct deployment *d, uint32_t site)
 void procedure_run_any(struct deployment *d)
 {
     /* Each returns false, and does nothing, if it does not apply to the site. The usual ones are listed twice. */
-    static bool (*const procedures[])(struct deployment *, uint32_t) = {
-        grow,          grow,    shrink,        replace,       replace,        replace_disk,         restore,
-        upgrade,       upgrade, rename_region, rename_region, change_node_id, change_all_addresses, add_second_region,
-        give_up_region
-    };
+    static bool (*const procedures[])(struct deployment *, uint32_t) = { grow,
+                                                                         grow,
+                                                                         shrink,
+                                                                         replace,
+                                                                         replace,
+                                                                         replace_disk,
+                                                                         restore,
+                                                                         upgrade,
+                                                                         upgrade,
+                                                                         rename_region,
+                                                                         rename_region,
+                                                                         change_node_id,
+                                                                         change_all_addresses,
+                                                                         add_second_region,
+                                                                         give_up_region,
+                                                                         run_second_cluster,
+                                                                         run_second_cluster,
+                                                                         inspect_backup,
+                                                                         replace_disk };
     REQUIRE(d->machines_used + NEW_MACHINES_MAX < MACHINES_MAX);
     /* A single node usually grows. */
     bool has_run = nodes_count(deployment_nodes(d)) == 1 && draw(d, 3) > 0 && grow(d, 0);

@@ -42,8 +42,8 @@ static void admit(struct requests *r, struct requester *c, enum request_kind kin
                                    : kind == REQUEST_LIMIT ? CONSISTENCY_EXACT
                                                            : r->meter_level;
     c->stage = REQUEST_WAITING;
-    (void)sim_session_send(&c->session,
-                           (struct request_profile){ level, USES_ALL_VALUES, .writes = kind != REQUEST_SUM });
+    (void)sim_session_send(&c->session, (struct request_profile){ level, USES_ALL_VALUES, .writes = kind != REQUEST_SUM,
+                                                                  .may_be_replay = kind == REQUEST_EVENT });
 }
 
 static void request_confirmation(struct requests *r, struct requester *c)

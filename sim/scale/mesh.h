@@ -17,7 +17,7 @@
 #define MESH_SYNC_MS 1u
 #define MESH_COUNTERS 1000u
 #define MESH_SLOTS 8u                   /* more than any delay, in ms */
-#define MESH_KINDS (FRAME_FORWARD + 1u) /* the highest frame kind, plus one */
+#define MESH_KINDS (FRAME_CLUSTER + 1u) /* the highest frame kind, plus one */
 
 struct stub_peer;
 

@@ -236,6 +236,7 @@ void stub_peer_receive(struct mesh *m, uint32_t node, struct wire *w, const stru
     case FRAME_RELAY:
     case FRAME_VOTE:
     case FRAME_FORWARD:
+    case FRAME_CLUSTER:
     case FRAME_UNSYNCED:
     case FRAME_SCRIPTS:
     case FRAME_LZ4: /* stubs do not offer compression */

@@ -445,7 +445,7 @@ void scenario_all_peers_refuse(uint64_t seed, struct tally *tally)
     scenario_expect(s, tally->events - steps < 10 * 3600, "it takes a few steps a second, of some microseconds each");
     scenario_expect(s, m->flush.state.submitted == appended, "nothing is written to the journal");
     dials = stats_get(&m->stats, STAT_peer_connects) - dials;
-    scenario_expect(s, dials <= 4 * 3600 / 20 && dials >= 4 * 3600 / 40, "each peer is tried every half a minute");
+    scenario_expect(s, dials <= 4 * 3600 / 3 && dials >= 4 * 3600 / 5, "each peer is tried every four seconds");
     scenario_end(s);
 }
 

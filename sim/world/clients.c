@@ -428,6 +428,14 @@ void sim_seed(struct sim *s, uint32_t node, const char *address)
     sim_event(s, node, &event);
 }
 
+void sim_discover(struct sim *s, uint32_t node, uint32_t found)
+{
+    struct event event = { .kind = EVENT_SEED };
+    event.as.seed.address = sim_machine(s, found)->name;
+    event.as.seed.from_discovery = true;
+    sim_event(s, node, &event);
+}
+
 /* --- admin requests --- */
 
 static void send_admin_request(struct sim *s, uint32_t node, enum admin_request_kind kind, const char *name)

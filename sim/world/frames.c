@@ -73,6 +73,7 @@ static bool may_tamper_with(const struct frame *frame)
     case FRAME_UNSYNCED:
     case FRAME_SCRIPTS:
     case FRAME_HELLO:
+    case FRAME_CLUSTER:
     case FRAME_REFUSE:
     case FRAME_PING:
     case FRAME_GOODBYE:

@@ -156,6 +156,7 @@ void sim_mark_restored(struct sim *s, uint32_t node)
 {
     REQUIRE(!sim_is_up(s, node));
     sim_machine(s, node)->restored = (struct restored){ .is_new = true };
+    s->disks_restored++;
 }
 
 void sim_mark_copied(struct sim *s, uint32_t node)

@@ -363,6 +363,7 @@ void machine_run_task(struct sim *s, const struct sim_task *h)
     case SIM_TASK_SENT:
     case SIM_TASK_DOWN:
     case SIM_TASK_AUDIT:
+    case SIM_TASK_JOIN:
     case SIM_TASK_PLAN:
         break;
     }

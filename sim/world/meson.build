@@ -11,6 +11,7 @@ sim_sources += files(
   'faults.c',
   'forces.c',
   'frames.c',
+  'joins.c',
   'lifecycle.c',
   'inspect.c',
   'machine.c',

@@ -433,6 +433,7 @@ void network_run_task(struct sim *s, const struct sim_task *task)
     case SIM_TASK_RETRY:
     case SIM_TASK_SNAPSHOT:
     case SIM_TASK_AUDIT:
+    case SIM_TASK_JOIN:
     case SIM_TASK_PLAN:
         break;
     }

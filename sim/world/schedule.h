@@ -21,6 +21,7 @@ enum sim_task_kind {
     SIM_TASK_SENT,    /* wire, end that has sent */
     SIM_TASK_DOWN,    /* wire, end that is notified */
     SIM_TASK_AUDIT,   /* a full audit of one node */
+    SIM_TASK_JOIN,    /* node: see joins.h */
     SIM_TASK_PLAN,    /* calls the planner with `wire` as `what`, and `node` */
 };
 

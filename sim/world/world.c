@@ -8,6 +8,7 @@
 #include "sim/oracle/oracle_revival.h"
 #include "sim/oracle/oracle_save.h"
 #include "sim/world/costs.h"
+#include "sim/world/joins.h"
 #include "sim/world/lifecycle.h"
 #include "sim/world/steps.h"
 
@@ -115,6 +116,7 @@ static void record_notice(struct sim *s, uint32_t node, const struct notice *not
     struct machine *m = sim_machine(s, node);
     m->notices[notice->kind]++;
     if (notice->kind == NOTICE_HISTORIES) oracle_unresolvable(s, node);
+    if (notice->kind == NOTICE_MERGE_REFUSED) joins_schedule(s, node);
     if (notice->kind == NOTICE_GUESSED) s->guessed++;
     m->notice_last[notice->kind] = *notice;
     sim_trace(s, node, names[notice->kind], notice->number, 0);
@@ -355,6 +357,9 @@ static void run_task(struct sim *s, struct sim_task *task)
     case SIM_TASK_SENT:
     case SIM_TASK_DOWN:
         network_run_task(s, task);
+        return;
+    case SIM_TASK_JOIN:
+        joins_run(s, task->node);
         return;
     case SIM_TASK_AUDIT:
     case SIM_TASK_PLAN:

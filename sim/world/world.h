@@ -146,7 +146,7 @@ struct sim {
     struct op_log op_log;
     uint64_t operations; /* the last operation id; ids start at 1 */
     uint64_t queries;    /* peer queries requested so far */
-    uint32_t disks_lost, disks_old, tails_lost, disks_copied, ids_forced;
+    uint32_t disks_lost, disks_old, tails_lost, disks_copied, disks_restored, ids_forced;
     uint32_t receipt_writers; /* processes that have journaled their own receipts, once for each replica id */
     bool is_quiescent;        /* the cluster is converged and quiescent */
     bool has_op_log;          /* the op log is kept: in all runs that do not start `unchecked` */

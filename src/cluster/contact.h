@@ -18,9 +18,12 @@ struct contact {
     char address[ADDRESS_BYTES_MAX];
     enum contact_kind kind;
     bool is_seed;               /* stays set when a member has it: seeds are always dialled */
-    bool may_merge;             /* named by `join` or by discovery, so the merge guard does not apply */
+    bool is_discovered;         /* discovery has reported it */
+    bool was_joined;            /* `join` has named it */
+    uint64_t join_until_ms;     /* ... and a node that answers before then is merged, whatever its cluster ID */
     uint64_t resolved_until_ms; /* from a configured DNS name, and kept until then; 0: it is not */
     uint32_t member;            /* MEMBER_NONE until it answers */
+    uint64_t incarnation_id;    /* of the process that answered last */
     bool reached_self;          /* it answered, and was this node */
     bool is_self;               /* ... and is not dialled again */
     bool gone;                  /* abandoned; the slot may be reused */
@@ -40,6 +43,12 @@ struct contact {
 static inline bool contact_is_configured(const struct contact *c)
 {
     return !c->gone && (c->is_seed || c->resolved_until_ms > 0);
+}
+
+/* Such an address may as well belong to another cluster, so nothing waits for it. */
+static inline bool contact_is_only_discovered(const struct contact *c)
+{
+    return c->is_discovered && c->kind == CONTACT_CANDIDATE && !c->was_joined && !contact_is_configured(c);
 }
 
 #endif

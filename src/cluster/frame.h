@@ -49,7 +49,8 @@
     X(VOTE, 27)         /* a request for a vote on a strict turn, or the reply; to peers with OPTION_STRICT */         \
     X(UNSYNCED, 28)     /* the next block may be on no disk; to peers with OPTION_UNSYNCED */                          \
     X(PART, 29)         /* a block that does not end at a commit boundary */                                           \
-    X(FORWARD, 30)      /* forwarded budget steps */
+    X(FORWARD, 30)      /* forwarded budget steps */                                                                   \
+    X(CLUSTER, 31)      /* a claim (cluster_id.h); to peers whose HELLO shows that they have cluster IDs */
 
 #define X(name, number) FRAME_##name = number,
 enum frame_kind { FRAME_KIND_LIST(X) };

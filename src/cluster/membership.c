@@ -5,6 +5,8 @@
 #include "base/force.h"
 #include "cluster/message.h"
 
+#define HANDSHAKE_MS 500u
+
 const char *member_state_text(enum member_state state)
 {
 #define X(name, text) [MEMBER_##name] = text,
@@ -121,10 +123,14 @@ enum err membership_contact(struct membership *m, struct bytes address, enum con
     return ERR_OK;
 }
 
-enum err membership_invite(struct membership *m, struct bytes address, uint64_t now_ms)
+enum err membership_invite(struct membership *m, struct bytes address, bool is_discovered, uint64_t now_ms)
 {
     const enum err err = membership_contact(m, address, CONTACT_CANDIDATE, now_ms);
-    if (err == ERR_OK) contact_find(m, address)->may_merge = true;
+    if (err != ERR_OK) return err;
+    struct contact *c = contact_find(m, address);
+    c->is_discovered |= is_discovered;
+    c->was_joined |= !is_discovered;
+    if (!is_discovered) c->join_until_ms = now_ms + JOIN_WITHIN_MS;
     m->version++; /* the outcome of an earlier attempt must leave the view at once */
     return err;
 }
@@ -222,7 +228,7 @@ bool membership_is_alone(const struct membership *m)
     if (membership_has_members(m)) return false;
     for (uint32_t i = 0; i < m->contacts_count; i++) {
         const struct contact *c = &m->contacts[i];
-        if (c->gone || c->is_self) continue;
+        if (c->gone || c->is_self || contact_is_only_discovered(c)) continue;
         /* A configured peer is still dialled after it has left or was forgotten, but nothing waits for it. */
         if (!c->is_seed || !is_member_name(m, c)) return false;
     }
@@ -269,7 +275,8 @@ static void member_remove(struct membership *m, uint32_t member)
         if (c->gone || c->member != member) continue;
         c->member = MEMBER_NONE;
         c->kind = CONTACT_SEED;
-        c->may_merge = false;
+        c->was_joined = c->is_discovered = false;
+        c->join_until_ms = 0;
         c->gone = !c->is_seed;
     }
 }
@@ -339,6 +346,12 @@ bool membership_set_replica(struct membership *m, uint32_t member, const struct 
     return true;
 }
 
+uint64_t membership_redial_ms(const struct membership *m)
+{
+    const uint64_t longest_ms = m->backoff_ms_max + (uint64_t)m->backoff_ms_max * BACKOFF_JITTER_PERCENT / 100;
+    return lesser(longest_ms, greater(MEMBER_REDIAL_MS, m->backoff_ms_min)) + lesser(longest_ms, HANDSHAKE_MS);
+}
+
 void membership_dial_extra(struct membership *m, const struct member *peer)
 {
     struct contact *c = contact_find(m, bytes_of_text(peer->name));
@@ -400,6 +413,9 @@ uint64_t membership_dial_ended(struct membership *m, struct contact *c, uint64_t
     if (c->is_self || (c->extra_dial == EXTRA_DIAL_RUNNING && lived_ms == 0)) return 0;
     if (lived_ms >= HEALTHY_AFTER_MS) c->backoff.failures = 0;
     uint64_t delay = backoff_fail(&c->backoff, m->random);
+    const uint64_t attempt_ms = lived_ms == 0 ? lesser(now_ms - c->next_ms, MEMBER_REDIAL_MS) : 0;
+    const uint64_t limit_ms = greater(MEMBER_REDIAL_MS - attempt_ms, m->backoff_ms_min);
+    if (delay > limit_ms && c->backoff.failures > 1 && is_member_name(m, c)) delay = limit_ms; /* rule (2) */
     c->next_ms = now_ms + delay;
     if (c->kind == CONTACT_CANDIDATE && c->member == MEMBER_NONE && c->backoff.failures >= CANDIDATE_ATTEMPTS_MAX &&
         now_ms >= c->resolved_until_ms) {

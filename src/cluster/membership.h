@@ -7,7 +7,8 @@
  *  (1) A member is alive if it has sent something within the peer timeout. After a longer silence up to three others
  *      are asked: it is indirect if one of them hears it, otherwise down. A goodbye makes it down at once.
  *  (2) Contacts are dialled indefinitely, with backoff. Only addresses from discovery or a command that have never
- *      answered are dropped after some attempts.
+ *      answered are dropped after some attempts. A member is dialled at least every MEMBER_REDIAL_MS, so that a node
+ *      that has lost its disk knows how long to wait for its cluster.
  *  (3) A node that has itself stalled listens for a full timeout before it marks a member down.
  *  (4) Times are monotonic milliseconds, passed in by the caller.
  *  (5) A name's status (membership_status.h) says whether it belongs to the cluster. A member that left stays in the
@@ -37,7 +38,9 @@
 #define DIALS_PER_SECOND_MAX 20u
 #define HEALTHY_AFTER_MS 10000u /* a link that lasted this long resets the backoff */
 #define DOWN_ASK_AGAIN_MS 10000u
+#define MEMBER_REDIAL_MS 4000u
 #define CANDIDATE_ATTEMPTS_MAX 8u
+#define JOIN_WITHIN_MS 120000u  /* above the time of those attempts */
 #define RESOLVED_KEPT_MS 60000u /* several DNS lookups */
 #define CANDIDATES_MAX 256u     /* unidentified addresses; they cannot crowd out members and seeds */
 
@@ -177,11 +180,13 @@ bool membership_set_replica(struct membership *m, uint32_t member, const struct 
 /* Adds an address to dial at once. A known address skips its backoff unless it has a link. */
 MUST_USE enum err membership_contact(struct membership *m, struct bytes address, enum contact_kind kind,
                                      uint64_t now_ms);
-/* The same for an address from `join` or discovery, which may belong to a separate cluster. */
-MUST_USE enum err membership_invite(struct membership *m, struct bytes address, uint64_t now_ms);
+/* The same for an address from discovery or else from `join`, which may belong to a separate cluster. */
+MUST_USE enum err membership_invite(struct membership *m, struct bytes address, bool is_discovered, uint64_t now_ms);
 /* The same for an address of a configured DNS name. */
 MUST_USE enum err membership_resolved(struct membership *m, struct bytes address, uint64_t now_ms);
 
+/* The time within which members with the same settings dial a node that has restarted, and finish the handshake. */
+uint64_t membership_redial_ms(const struct membership *m);
 /* Makes the member's address due once more, outside its backoff, unless it is being dialled. */
 void membership_dial_extra(struct membership *m, const struct member *peer);
 /* The next contact to dial now, or NULL; the caller dials it and calls membership_dialled. */

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 cluster_sources = files(
   'backoff.c',
+  'cluster_id.c',
   'digest.c',
   'frame.c',
   'link.c',

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cluster/message.h"
 
-/* Follows the sample of a probe. Older releases take it for one more hash. */
+/* Follows the hint and the cluster ID in a probe. */
 #define PROBE_TAG "a probe."
 #define PROBE_TAG_BYTES (sizeof PROBE_TAG - 1)
 
@@ -13,9 +13,12 @@ void hello_write(struct buffer *out, const struct hello *hello)
     buffer_string(out, hello->node);
     buffer_id(out, &hello->replica);
     buffer_u64(out, hello->incarnation_id);
-    /* Older releases reject any further field, but ignore this one, so a byte after the sample's hashes has to do. */
-    buffer_varint(out, hello->sample.len + (hello->is_probe ? PROBE_TAG_BYTES : 0) + hello->reads_scoped);
-    buffer_bytes(out, hello->sample);
+    /* Release 0.9.0 rejects any further field, so the rest shares one, which that release reads as a list of hints. */
+    const bool has_id = hello->hint != 0 || hello->cluster_id != 0;
+    buffer_varint(out,
+                  (has_id ? 2 * sizeof(uint64_t) : 0) + (hello->is_probe ? PROBE_TAG_BYTES : 0) + hello->reads_scoped);
+    if (has_id) buffer_u64(out, hello->hint);
+    if (has_id) buffer_u64(out, hello->cluster_id);
     if (hello->is_probe) buffer_text(out, PROBE_TAG);
     if (hello->reads_scoped) buffer_u8(out, FEATURE_SCOPED_NAMES);
 }
@@ -30,12 +33,15 @@ enum err hello_read(struct bytes body, struct hello *ret_hello)
     h.node = reader_string(&r, NODE_BYTES_MAX);
     h.replica = reader_id(&r);
     h.incarnation_id = reader_u64(&r);
-    h.sample = reader_string(&r, 255);
-    h.reads_scoped = h.sample.len % sizeof(uint64_t) == 1 && h.sample.ptr[h.sample.len - 1] == FEATURE_SCOPED_NAMES;
-    h.sample.len -= h.reads_scoped;
-    h.is_probe = h.sample.len >= PROBE_TAG_BYTES &&
-                 bytes_starts_with(bytes_after(h.sample, h.sample.len - PROBE_TAG_BYTES), PROBE_TAG);
-    if (h.is_probe) h.sample.len -= PROBE_TAG_BYTES;
+    struct bytes rest = reader_string(&r, 255);
+    h.reads_scoped = rest.len % sizeof(uint64_t) == 1 && rest.ptr[rest.len - 1] == FEATURE_SCOPED_NAMES;
+    rest.len -= h.reads_scoped;
+    h.is_probe =
+        rest.len >= PROBE_TAG_BYTES && bytes_starts_with(bytes_after(rest, rest.len - PROBE_TAG_BYTES), PROBE_TAG);
+    if (h.is_probe) rest.len -= PROBE_TAG_BYTES;
+    struct reader numbers = reader_of(rest); /* it returns 0 for those that are missing */
+    h.hint = reader_u64(&numbers);
+    h.cluster_id = reader_u64(&numbers);
     /* A later version may append fields, and decides itself whether it is compatible with this one. */
     if (r.failed || (h.version == PROTOCOL_VERSION && reader_left(&r) > 0)) return ERR_CORRUPT;
     if (!address_is_valid(h.node) || id128_is_zero(&h.replica) || h.incarnation_id == 0) return ERR_CORRUPT;

@@ -16,19 +16,26 @@
 #define CLUSTER_BYTES_MAX 255u
 #define NODE_BYTES_MAX (ADDRESS_BYTES_MAX - 1)
 
+/* The values of a HELLO's features. Release 0.9.0 accepts any subset of its own, and refuses further bits. */
 #define FEATURE_SCOPED_NAMES 1u
-#define FEATURES_FORMAT_3 3u /* peers refuse any other bit, so later features are among the options below */
+#define FEATURES_FORMAT_3 3u   /* from or to release 0.9.0 */
+#define FEATURES_CLUSTER_ID 2u /* the sender takes FRAME_CLUSTER */
+#define FEATURES_FORMAT_8 6u   /* ... and cannot have a peer of release 0.9.0 */
 
 struct hello {
     uint16_t version;
-    uint64_t features; /* bits that both sides must support */
+    uint64_t features;
     struct bytes cluster, node;
     struct id128 replica;
     uint64_t incarnation_id;
-    struct bytes sample; /* of the sender's cluster, or empty: see node/peers/merge_guard.h */
-    bool reads_scoped;   /* the sender supports FEATURE_SCOPED_NAMES, whether or not it needs it */
-    bool is_probe;       /* see node/peers/alias_probe.h */
+    uint64_t hint, cluster_id; /* see node/peers/cluster_guard.h; both 0: there are none */
+    bool reads_scoped;         /* the sender supports FEATURE_SCOPED_NAMES, whether or not it needs it */
+    bool is_probe;             /* see node/peers/alias_probe.h */
 };
+static inline bool hello_has_cluster_ids(const struct hello *hello)
+{
+    return (hello->features & FEATURES_FORMAT_3) == FEATURES_CLUSTER_ID;
+}
 void hello_write(struct buffer *out, const struct hello *hello);
 MUST_USE enum err hello_read(struct bytes body, struct hello *ret_hello);
 
@@ -106,7 +113,6 @@ bool range_item_next(struct reader *items, struct range_item *ret_item);
 #define OPTION_VOTERS 32768u                /* it takes announcements and stops */
 #define OPTION_READS_FORMAT_8 (1u << 20)    /* see node/peers/format.h */
 #define OPTION_USES_FORMAT_8 (1u << 21)     /* ... and what it sends next may be in that version */
-#define OPTION_ALIAS_PROBE (1u << 24)       /* it understands a HELLO with is_probe */
 #define OPTION_BOOTSTRAPPING (1u << 25)     /* it does not know its cluster (node/peers/bootstrap.h) */
 #define OPTION_UNANSWERED (1u << 26)        /* ... and one of its configured peers has not answered */
 #define OPTION_PEER_LOADING (1u << 27)      /* ... or is loading its data directory */
@@ -115,7 +121,7 @@ bool range_item_next(struct reader *items, struct range_item *ret_item);
 #define OPTION_UNREPLICATED_EVENTS (UINT64_C(1) << 32)
 /* Every release since 0.9.0 sends these bits in every state, and a peer without them is refused. The unnamed ones
  * have no other meaning. */
-#define OPTIONS_REQUIRED (256u | 512u | 8192u | 65536u | 131072u | 262144u | 524288u | OPTION_ALIAS_PROBE)
+#define OPTIONS_REQUIRED (256u | 512u | 8192u | 65536u | 131072u | 262144u | 524288u | 1u << 24)
 
 /* UNSYNCED: the sender's appends up to `synced` are on its disk, and the items will be with `append`. The first item is
  * the end of the next block, and the others are what that block may depend on. */

@@ -189,19 +189,23 @@ static bool is_forwarded(struct command_context *c, const struct request_profile
     return forward_try(c);
 }
 
+static bool may_be_replay(const struct request_profile *r)
+{
+    return r->may_be_replay || (r->may_forward && r->writes && r->level != CONSISTENCY_STRICT);
+}
+
 /* The part of `decide` that needs no client, so that health checks can ask it: the refusal for a request whose data the
  * node lacks, or ADMIT_RUN. *ret_is_missing is the flag that the request may wait for. */
 static enum request_verdict decide_data(const struct service *service, const struct request_profile *r,
                                         const atomic_bool **ret_is_missing)
 {
-    const bool may_be_replay = r->may_be_replay || (r->may_forward && r->writes && r->level != CONSISTENCY_STRICT);
     if (service->own_slots == OWN_SLOTS_DOWN) {
         *ret_is_missing = &service->shard_table->is_down;
         return ADMIT_SHARD_DOWN;
     }
     if (r->use == USES_ALL_VALUES && status_is_loading(service))
         *ret_is_missing = service->is_loading;
-    else if (may_be_replay && status_lacks_cluster(service))
+    else if (may_be_replay(r) && status_lacks_cluster(service))
         *ret_is_missing = service->waits->options.admission.lacks_cluster;
     else
         return ADMIT_RUN;
@@ -216,6 +220,8 @@ static enum request_verdict decide(struct command_context *c, const struct reque
     const atomic_bool *is_missing = NULL;
     const enum request_verdict refusal = decide_data(c->service, r, &is_missing);
     if (refusal != ADMIT_RUN) return await_data(c, is_missing, refusal);
+    if (may_be_replay(r) && status_awaits_dial(c->service)) /* this wait repeats until the flag clears */
+        return await_data(c, c->service->waits->options.admission.awaits_dial, ADMIT_LOADING);
     if (r->is_queued) return ADMIT_RUN;
     if (needs_catch_up(c, r)) return await_catch_up(c);
     const size_t bytes = greater(c->waits.input_bytes, r->body_bytes);

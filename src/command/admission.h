@@ -156,6 +156,12 @@ static inline bool status_lacks_cluster(const struct service *service)
     return flag && atomic_load(flag);
 }
 
+static inline bool status_awaits_dial(const struct service *service)
+{
+    const atomic_bool *flag = service->waits ? service->waits->options.admission.awaits_dial : NULL;
+    return flag && atomic_load(flag);
+}
+
 static inline bool status_is_loading(const struct service *service)
 {
     return service->is_loading && atomic_load(service->is_loading);

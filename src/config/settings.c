@@ -61,7 +61,7 @@ static void settings_complete(struct settings *s, const struct raw_settings *raw
     if (!raw->items[ROW_DATA_DIR].value) {
         snprintf(s->data_dir, sizeof s->data_dir, "./%s_%" PRIu16 ".quipu", s->node.host, s->node.port);
     }
-    memcpy(s->cluster_id, s->cluster, sizeof s->cluster_id);
+    memcpy(s->cluster_label, s->cluster, sizeof s->cluster_label);
     if (s->data_dir_none) s->durability_sync = false;
     s->is_consistency_set = raw->items[ROW_CONSISTENCY].source != SOURCE_DEFAULT;
     if (!raw->items[ROW_WORKERS].value) {

@@ -59,13 +59,13 @@ struct settings {
     uint64_t max_client_memory; /* for the buffers of all clients together */
     bool reclaims;              /* garbage-collect tombstones */
     uint64_t retire_deleted_after_ms;
-    uint32_t outage_grace_ms;             /* 0: absent members are always waited for */
-    uint64_t forget_after_ms;             /* 0: members are never removed automatically */
-    bool serves_partial;                  /* clients do not wait for the initial sync */
-    char cluster[CLUSTER_BYTES_MAX];      /* UTF-8 */
-    char cluster_id[CLUSTER_BYTES_MAX];   /* node/cluster_id.h; shards_file_read adds the slots */
-    char shards_file[DATA_DIR_BYTES_MAX]; /* empty: the cluster owns all slots */
-    struct shard_table *shard_table;      /* set by shards_file_read; NULL without a file */
+    uint32_t outage_grace_ms;              /* 0: absent members are always waited for */
+    uint64_t forget_after_ms;              /* 0: members are never removed automatically */
+    bool serves_partial;                   /* clients do not wait for the initial sync */
+    char cluster[CLUSTER_BYTES_MAX];       /* UTF-8 */
+    char cluster_label[CLUSTER_BYTES_MAX]; /* node/cluster_label.h; shards_file_read adds the slots */
+    char shards_file[DATA_DIR_BYTES_MAX];  /* empty: the cluster owns all slots */
+    struct shard_table *shard_table;       /* set by shards_file_read; NULL without a file */
     enum discover discover;
     uint16_t discover_port;
     uint32_t heartbeat_ms, peer_timeout_ms, backoff_ms_min, backoff_ms_max;

@@ -4,7 +4,7 @@
 #include "access/lines.h"
 #include "base/alloc.h"
 #include "config/spelling.h"
-#include "node/cluster_id.h"
+#include "node/cluster_label.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -216,10 +216,10 @@ static enum err apply_table(struct settings *s, char ret_reason[SHARDS_REASON_BY
     }
     if (s->shard_table->count == 1) return ERR_OK;
     const size_t name_len = strlen(s->cluster), suffix_bytes_max = sizeof "\t16383-16383";
-    if (name_len + suffix_bytes_max > sizeof s->cluster_id)
+    if (name_len + suffix_bytes_max > sizeof s->cluster_label)
         return reject(&p, "with several shards, --cluster has at most %zu bytes",
-                      sizeof s->cluster_id - suffix_bytes_max);
-    (void)snprintf(s->cluster_id + name_len, sizeof s->cluster_id - name_len, "%c%u-%u", CLUSTER_ID_SEPARATOR,
+                      sizeof s->cluster_label - suffix_bytes_max);
+    (void)snprintf(s->cluster_label + name_len, sizeof s->cluster_label - name_len, "%c%u-%u", CLUSTER_LABEL_SEPARATOR,
                    listed->slots.first, listed->slots.last);
     return ERR_OK;
 }

@@ -14,7 +14,7 @@
 MUST_USE enum err shards_file_parse(struct bytes text, const struct endpoint *node, struct shard_table **ret_table,
                                     char ret_reason[SHARDS_REASON_BYTES]);
 
-/* Sets shard_table and cluster_id, and adds the other addresses of the node's line to its peers. Does nothing if no
+/* Sets shard_table and cluster_label, and adds the other addresses of the node's line to its peers. Does nothing if no
  * file is configured. On error, ret_error holds one line that names the file. */
 MUST_USE enum err shards_file_read(struct settings *settings, char ret_error[USERS_FILE_ERROR_BYTES]);
 

@@ -56,6 +56,7 @@ struct admission {
     struct bulk_gate *bulk;
     const atomic_bool *lacks_cluster; /* it does not know its cluster (peers/bootstrap.h); may be NULL in tests */
     struct peer_rounds *events;
+    const atomic_bool *awaits_dial; /* it is new, and may belong to a cluster (same header); may be NULL in tests */
 };
 
 /* Valid as long as the node. */

@@ -28,8 +28,8 @@
 #define NODE_PARTS(X) \
     X(commit_queue) X(staging) X(snapshots) X(recovery) X(boot_marker) X(rotation) X(salvage) /* the journal */ \
     X(format) X(disk_health) /* ... its format version and its disk */ \
-    X(link_table) X(tunnels) X(roster) X(merge_guard) X(admin_requests) X(queries) X(readiness) /* peers */ \
-    X(bootstrap) X(bootstrap_review) /* whether it knows its cluster */ \
+    X(link_table) X(tunnels) X(roster) X(admin_requests) X(queries) X(readiness) /* peers */ \
+    X(bootstrap) X(bootstrap_review) X(cluster_guard) X(foreign_nodes) /* its cluster */ \
     X(timekeeper) /* the clock */ \
     X(drain_handover) /* the increments of nodes that have left */ \
     X(frame_cache) X(pull) X(initial_sync) X(merge_queue) X(history) X(divergences) /* replication */ \

@@ -68,8 +68,9 @@ static enum err recover_incarnation(struct node *n, struct bytes record)
 /* Whether the item is no member, but state that another part keeps in the members record. */
 static bool recover_marker(struct node *n, const struct member_item *item)
 {
-    return voters_record_is_item(item) || removal_sync_is_item(item) || boot_marker_recover(n, item) ||
-           bootstrap_recover(n, item) || recovered_vote_recover_marker(n, item) || lost_members_recover(n, item);
+    return cluster_guard_is_item(item) || voters_record_is_item(item) || removal_sync_is_item(item) ||
+           boot_marker_recover(n, item) || bootstrap_recover(n, item) || recovered_vote_recover_marker(n, item) ||
+           lost_members_recover(n, item);
 }
 
 static enum err recover_members(struct node *n, struct bytes record)
@@ -99,7 +100,8 @@ static enum err recover_members(struct node *n, struct bytes record)
         region_recover(n, m, &item.replica);
         m->replica = item.replica;
     }
-    return err == ERR_STALE ? voters_record_recover_items(n, record) : err;
+    if (err == ERR_STALE) err = cluster_guard_recover_items(n, record);
+    return err == ERR_OK ? voters_record_recover_items(n, record) : err;
 }
 
 static enum err recover_vector(struct node *n, struct bytes record)
@@ -337,6 +339,7 @@ enum err identity_finish_recovery(struct node *n)
     enum directory_state directory = bootstrap_was_unfinished(n) ? DIRECTORY_NEW : DIRECTORY_INTACT;
     if (may_be_outdated) directory = DIRECTORY_MAY_BE_OUTDATED;
     if (n->own != REPLICA_NONE && rotation_restore_point(n).replica == n->own) directory = DIRECTORY_RESTORED;
+    cluster_guard_finish_recovery(n);
     enum err err = salvage_is_corrupt(n) ? salvage_finish(n) : take_identity(n);
     if (err == ERR_OK) err = check_own(n);
     if (err == ERR_OK) checkpoint_finish_recovery(n, salvage_is_corrupt(n));

@@ -191,6 +191,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     initial_sync_start(n);
     bootstrap_start(n, initial_sync_is_unfinished(n));
     bootstrap_review_step(n, false);
+    cluster_guard_step(n);
     begin_append(n, COMMIT_NOW);
     catch_up_start(n);
     keyspace_set_catching_up(n->keyspace, !membership_is_alone(&n->members));
@@ -364,6 +365,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     reconcile_step(n);
     initial_sync_step(n, timed, bootstrap_knows_cluster(n));
     bootstrap_review_step(n, timed);
+    cluster_guard_step(n);
     const struct configuration *voters = electorate_configuration(n, 0);
     founding_step(n, voters, voters->count == 1 && pull_is_behind(n), timed);
     electorate_step(n, timed);

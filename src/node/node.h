@@ -45,6 +45,7 @@ struct node_options {
     bool keeps_id;           /* for inspecting a data directory: no new replica id at startup (rotation.h) */
     bool gc_enabled;         /* GC runs (crdt/gc/rules.h), provided that all members enable it */
     bool no_relay;           /* for tests: it does not relay (peers/relay.h), so a cut link stays cut */
+    bool has_discovery;      /* it finds running members by itself, so it need not wait long for their dials */
     bool serves_partial;     /* clients do not wait for the initial sync */
     uint32_t stripes;        /* of the keyspace: a power of two */
     uint64_t snapshot_bytes; /* journal size at which a snapshot is asked for; 0: the default */

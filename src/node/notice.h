@@ -54,7 +54,8 @@
     X(CLOCK_RIGHT, INFO)     /* ... and no longer */                                                                   \
     X(CLOCK_SKEWED, WARN)    /* by less; as CLOCK_OFF */                                                               \
     X(CLOCK_ALIGNED, INFO)   /* ... and no longer */                                                                   \
-    X(MERGE_REFUSED, ERROR)  /* detail: the remedy */                                                                  \
+    X(CLUSTER_ID, INFO)      /* the first, or a new one; detail: which */                                              \
+    X(MERGE_REFUSED, ERROR)  /* detail: both clusters, and the remedy */                                               \
     X(PEER_UNREACHED, WARN)  /* node: a configured address; detail: the last error */                                  \
     X(BOOTSTRAP_WAITS, WARN) /* node: the peer; detail: bootstrap_wait_text */                                         \
     X(BOOTSTRAP_DONE, INFO)                                                                                            \

@@ -80,6 +80,8 @@ static void write_incarnation(const struct node *n, struct buffer *out)
 
 static void write_members(const struct node *n, struct buffer *out)
 {
+    cluster_guard_put_items(n, out);
+    if (n->members.members_count == 0) return; /* the other markers matter only with members */
     FOR_EACH_MEMBER (n, m) {
         struct member_item item = { bytes_of_text(m->name), outage_marker(m), m->epoch, !member_is_active(m) };
         if (m->absence.state != ABSENCE_NONE) member_put(out, &item);
@@ -161,10 +163,8 @@ void records_identity(struct node *n, struct record *records, uint32_t *count, b
     records[(*count)++] = record_from(n, RECORD_IDENTITY, &out);
     write_incarnation(n, &out);
     records[(*count)++] = record_from(n, RECORD_INCARNATION, &out);
-    if (n->members.members_count > 0) {
-        write_members(n, &out);
-        records[(*count)++] = record_from(n, RECORD_MEMBERS, &out);
-    }
+    write_members(n, &out);
+    records[(*count)++] = record_from(n, RECORD_MEMBERS, &out);
     if (with_vector) {
         write_vector(n, &out);
         records[(*count)++] = record_from(n, RECORD_VECTOR, &out);

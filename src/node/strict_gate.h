@@ -30,6 +30,7 @@
     X(REGION_UNNAMED, "only some members have a --region: give this node the same one as its peers, or first name "    \
                       "the unnamed region")                                                                            \
     X(NO_TIME, "this node's clock is skewed, and no majority knows the time: check NTP")                               \
+    X(NEW_NODE, "this node is new, and waits a few seconds in case an existing cluster dials it")                      \
     X(NOT_VOTER, "this node has yet to catch up and become a voter")                                                   \
     X(BEHIND, "this node is still catching up, or its disk is full or stuck")                                          \
     X(UNSUPPORTED, "strict needs --reclaim on, on all members of the region")                                          \

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/view.h"
 
-#include "node/cluster_id.h"
+#include "node/cluster_label.h"
 #include "node/context.h"
 #include "node/drain_handover.h"
 #include "node/peers/bootstrap.h"
+#include "node/peers/foreign_nodes.h"
 #include "node/peers/timekeeper.h"
 #include "node/rotation.h"
 #include "node/routing.h"
@@ -136,7 +137,8 @@ static void show_replicas(const struct node *n, struct view *v)
 
 static bool is_shown(const struct contact *c)
 {
-    return !c->gone && (c->is_seed || c->may_merge || (c->kind == CONTACT_MEMBER && c->was_refused));
+    return !c->gone &&
+           (c->is_seed || c->was_joined || c->is_discovered || (c->kind == CONTACT_MEMBER && c->was_refused));
 }
 
 /* After the handshake, the node may still refuse the peer's options. */
@@ -192,8 +194,10 @@ enum err node_view(const struct node *n, uint64_t now_ms, const struct view **re
         return ERR_NOMEM;
     }
     memcpy(v->node, n->name, sizeof v->node);
-    memcpy(v->cluster, n->cluster, cluster_id_name(bytes_of_text(n->cluster)).len);
+    memcpy(v->cluster, n->cluster, cluster_label_name(bytes_of_text(n->cluster)).len);
     v->replica = *replicas_id(n->replicas, n->own);
+    cluster_guard_show(n, v);
+    foreign_nodes_show(n, now_ms, v);
     readiness_show(n, v);
     v->bootstrap = *bootstrap_status(n);
     v->sync_state = initial_sync_state(n);

@@ -64,6 +64,13 @@ struct view_contact {
     bool is_unreached;            /* a configured peer that has never answered, and so is not among the members */
 };
 
+/* A node of another cluster that this node has refused (peers/foreign_nodes.h). */
+struct view_foreign_node {
+    char node[ADDRESS_BYTES_MAX], error[LINK_ERROR_BYTES];
+    uint64_t cluster_id;
+};
+#define VIEW_FOREIGN_NODES_MAX 16u
+
 #define VIEW_WARNING_BYTES (2 * ADDRESS_BYTES_MAX + 256)
 
 /* The time that this node's clients have waited for one cause on one member. */
@@ -107,6 +114,7 @@ const char *view_clock_effect(struct view_clock clock);
 struct view {
     atomic_uint holders;
     char node[ADDRESS_BYTES_MAX], cluster[256];
+    uint64_t cluster_id; /* 0: the node has none yet */
     struct id128 replica;
     bool ready; /* recovered, and has met a peer or waited long enough for one */
     bool stopping;
@@ -128,6 +136,8 @@ struct view {
     uint32_t handovers_count;
     struct view_contact *contacts;
     uint32_t contacts_count;
+    struct view_foreign_node foreign_nodes[VIEW_FOREIGN_NODES_MAX];
+    uint32_t foreign_nodes_count;
     uint32_t waits_count;
     struct view_wait *waits; /* added by the server before it shares the view */
 };

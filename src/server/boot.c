@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "server/boot.h"
 
-#include "node/cluster_id.h"
+#include "node/cluster_label.h"
 #include "os/entropy.h"
 #include "os/log.h"
 #include "os/loop.h"
@@ -73,7 +73,7 @@ static enum err make_node(const struct settings *s, struct stats *stats, struct 
     b->incarnation_id = entropy_u64();
     struct node_options options = {
         .name = s->node.text,
-        .cluster = s->cluster_id,
+        .cluster = s->cluster_label,
         .seeds = (const char *const *)s->peers,
         .seeds_count = s->peers_count,
         .heartbeat_ms = s->heartbeat_ms,
@@ -89,6 +89,7 @@ static enum err make_node(const struct settings *s, struct stats *stats, struct 
         .grace_ms = s->outage_grace_ms,
         .forget_after_ms = s->forget_after_ms,
         .retention_ms = s->retire_deleted_after_ms,
+        .has_discovery = s->discover != DISCOVER_OFF,
         .serves_partial = s->serves_partial,
         .stripes = stripes_for(s->workers),
         .hash_seed = entropy_u64(),
@@ -119,16 +120,16 @@ static void log_corrupt_ranges(const struct settings *s, const struct journal_re
                   log_number("ranges", (int64_t)(report->corrupt_count - JOURNAL_CORRUPT_RANGES_MAX)));
 }
 
-/* For a journal with another cluster ID. False: the name differs, and not only the range. */
+/* For a journal with another cluster label. False: the name differs, and not only the range. */
 static bool describe_other_slots(const struct settings *s, struct files *files, char ret_text[INSPECT_TEXT_BYTES])
 {
     struct contents found;
     if (inspect_identity(files, &found) != ERR_OK || strcmp(found.cluster, s->cluster) != 0) return false;
-    const struct bytes own = cluster_id_slots(bytes_of_text(s->cluster_id));
+    const struct bytes own = cluster_label_slots(bytes_of_text(s->cluster_label));
     (void)snprintf(ret_text, INSPECT_TEXT_BYTES,
                    "it holds slots %s, but this node has slots %.*s; %s --shards-file, or change the shards with quipu "
                    "import into a new cluster",
-                   found.slots[0] ? found.slots : CLUSTER_ID_ALL_SLOTS, (int)own.len, (const char *)own.ptr,
+                   found.slots[0] ? found.slots : CLUSTER_LABEL_ALL_SLOTS, (int)own.len, (const char *)own.ptr,
                    s->shard_table ? "check" : "add");
     return true;
 }

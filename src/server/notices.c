@@ -59,6 +59,7 @@ static const char *const templates[NOTICE_COUNT] = {
     [NOTICE_CLOCK_RIGHT] = "this node goes by its own clock again",
     [NOTICE_CLOCK_SKEWED] = "this node's clock is about %u s %d; check NTP",
     [NOTICE_CLOCK_ALIGNED] = "this node goes by its own clock again",
+    [NOTICE_CLUSTER_ID] = "the cluster ID is %d",
     [NOTICE_MERGE_REFUSED] = "link with %n refused: %d",
     [NOTICE_PEER_UNREACHED] = "configured peer %n has not been reached: %d; values served here may lack its counts",
     [NOTICE_BOOTSTRAP_WAITS] = "this node does not know its cluster yet, and is waiting for %n%d",

@@ -579,7 +579,7 @@ static void start_discovery(struct serve *s)
     if (settings->discover == DISCOVER_OFF) return;
     struct discovery_options options = {
         .node = settings->node.text,
-        .cluster = settings->cluster_id,
+        .cluster = settings->cluster_label,
         .secrets = s->server.secrets,
         .lan = settings->discover == DISCOVER_LAN ? settings->listen.host : NULL,
         .port = settings->discover_port,

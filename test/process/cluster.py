@@ -28,6 +28,8 @@ ROOT = Path(__file__).resolve().parents[2]
 QUIPU = Path(os.environ.get("QUIPU_BINARY", ROOT / "build" / "quipu")).resolve()
 PRELOAD = QUIPU.parent.parent / "test" / "preload" / "libpower.so"  # beside the program, from the same build
 SETTING_VARIABLES = ("NODE_ID", "PEERS")
+# For a test's only node, whose first budget step or event would otherwise wait seconds for members that might dial it.
+SHORT_BACKOFF = {"QUIPU_BACKOFF_MIN_MS": "50", "QUIPU_BACKOFF_MAX_MS": "100"}
 
 
 def clean_environment(extra: Mapping[str, str] = {}) -> dict[str, str]:
@@ -94,7 +96,10 @@ class Node:
         assert self.process is None or not self.process.alive, f"{self.id} runs already"
         words = [*self.prefix, self.program, "serve", *self.flags, *flags]
         level = {"QUIPU_CONSISTENCY": self.cluster.level} if self.cluster.level else {}
-        self.process = Process(words, self.log, clean_environment({**level, **self.environment}), self.cluster.folder)
+        is_single = self.cluster.nodes == [self] and not self.cluster.has_default_backoff
+        backoff = SHORT_BACKOFF if is_single and not any("--backoff" in str(word) for word in words) else {}
+        environment = clean_environment({**level, **backoff, **self.environment})
+        self.process = Process(words, self.log, environment, self.cluster.folder)
         self.may_be_dead = False
         self.http.close()
         self.http.contract = self.contract
@@ -252,6 +257,7 @@ class Cluster:
 
     QUICK = ("--heartbeat-ms", 100, "--peer-timeout-ms", 600, "--backoff-min-ms", 50, "--backoff-max-ms", 400)
     level: Optional[str] = None  # of the nodes whose flags name none; None: the program's default. See local_level.txt
+    has_default_backoff = False  # also for a single node; see SHORT_BACKOFF
 
     def __init__(self, folder: Path):
         self.folder = folder

@@ -114,6 +114,8 @@ def test_one_of_three_is_restored_while_the_others_live(cluster, archive, whose)
     books.count(first, 10)
     restore(lost, archive).start()
     books.count(lost, 10)
+    eventually(lambda: lost.log_lines("quipu join"))
+    done("join", first.id, node=lost)
     wait_mesh(nodes, within=30)
     books.settle(nodes)
     for node in nodes:
@@ -627,6 +629,8 @@ def test_a_lost_node_returns_beside_a_restored_one(cluster, forgets):
     restored.increment(100)
     wait_counts([restored, empty], 110)
     lost.start()
+    eventually(lambda: lost.log_lines("quipu join"))
+    done("join", restored.id, node=lost)
     wait_counts(nodes, 115, within=10)
 
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What clients and operators see when a node joins: the initial sync, the merge guard, `join` and `status`."""
+"""What clients and operators see when a node joins: the initial sync, `join` and `status`."""
 import socket
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
@@ -80,27 +80,6 @@ def test_silent_peer_delays_requests_briefly_and_is_reported(cluster):
             run = quipu(node, verb)
             assert run.returncode == 0 and address in run.stderr and len(run.stderr.splitlines()) == 1
             assert quipu(node, verb, "--check").returncode == 1
-
-
-@pytest.mark.parametrize("remedy", ["join", "list each other"])
-def test_wrong_peer_does_not_merge_clusters(cluster, remedy):
-    ours, theirs = cluster.start(2), cluster.start(2)
-    for nodes, count in ((ours, 1000), (theirs, 7)):
-        nodes[0].increment(count)
-        wait_counts(nodes, count)
-    alias = f"127.0.0.1:{theirs[0].port}"
-    ours[0].stop()
-    ours[0].start("--peers", alias)
-    for node in (ours[0], theirs[0]):
-        assert eventually(lambda: node.log_lines("quipu join"))[0].level == "error"
-    assert [(len(node.members()), node.count()) for node in ours + theirs] == [(2, 1000)] * 2 + [(2, 7)] * 2
-    if remedy == "join":
-        run = quipu(ours[0], "join", alias)
-        assert run.returncode == 0 and theirs[0].id in run.stdout, run
-    else:
-        theirs[0].stop()
-        theirs[0].start("--peers", f"127.0.0.1:{ours[0].port}")
-    wait_counts(ours + theirs, 1007, within=15)
 
 
 def test_join_reports_its_outcome(cluster):

@@ -22,7 +22,6 @@ from waiting import always, eventually
 
 MOVING = "votes in another region than its --region"
 RENAMED = "the voters have renamed the region"
-NO_PEERS = "lists no other node in --peers"
 budget_numbers = itertools.count()
 
 
@@ -258,22 +257,6 @@ def test_a_node_that_left_rejoins_after_the_others_have_changed_their_addresses(
         start_together(list_each_other([fourth], nodes))
         wait_voters([*nodes, fourth])
     check_budget([fourth, *nodes])
-
-
-def test_a_member_that_lists_no_peer_warns_once_its_region_uses_strict(cluster):
-    first = cluster.new(*FLAGS)
-    nodes = wait_voters(start_together([first, *(cluster.new(*FLAGS, peers=[first]) for _ in range(2))]))
-    assert not first.log_lines(NO_PEERS) and NO_PEERS not in run_at(first, "status").stderr
-    fund(nodes[1])
-    assert [line.level for line in eventually(lambda: first.log_lines(NO_PEERS), 10)] == ["warn"]
-    for node in nodes[:2]:
-        eventually(lambda: run_at(node, "status", "--check").returncode == 0, 10)
-        warnings = run_at(node, "status").stderr
-        assert f"{first.id} {NO_PEERS}" in warnings and warnings.count(NO_PEERS) == 1
-    restart(first, nodes, "--peers", first.id)
-    eventually(lambda: NO_PEERS in run_at(first, "status").stderr)
-    restart(first, list_each_other(nodes))
-    assert NO_PEERS not in run_at(first, "status").stderr
 
 
 def test_a_node_that_lists_its_peers_starts_no_cluster_after_losing_its_disk(cluster):

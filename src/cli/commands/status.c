@@ -261,6 +261,17 @@ static bool warn_of_other_relays(const struct output *out, const char *self, con
     return warned;
 }
 
+/* Two clusters may run side by side on purpose, so --check passes. */
+static void warn_of_foreign_nodes(const struct output *out, const char *node, const json_t *report)
+{
+    const json_t *nodes = json_object_get(report, "foreign_nodes");
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        const char *foreign = ask_text(json_array_get(nodes, i), "node");
+        const char *error = ask_text(json_array_get(nodes, i), "error");
+        if (foreign && error) output_error(out, "warning: %s refuses %s: %s", node, foreign, error);
+    }
+}
+
 /* Only a member itself knows of its clock, its limits, its links and its clients' waits. self may be NULL. */
 static bool warn_of_reports(const struct output *out, const char *self, json_t *reports)
 {
@@ -268,6 +279,7 @@ static bool warn_of_reports(const struct output *out, const char *self, json_t *
     for (void *at = json_object_iter(reports); at; at = json_object_iter_next(reports, at)) {
         const char *node = json_object_iter_key(at);
         const json_t *report = json_object_iter_value(at), *waits = json_object_get(report, "waits");
+        warn_of_foreign_nodes(out, node, report);
         warned |= warn_of_clock(out, node, report);
         warned |= warn_of_limits(out, node, report);
         warned |= warn_of_certificate(out, node, report);
@@ -423,6 +435,7 @@ static int show_status(const struct options *o, struct output *out, const json_t
     if (!self || !name || !replica || !json_is_array(members)) return ask_report_unexpected(out, &o->node);
     if (out->table) {
         output_line(out, "node %s, cluster %s", self, name);
+        if (ask_text(cluster, "cluster_id")) output_line(out, "cluster ID %s", ask_text(cluster, "cluster_id"));
         output_line(out, "replica %s", replica);
     } else {
         output_line(out, "node %s, cluster %s, replica %s", self, name, replica);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* This node's view of the cluster, membership changes, the digest for verify, and health checks. */
+#include "cluster/cluster_id.h"
 #include "command/admin.h"
 #include "command/admission.h"
 #include "command/ledger/ledger.h"
@@ -80,6 +81,20 @@ static void write_contacts(struct buffer *out, const struct view *view)
         buffer_printf(out, ",\"state\":\"%s\",\"unreached\":%s,\"error\":", contact->state,
                       contact->is_unreached ? "true" : "false");
         json_write_text(out, bytes_of_text(contact->error));
+        buffer_u8(out, '}');
+    }
+    buffer_u8(out, ']');
+}
+
+static void write_cluster_ids(struct buffer *out, const struct view *view)
+{
+    if (view->cluster_id != 0) buffer_printf(out, ",\"cluster_id\":\"" CLUSTER_ID_FORMAT "\"", view->cluster_id);
+    buffer_text(out, ",\"foreign_nodes\":[");
+    for (uint32_t i = 0; i < view->foreign_nodes_count; i++) {
+        const struct view_foreign_node *foreign = &view->foreign_nodes[i];
+        buffer_printf(out, "%s{\"cluster_id\":\"" CLUSTER_ID_FORMAT "\"", i > 0 ? "," : "", foreign->cluster_id);
+        write_text(out, "node", foreign->node);
+        write_text(out, "error", foreign->error);
         buffer_u8(out, '}');
     }
     buffer_u8(out, ']');
@@ -203,6 +218,7 @@ void cluster_get(struct exchange *x)
     const bool is_skewed = view->clock.source != TIME_WALL;
     buffer_printf(body, ",\"clock_skew_ms\":%" PRId64, is_skewed ? view->clock.ahead_ms : 0);
     if (is_skewed) buffer_printf(body, ",\"clock_effect\":\"%s\"", view_clock_effect(view->clock));
+    write_cluster_ids(body, view);
     write_waits(body, view);
     write_strict(body, &view->strict, command_strict_obstacle(x->service, view));
     write_memory(body, x->service);

@@ -38,7 +38,8 @@ static enum admin_result check_time(const struct node *n, uint64_t time_ms)
 
 void confirmation_take(struct node *n, const struct event *event)
 {
-    const struct waiter waiter = { event->as.admin.ticket, n->now_ms + TIMEOUT_MS };
+    const struct waiter waiter = { event->as.admin.ticket,
+                                   greater(n->now_ms, bootstrap_dialled_by_ms(n)) + TIMEOUT_MS };
     int64_t time_ms = 0;
     REQUIRE(bytes_to_int64(event->as.admin.name, &time_ms) == ERR_OK && time_ms >= 0);
     const enum admin_result result = check_time(n, (uint64_t)time_ms);

@@ -6,11 +6,11 @@
  *  (2) A node settles a writer that leaves. It also does if it has all the entries that the writer has announced, and
  *      gets its goodbye.
  *  (3) Without a goodbye, the link must have worked until it ended, and the port must be found closed, or taken by a
- *      new replica ID, within a peer timeout. The writer's events must also have waited for a peer before their
- * replies. (4) A node settles its own former ID. It begins a new run after a restart, and whenever it learns that its
- * ID is not running. With a copied, restored or corrupt data directory, it cancels no loss from before its start. (5) A
- * restored node settles the backup's members, since the operator has given up their later writes. (6) Each change is
- * sent at once, so it precedes the node's next answer to a poll. */
+ *      new replica ID, within a peer timeout. The writer's events must also have waited for a peer.
+ *  (4) A node settles its own former ID. It begins a new run after a restart, and whenever it learns that its ID is
+ *      not running. With a copied, restored or corrupt data directory, it cancels no loss from before its start.
+ *  (5) A restored node settles the backup's members, since the operator has given up their later writes.
+ *  (6) Each change is sent at once, so it precedes the node's next answer to a poll. */
 #ifndef QUIPU_NODE_METERS_LOST_MEMBERS_H
 #define QUIPU_NODE_METERS_LOST_MEMBERS_H
 

@@ -4,14 +4,6 @@
 #include "node/context.h"
 #include "node/peers/region.h"
 
-static bool peers_take_probes(const struct node *n)
-{
-    FOR_EACH_PEER (n, l) {
-        if (!(l->options & OPTION_ALIAS_PROBE)) return false;
-    }
-    return true;
-}
-
 /* The member list dials an address by itself unless it has led to a member that has a direct link. */
 static bool is_idle_alias(const struct node *n, const struct contact *c)
 {
@@ -23,7 +15,7 @@ void alias_probe_tick(struct node *n)
 {
     for (uint32_t i = 0; i < n->members.contacts_count && !n->stopping && !n->failed; i++) {
         struct contact *c = &n->members.contacts[i];
-        if (n->now_ms < c->probe_ms || !is_idle_alias(n, c) || !peers_take_probes(n)) continue;
+        if (n->now_ms < c->probe_ms || !is_idle_alias(n, c)) continue;
         struct peer_link *l = c->probe_ms > 0 ? link_connect(n, c->address) : NULL;
         if (l) l->is_probe = true;
         c->probe_ms = n->now_ms + backoff_fail(&c->probe_backoff, &n->random);

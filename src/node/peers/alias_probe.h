@@ -4,8 +4,9 @@
  *
  *  (1) The probes follow the backoff of a failed dial, so they become rare but never end.
  *  (2) A probe's HELLO says that it is one. A receiver that already has a link to the sender closes the probe, so a
- *      probe never replaces a link. Release 0.8.0 would replace it, so no probe is sent while such a peer is linked.
- *  (3) With any other receiver, the probe is an ordinary link. merge_guard.h lets the two groups merge. */
+ *      probe never replaces a link.
+ *  (3) With any other receiver, the probe is an ordinary link. Two groups that list the alias merge (cluster_guard.h).
+ */
 #ifndef QUIPU_NODE_PEERS_ALIAS_PROBE_H
 #define QUIPU_NODE_PEERS_ALIAS_PROBE_H
 

@@ -5,11 +5,13 @@
 #include "node/staging.h"
 
 #define MARKER_TAG "bootstrapping"
-#define DIALLED_WITHIN_MS 1900u /* peers redial a lost member twice by then; less than a complete answer waits */
+#define DISCOVERED_WITHIN_MS 1000u /* a node announces itself three times by then */
 
 struct bootstrap {
     struct view_bootstrap now;
     atomic_bool lacks_cluster; /* bootstrap_flag */
+    atomic_bool awaits_dial;   /* bootstrap_dial_flag */
+    uint64_t dialled_by_ms;    /* rule (5); 0: it does not apply any more */
     uint64_t options;          /* as sent to the peers */
     bool has_marker;           /* in the recovered journal */
     bool was_empty;            /* at the start */
@@ -52,10 +54,37 @@ bool bootstrap_is_unanimous(const struct node *n)
     return bootstrap_knows_cluster(n) && has_all_answers(n);
 }
 
+/* --- Rule (5) --- */
+
+uint64_t bootstrap_dialled_by_ms(const struct node *n)
+{
+    return n->bootstrap->dialled_by_ms;
+}
+
 bool bootstrap_may_be_dialled(const struct node *n)
 {
-    return n->has_new_id && !membership_has_members(&n->members) && n->now_ms < n->started_ms + DIALLED_WITHIN_MS;
+    return atomic_load(&n->bootstrap->awaits_dial);
 }
+
+const atomic_bool *bootstrap_dial_flag(const struct node *n)
+{
+    return &n->bootstrap->awaits_dial;
+}
+
+/* A peer's first digest starts the initial sync, for which the clients wait from then on. */
+void bootstrap_await_dial(struct node *n)
+{
+    struct bootstrap *b = n->bootstrap;
+    if (b->dialled_by_ms == 0) return;
+    bool has_ended = n->now_ms >= b->dialled_by_ms;
+    FOR_EACH_PEER (n, l) has_ended |= l->digest.received_full;
+    if (has_ended) b->dialled_by_ms = 0;
+    const bool awaits_dial = !has_ended && bootstrap_knows_cluster(n);
+    n->view_version += atomic_exchange(&b->awaits_dial, awaits_dial) != awaits_dial;
+    if (awaits_dial) n->wake.tick_ms = lesser(n->wake.tick_ms, b->dialled_by_ms);
+}
+
+/* --- Pods --- */
 
 void node_runs_in_pod(struct node *n)
 {
@@ -113,6 +142,9 @@ void bootstrap_start(struct node *n, bool has_unfinished_sync)
     struct bootstrap *b = n->bootstrap;
     const bool knew = n->members.members_count > 0 && !b->has_marker && !has_unfinished_sync;
     b->was_empty = !bootstrap_has_data(n);
+    const uint64_t wait_ms =
+        lesser(membership_redial_ms(&n->members), n->config.has_discovery ? DISCOVERED_WITHIN_MS : UINT64_MAX);
+    if (b->was_empty && n->members.members_count == 0) b->dialled_by_ms = n->now_ms + wait_ms;
     b->now.state = knew ? BOOTSTRAP_DONE : BOOTSTRAP_COPYING;
 }
 

@@ -12,6 +12,8 @@
  *  (3) A pod (node/node.h) counts the other pods of its StatefulSet as a configured peer until it has met one.
  *  (4) If only some members have a --region, the cluster may be one region that is being named. So a node that would
  *      found a region beside members of the other kind does not know its cluster.
+ *  (5) An empty node that is a cluster of its own may have lost its disk. So strict commands, complete answers and
+ *      events with an id wait until it has a peer, or the members of a former cluster would have dialled it.
  *
  * A node that does not know its cluster is not synced, gives no complete answers, founds no region, and takes no event
  * that only the meter's ids could show to be a replay. It may still become ready, so that an operator can create a
@@ -40,8 +42,12 @@ const atomic_bool *bootstrap_flag(const struct node *n);
 /* Whether the node knows its cluster, and all its own configured peers have answered. A decision that no majority of
  * the voters backs needs both, since any of those peers could have made another. */
 bool bootstrap_is_unanimous(const struct node *n);
-/* Whether this is a new node without members, which the peers of a lost disk may still dial. */
+/* Rule (5). bootstrap_review.h calls the first in each step. Any thread may read the flag, which is set during the
+ * wait. */
+void bootstrap_await_dial(struct node *n);
 bool bootstrap_may_be_dialled(const struct node *n);
+const atomic_bool *bootstrap_dial_flag(const struct node *n);
+uint64_t bootstrap_dialled_by_ms(const struct node *n); /* the end of the wait, or 0 */
 /* False if the node has evidence that its cluster exists, and so must not serve without it. */
 bool bootstrap_allows_ready(const struct node *n);
 

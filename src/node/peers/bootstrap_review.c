@@ -125,6 +125,7 @@ void bootstrap_review_step(struct node *n, bool timed)
         initial_sync_hold(n, status.state == BOOTSTRAP_AWAITS_LOAD);
         if (bootstrap_options(n) != announced) announce(n);
     }
+    bootstrap_await_dial(n);
     if (timed && !n->stopping) log_wait(n);
 }
 

@@ -2,7 +2,6 @@
 #include "node/peers/peer_link.h"
 
 #include "node/context.h"
-#include "node/peers/merge_guard.h"
 
 struct link_table {
     uint32_t cap;   /* of n->links */
@@ -122,7 +121,7 @@ void link_close(struct node *n, struct peer_link *l, const char *why)
 
 void link_close_refused(struct node *n, struct peer_link *l, const char *peer, const char *why)
 {
-    node_notice(n, strcmp(why, MERGE_REFUSAL) == 0 ? NOTICE_MERGE_REFUSED : NOTICE_LINK_REFUSED, peer, 0, why);
+    node_notice(n, NOTICE_LINK_REFUSED, peer, 0, why);
     l->was_refused = true;
     link_close(n, l, why);
 }

@@ -10,6 +10,7 @@
 #include "node/gc/resync.h"
 #include "node/gc/watermarks.h"
 #include "node/ids/receipt_sync.h"
+#include "node/peers/cluster_guard.h"
 #include "node/peers/link_monitor.h"
 #include "node/peers/peering.h"
 #include "node/peers/readiness.h"
@@ -40,7 +41,7 @@ enum link_stage {
 
 /* Each group names its writers, as in struct node (context.h). */
 struct peer_link {
-    /* Written by peer_link.c, peering.c, tunnel.c. */
+    /* Written by peer_link.c, peering.c, tunnel.c, cluster_guard.c. */
     link_id id;
     enum link_stage stage;
     bool dialled, to_clone, was_refused;
@@ -50,6 +51,9 @@ struct peer_link {
     char why[LINK_ERROR_BYTES];     /* why this side closed it */
     uint64_t incarnation_id;        /* the peer's */
     uint64_t opened_ms, established_ms;
+
+    /* Written by cluster_guard.c. */
+    struct cluster_link cluster;
 
     /* Written by alias_probe.c. */
     bool is_probe;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* peering: the life cycle of links. The dialling side sends HELLO first, and the other replies with its own. Both then
- * send their options and members, and answer the other's options with a digest.
+/* peering: the life cycle of links. The dialling side sends HELLO first, and the other replies with its own. They may
+ * first have to agree on their cluster (cluster_guard.h). Both then send their options and members, and answer the
+ * other's options with a digest.
  *
  * Two nodes may dial each other simultaneously, and a peer may reconnect before its old link is found dead. Each pair
  * keeps one link. A new link replaces the old one if the peer has restarted, the same side dialled both, or the old one
@@ -10,16 +11,15 @@
  * direct link replaces a tunnel only after a time as a standby (link_monitor.h). The side that ends this time starts to
  * use it, and the other follows at the first such frame. */
 #include "node/peers/peering.h"
-#include "node/cluster_id.h"
 
 #include "base/force.h"
+#include "node/cluster_label.h"
 #include "node/context.h"
 #include "node/gc/horizon.h"
 #include "node/gc/reconcile.h"
 #include "node/peers/alias_probe.h"
 #include "node/peers/format.h"
 #include "node/peers/heartbeat.h"
-#include "node/peers/merge_guard.h"
 #include "node/peers/query.h"
 #include "node/peers/region.h"
 #include "node/peers/relay.h"
@@ -30,25 +30,21 @@
 #include "node/strict/proposer.h"
 
 #define LIVENESS_BYTES 1024u /* see note_partial_frame */
+#define RETRIES_LOGGED 8u    /* of a member: the first so many, and then one in so many */
+#define FEATURES_REFUSAL "it requires features that this version lacks; upgrade this node"
 
 static void send_hello(struct node *n, struct peer_link *l)
 {
-    struct buffer body = { 0 }, sample = { 0 };
-    const struct contact *contact = l->dialled ? membership_contact_of(&n->members, l->id) : NULL;
-    if (l->is_probe) contact = membership_find_contact(&n->members, bytes_of_text(l->remote));
-    if (contact) merge_guard_sample(n, contact, &sample);
-    body.failed = sample.failed;
+    struct buffer body = { 0 };
     struct hello hello = { .version = PROTOCOL_VERSION,
-                           .features = FEATURES_FORMAT_3,
                            .reads_scoped = true,
                            .is_probe = l->is_probe,
                            .cluster = bytes_of_text(n->cluster),
                            .node = bytes_of_text(n->name),
                            .replica = *replicas_id(n->replicas, n->own),
-                           .incarnation_id = n->incarnation_id,
-                           .sample = buffer_view(&sample) };
+                           .incarnation_id = n->incarnation_id };
+    cluster_guard_prepare_hello(n, l, &hello);
     hello_write(&body, &hello);
-    buffer_release(&sample);
     node_send_body(n, l, FRAME_HELLO, &body);
 }
 
@@ -96,22 +92,26 @@ static bool is_old_release(const struct node *n, const struct hello *hello)
     return !hello->reads_scoped || (known != 0 && known == hello->incarnation_id);
 }
 
-/* Why the link is refused, for the peer and the log. NULL: it is not. */
-static const char *hello_objection(const struct node *n, const struct hello *hello)
+/* Why the link is refused, for the peer and the log. NULL: it is not, if the sender has this node's cluster ID. */
+static const char *hello_objection(struct node *n, const struct peer_link *l, const struct hello *hello)
 {
-    bool same_name = bytes_equal(hello->node, bytes_of_text(n->name));
     const struct bytes cluster = bytes_of_text(n->cluster);
-    if (!bytes_equal(cluster_id_name(hello->cluster), cluster_id_name(cluster)))
+    if (!bytes_equal(cluster_label_name(hello->cluster), cluster_label_name(cluster)))
         return "it belongs to another cluster; check --cluster";
     if (!bytes_equal(hello->cluster, cluster)) return "it belongs to another shard; check --shards-file";
     if (hello->version != PROTOCOL_VERSION) return "incompatible peer protocol version";
-    if (hello->features & ~(uint64_t)FEATURES_FORMAT_3)
-        return "it requires features that this version lacks; upgrade this node";
+    if (hello->features & ~(uint64_t)(FEATURES_FORMAT_3 | FEATURES_FORMAT_8)) return FEATURES_REFUSAL;
     if (is_old_release(n, hello)) return format_refusal(n);
-    if (hello->incarnation_id == n->incarnation_id && same_name) return objection_self;
-    if (same_name) return objection_name;
-    if (id128_equal(&hello->replica, replicas_id(n->replicas, n->own))) return objection_copy;
-    return NULL;
+    if (hello->incarnation_id == n->incarnation_id && bytes_equal(hello->node, bytes_of_text(n->name)))
+        return objection_self;
+    return cluster_guard_old_release_refusal(n, l, hello);
+}
+
+/* The same for a node of this cluster. */
+static const char *duplicate_objection(const struct node *n, const struct hello *hello)
+{
+    if (bytes_equal(hello->node, bytes_of_text(n->name))) return objection_name;
+    return id128_equal(&hello->replica, replicas_id(n->replicas, n->own)) ? objection_copy : NULL;
 }
 
 /* The clone has to detect the conflict too. Both sides then exchange only their histories. */
@@ -124,9 +124,8 @@ static void meet_clone(struct node *n, struct peer_link *l)
 }
 
 /* True if the link will not be established. */
-static bool objected(struct node *n, struct peer_link *l, const struct hello *hello)
+static bool objected(struct node *n, struct peer_link *l, const struct hello *hello, const char *objection)
 {
-    const char *objection = hello_objection(n, hello);
     if (!objection) return false;
     if (objection == objection_self) {
         struct contact *contact = l->dialled ? membership_contact_of(&n->members, l->id) : NULL;
@@ -189,6 +188,7 @@ static void adopt(struct node *n, struct peer_link *l)
     outage_link_up(n, l);
     if (membership_linked(&n->members, l->member, l->id, n->now_ms))
         node_notice(n, NOTICE_PEER_UP, member->name, 0, "");
+    cluster_guard_send(n, l);
     sync_send_options(n, l);      /* before the heartbeat and the digest, whose answers depend on them */
     heartbeat_send(n, l);         /* before the digest, so that the peer's clock precedes its entries */
     roster_send_members(n, l, 0); /* before the digest, so that a vote includes these members (finalize.h) */
@@ -200,15 +200,12 @@ static void receive_hello(struct node *n, struct peer_link *l, const struct hell
         link_broken(n, l, "the handshake names another member than the relay does");
         return;
     }
-    if (objected(n, l, hello)) return;
+    if (objected(n, l, hello, hello_objection(n, l, hello))) return;
     if (alias_probe_is_redundant(n, hello)) {
         link_close(n, l, "already connected");
         return;
     }
-    if (merge_guard_refuses(n, hello)) {
-        refuse(n, l, hello, MERGE_REFUSAL);
-        return;
-    }
+    if (!cluster_guard_admits(n, l, hello) || objected(n, l, hello, duplicate_objection(n, hello))) return;
     uint32_t member;
     enum err err = roster_admit(n, l, hello, &member);
     if (err == ERR_NOMEM) n->failed = true;
@@ -221,6 +218,7 @@ static void receive_hello(struct node *n, struct peer_link *l, const struct hell
     l->member = member;
     l->incarnation_id = hello->incarnation_id;
     l->peering.hello_replica = hello->replica;
+    cluster_guard_note_member(n, l);
     const struct peer_link *old = region_link(n, &n->members.members[member]);
     /* A HELLO in reply would make the opener of a tunnel give up the link that stays. */
     if (!l->dialled && !(link_is_tunnel(l) && old_link_stays(n, old, l))) send_hello(n, l);
@@ -238,7 +236,8 @@ static void refused(struct node *n, struct peer_link *l, struct bytes why)
     size_t len = why.len < sizeof text ? why.len : sizeof text - 1;
     for (size_t i = 0; i < len; i++) text[i] = why.ptr[i] >= ' ' && why.ptr[i] <= '~' ? (char)why.ptr[i] : '?';
     text[len] = '\0';
-    link_close_refused(n, l, l->remote, text);
+    const bool is_old_release = strcmp(text, FEATURES_REFUSAL) == 0; /* no later one lacks these features */
+    link_close_refused(n, l, l->remote, is_old_release ? FORMAT_8_REFUSAL : text);
 }
 
 static void receive_opening_frame(struct node *n, struct peer_link *l, const struct frame *frame)
@@ -251,10 +250,12 @@ static void receive_opening_frame(struct node *n, struct peer_link *l, const str
     }
     if (frame->kind == FRAME_REFUSE)
         refused(n, l, frame->body);
-    else if (frame->kind != FRAME_HELLO || hello_read(frame->body, &hello) != ERR_OK)
-        link_broken(n, l, "malformed handshake");
-    else
+    else if (frame->kind == FRAME_HELLO && hello_read(frame->body, &hello) == ERR_OK)
         receive_hello(n, l, &hello);
+    else if (frame->kind != FRAME_CLUSTER)
+        link_broken(n, l, "malformed handshake");
+    else if (cluster_guard_negotiate(n, l, frame->body))
+        send_hello(n, l);
 }
 
 static void take_relay_frame(struct node *n, struct peer_link *l, struct bytes body)
@@ -300,6 +301,7 @@ static frame_handler *const frame_handlers[UINT8_MAX + 1] = {
     [FRAME_VOTE] = proposer_receive,
     [FRAME_UNSYNCED] = unsynced_receive,
     [FRAME_FORWARD] = forward_receive,
+    [FRAME_CLUSTER] = cluster_guard_receive,
 };
 
 static void dispatch_frame(struct node *n, struct peer_link *l, const struct frame *frame)
@@ -388,7 +390,13 @@ static void dial_ended(struct node *n, struct peer_link *l, const char *reason, 
         link_monitor_dial_failed(n, member, c->was_refused ? LINK_FAILURE_REJECTED : failure);
     uint64_t lived_ms = l->established_ms > 0 ? n->now_ms - l->established_ms : 0;
     uint64_t delay = membership_dial_ended(&n->members, c, lived_ms, n->now_ms);
-    if (delay > 0 && !n->stopping && !l->peering.to_self) node_notice(n, NOTICE_RETRY, c->address, delay, reason);
+    if (l->cluster.is_foreign && contact_is_only_discovered(c)) c->gone = true; /* until discovery reports it again */
+    const bool is_expected =
+        l->peering.to_self || l->cluster.is_foreign || (l->cluster.is_undecided && c->is_discovered);
+    const bool is_repeated =
+        member && c->backoff.failures > RETRIES_LOGGED && c->backoff.failures % RETRIES_LOGGED != 0;
+    if (delay > 0 && !n->stopping && !is_expected && !is_repeated)
+        node_notice(n, NOTICE_RETRY, c->address, delay, reason);
 }
 
 static void link_down(struct node *n, struct peer_link *l, const char *reason, enum link_failure failure)

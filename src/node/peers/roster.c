@@ -350,8 +350,8 @@ void roster_take_seed(struct node *n, const char *address, bool from_discovery, 
     uint32_t member = membership_find(&n->members, seed);
     /* Discovery repeats its results, which must not bypass the backoff of a known member. */
     if (from_discovery && member != MEMBER_NONE && n->members.members[member].met) return; /* a removal clears `met` */
-    enum err err =
-        from_dns ? membership_resolved(&n->members, seed, n->now_ms) : membership_invite(&n->members, seed, n->now_ms);
+    const enum err err = from_dns ? membership_resolved(&n->members, seed, n->now_ms)
+                                  : membership_invite(&n->members, seed, from_discovery, n->now_ms);
     if (err == ERR_NOMEM) n->failed = true;
 }
 

@@ -26,8 +26,8 @@ struct lock {
 
 struct admission node_admission(struct node *n)
 {
-    return (struct admission){ node_barrier_rounds(n), catch_up_status(n), &n->lock->shared,
-                               bulk_gate(n),           bootstrap_flag(n),  node_peer_rounds(n) };
+    return (struct admission){ node_barrier_rounds(n), catch_up_status(n),  &n->lock->shared,      bulk_gate(n),
+                               bootstrap_flag(n),      node_peer_rounds(n), bootstrap_dial_flag(n) };
 }
 
 bool lock_has_holders(const struct node *n)

@@ -28,11 +28,7 @@ static const char *find_warning(const struct node *n)
         if (n->status.region[0] == '\0' && member_is_active(m) && m->coordination.is_foreign)
             return "has no --region, but other members do; they vote separately, so both can grant the same credit";
     }
-    for (uint32_t i = 0; i < n->members.contacts_count; i++) {
-        if (contact_is_configured(&n->members.contacts[i]) && !n->members.contacts[i].is_self) return NULL;
-    }
-    return "lists no other node in --peers, so if it loses its disk, it starts a new cluster and grants used credit "
-           "again; add the other members";
+    return NULL;
 }
 
 static struct view_strict evaluate(const struct node *n)

@@ -154,6 +154,7 @@ enum strict_refusal turns_expected_refusal(const struct node *n)
     const enum strict_refusal obstacle = find_obstacle(n);
     if (obstacle != STRICT_ADMITTED) return obstacle;
     if (is_unstable(n)) return STRICT_UNSTABLE;
+    if (bootstrap_may_be_dialled(n)) return STRICT_NEW_NODE;
     const bool is_behind = catch_up_is_overdue(n) || initial_sync_blocks(n) || n->journal_full;
     return is_behind || lock_role(n) == ROLE_BYPASSES ? STRICT_BEHIND : STRICT_ADMITTED;
 }
@@ -226,7 +227,7 @@ static bool request_lock(struct node *n)
     const bool is_wanted = has_waiters(n) || must_probe;
     voter_set_urgent(n, is_wanted || wants_probe);
     if (!is_wanted) t->deadline_ms = 0;
-    if (!is_wanted || atomic_load(&t->gate.turns.holders) > 0) return false;
+    if (!is_wanted || atomic_load(&t->gate.turns.holders) > 0 || bootstrap_may_be_dialled(n)) return false;
     if (has_waiters(n) && !acceptor_is_used(n)) {
         electorate_note_use(n);
         announcer_step(n, false); /* before the request for the lock, so that no peer goes on without it */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "server/disk/inspect.h"
 
-#include "node/cluster_id.h"
+#include "node/cluster_label.h"
 #include "node/node.h"
 #include "os/clock.h"
 #include "os/entropy.h"
@@ -29,10 +29,10 @@ static enum err find_cluster(void *context, uint8_t kind, struct bytes record)
     struct reader r = reader_of(record);
     (void)reader_u8(&r); /* version and replica ID, which the node validates later */
     (void)reader_id(&r);
-    const struct bytes id = reader_string(&r, sizeof contents->cluster_id - 1);
+    const struct bytes id = reader_string(&r, sizeof contents->cluster_label - 1);
     if (r.failed || id.len == 0) return ERR_OK;
-    const struct bytes name = cluster_id_name(id), slots = cluster_id_slots(id);
-    memcpy(contents->cluster_id, id.ptr, id.len);
+    const struct bytes name = cluster_label_name(id), slots = cluster_label_slots(id);
+    memcpy(contents->cluster_label, id.ptr, id.len);
     memcpy(contents->cluster, name.ptr, name.len);
     if (name.len < id.len) memcpy(contents->slots, slots.ptr, lesser(slots.len, sizeof contents->slots - 1));
     return ERR_EXISTS;
@@ -42,7 +42,7 @@ static enum err make_node(const struct contents *contents, struct stats *stats, 
 {
     const struct node_options options = {
         .name = "localhost:1",
-        .cluster = contents->cluster_id[0] ? contents->cluster_id : "quipu",
+        .cluster = contents->cluster_label[0] ? contents->cluster_label : "quipu",
         .heartbeat_ms = 500,
         .peer_timeout_ms = 3000,
         .backoff_ms_min = 500,

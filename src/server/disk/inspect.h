@@ -14,11 +14,11 @@ struct stats;
 
 struct contents {
     uint64_t counters;
-    char cluster_id[CLUSTER_BYTES_MAX]; /* node/cluster_id.h; empty if it is not recorded */
-    char cluster[CLUSTER_BYTES_MAX];    /* its name */
-    char slots[sizeof "16383-16383"];   /* its range; empty unless it is one of several shards */
-    struct id128 replica;               /* the replica ID that the node would continue with */
-    uint64_t own_seq;                   /* its last seq */
+    char cluster_label[CLUSTER_BYTES_MAX]; /* node/cluster_label.h; empty if it is not recorded */
+    char cluster[CLUSTER_BYTES_MAX];       /* its name */
+    char slots[sizeof "16383-16383"];      /* its range; empty unless it is one of several shards */
+    struct id128 replica;                  /* the replica ID that the node would continue with */
+    uint64_t own_seq;                      /* its last seq */
     struct journal_report journal;
 };
 
@@ -28,7 +28,7 @@ MUST_USE enum err inspect(struct files *files, struct contents *ret_contents);
 /* The same, and passes on the recovered node, for node_free. Nothing steps it, so it contacts no peer. */
 MUST_USE enum err inspect_node(struct files *files, struct stats *stats, struct contents *ret_contents,
                                struct node **ret_node);
-/* Sets only cluster_id, cluster and slots, and reads no further than the record that has them. */
+/* Sets only cluster_label, cluster and slots, and reads no further than the record that has them. */
 MUST_USE enum err inspect_identity(struct files *files, struct contents *ret_contents);
 
 /* One-line descriptions of a corrupt range, and of why a journal was refused. */

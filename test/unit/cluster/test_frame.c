@@ -174,13 +174,14 @@ static void test_hello_round_trip(void **state)
     struct hello hello = example_hello(), back;
     struct buffer body = { 0 };
     hello.features = 1ull << 63;
-    hello.sample = bytes_of_text("proof");
+    hello.hint = 5;
+    hello.cluster_id = UINT64_MAX;
     hello_write(&body, &hello);
     assert_ok(hello_read(buffer_view(&body), &back));
     assert_int_equal(back.version, 1);
     assert_true(back.features == hello.features && back.incarnation_id == hello.incarnation_id);
     assert_true(bytes_equal(back.cluster, hello.cluster) && bytes_equal(back.node, hello.node));
-    assert_true(bytes_equal(back.sample, hello.sample) && id128_equal(&back.replica, &hello.replica));
+    assert_true(back.hint == 5 && back.cluster_id == UINT64_MAX && id128_equal(&back.replica, &hello.replica));
     for (size_t len = 0; len < body.len; len++) assert_err(read_hello(bytes_of(body.ptr, len)), ERR_CORRUPT);
     buffer_release(&body);
 }
@@ -193,10 +194,10 @@ static void test_hello_says_whether_it_is_a_probe(void **state)
         struct buffer body = { 0 };
         hello.reads_scoped = true;
         hello.is_probe = variant & 1;
-        hello.sample = bytes_of_text(variant & 2 ? "one hash" : "");
+        hello.cluster_id = variant & 2;
         hello_write(&body, &hello);
         assert_ok(hello_read(buffer_view(&body), &back));
-        assert_true(back.reads_scoped && back.is_probe == hello.is_probe && bytes_equal(back.sample, hello.sample));
+        assert_true(back.reads_scoped && back.is_probe == hello.is_probe && back.cluster_id == hello.cluster_id);
         buffer_release(&body);
     }
 }
@@ -223,9 +224,6 @@ static void test_invalid_hello_is_rejected(void **state)
     hello.cluster = bytes_of(filler, CLUSTER_BYTES_MAX);
     assert_ok(reread(&hello, ""));
     hello.cluster = bytes_of(filler, CLUSTER_BYTES_MAX + 1);
-    assert_err(reread(&hello, ""), ERR_CORRUPT);
-    hello = example_hello();
-    hello.sample = bytes_of(filler, 256);
     assert_err(reread(&hello, ""), ERR_CORRUPT);
 }
 

@@ -251,11 +251,14 @@ static void test_member_is_redialled_forever_with_backoff(void **state)
         struct contact *c = membership_due(&r.m, now);
         assert_non_null(c);
         dial_fails(&r, c, now);
-        assert_in_range(c->next_ms - now, expected * 8 / 10, expected * 12 / 10);
+        assert_in_range(c->next_ms - now, expected * 8 / 10, lesser(expected * 12 / 10, MEMBER_REDIAL_MS));
         assert_null(membership_due(&r.m, c->next_ms - 1));
         now = c->next_ms;
-        expected = expected * 2 > 30000 ? 30000 : expected * 2;
+        expected = lesser(expected * 2, MEMBER_REDIAL_MS);
     }
+    struct contact *c = membership_due(&r.m, now);
+    membership_dialled(&r.m, c, 7, now);
+    assert_int_equal(membership_dial_ended(&r.m, c, 0, now + 3000), MEMBER_REDIAL_MS - 3000); /* it timed out */
     rig_release(&r);
 }
 
@@ -279,7 +282,7 @@ static void test_healthy_link_resets_the_backoff(void **state)
     (void)state;
     const struct {
         uint64_t lived_ms, low, high;
-    } rows[] = { { HEALTHY_AFTER_MS - 1, 12800, 19200 }, { HEALTHY_AFTER_MS, 400, 600 } };
+    } rows[] = { { HEALTHY_AFTER_MS - 1, MEMBER_REDIAL_MS, MEMBER_REDIAL_MS }, { HEALTHY_AFTER_MS, 400, 600 } };
     for (size_t i = 0; i < 2; i++) {
         struct rig r;
         rig_init(&r, 1);

@@ -348,7 +348,7 @@ static void test_seed_is_unanswered_until_it_is_a_member_or_forgotten(void **sta
     rig_init(&r, 1);
     assert_ok(membership_contact(&r.m, bytes_of_text("a:1"), CONTACT_SEED, START));
     assert_ok(membership_contact(&r.m, bytes_of_text("b:1"), CONTACT_SEED, START));
-    assert_ok(membership_invite(&r.m, bytes_of_text("discovered:1"), START));
+    assert_ok(membership_invite(&r.m, bytes_of_text("discovered:1"), true, START));
     assert_string_equal(unanswered(&r, START), "a:1");
     admit(&r, "a:1");
     assert_string_equal(unanswered(&r, START), "b:1");

@@ -123,7 +123,7 @@ static void world_init(struct world *w)
     service->is_consistency_set = true;
     for (size_t i = 0; i < 3; i++) service->meter_retention_ms[i] = UINT64_C(1) << 40;
     run_resp(w, "SET k 10\r\nQUIPU.RECORD m 5\r\n");
-    const struct admission admission = { &w->reads, &w->catch_up, &w->lock, &w->bulk, NULL, &w->events };
+    const struct admission admission = { &w->reads, &w->catch_up, &w->lock, &w->bulk, NULL, &w->events, NULL };
     wait_queue_init(&w->waits, &(struct wait_queue_options){ admission, &w->strict, now_ms, NULL });
     key_claims_init(&w->claims);
     w->locks.users = &w->lock_users;

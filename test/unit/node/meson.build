@@ -3,6 +3,7 @@
 pair = static_library('pair', 'pair.c', include_directories: root, dependencies: [cmocka], link_with: sim)
 
 unit_tests = {
+  'cluster_guard': { 'link': sim, 'threaded': false },
   'faults': { 'link': [pair, sim], 'threaded': false },
   'heartbeat': { 'link': node, 'threaded': false },
   'initial_sync': { 'link': sim, 'threaded': false },

@@ -376,6 +376,12 @@ bool pair_agrees(struct pair *p)
     return is_same;
 }
 
+enum err pair_join(struct pair *p, uint32_t which)
+{
+    pair_post(p, which, (struct event){ .kind = EVENT_SEED, .as.seed.address = pair_address(1 - which) });
+    return pair_run(p);
+}
+
 enum err pair_leave(struct pair *p, uint32_t which)
 {
     pair_post(p, which,

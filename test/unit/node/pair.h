@@ -73,6 +73,7 @@ bool pair_agrees(struct pair *p);
 void pair_settle(struct pair *p);
 /* Every acknowledged increment is present, and nothing else except unacknowledged ones. */
 void pair_expect_exact(struct pair *p, uint32_t which);
+MUST_USE enum err pair_join(struct pair *p, uint32_t which);  /* `quipu join` with the other node's address */
 MUST_USE enum err pair_leave(struct pair *p, uint32_t which); /* sends a leave request */
 
 /* Creates two empty disks and starts no node. */

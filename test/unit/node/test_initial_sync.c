@@ -170,59 +170,6 @@ static void test_empty_nodes_that_start_together_do_not_block_each_other(void **
     }
 }
 
-/* --- Merge guard --- */
-
-/* Nodes 0 and 1, with data, and nodes 2 and 3. */
-static struct sim *two_clusters(bool second_has_data, bool second_has_members)
-{
-    struct sim *s = sim_new(&(struct sim_options){ .nodes = 4, .seed = 1, .no_seeds = true, .unchecked = true });
-    sim_start_all(s);
-    sim_seed(s, 0, "n1:1");
-    if (second_has_members) sim_seed(s, 2, "n3:1");
-    assert_ok(sim_add(s, 1, "orders", 1000));
-    if (second_has_data) assert_ok(sim_add(s, 2, "orders", 7));
-    sim_run_ms(s, 2000);
-    return s;
-}
-
-static void configure_peer(struct sim *s, uint32_t node, const char *address)
-{
-    assert_ok(membership_contact(&sim_node(s, node)->members, bytes_of_text(address), CONTACT_SEED, 0));
-    sim_run_ms(s, 5000);
-}
-
-static void test_established_clusters_merge_only_on_request(void **state)
-{
-    (void)state;
-    for (int way = 0; way < 4; way++) {
-        struct sim *s = two_clusters(true, true);
-        configure_peer(s, 0, "n2:1");
-        for (uint32_t i = 0; i < 4; i++) {
-            assert_int_equal(sim_node(s, i)->members.members_count, 1);
-            assert_int_equal(sim_value(s, i, "orders"), i < 2 ? 1000 : 7);
-            assert_int_equal(sim_notices(s, i, NOTICE_MERGE_REFUSED) > 0, i % 2 == 0);
-        }
-        if (way == 0) sim_seed(s, 0, "n2:1");
-        if (way == 1) sim_seed(s, 3, "n1:1");
-        if (way >= 2) configure_peer(s, 2, way == 2 ? "n0:1" : "n1:1");
-        sim_run_ms(s, 5000);
-        for (uint32_t i = 0; i < 4; i++) assert_int_equal(sim_value(s, i, "orders"), 1007);
-        sim_free(s);
-    }
-}
-
-static void test_standalone_node_or_empty_cluster_merges_from_either_side(void **state)
-{
-    (void)state;
-    for (int way = 0; way < 4; way++) {
-        const bool has_data = way % 2;
-        struct sim *s = two_clusters(has_data, !has_data);
-        configure_peer(s, way < 2 ? 0 : 2, way < 2 ? "n2:1" : "n0:1");
-        assert_int_equal(sim_value(s, 2, "orders"), has_data ? 1007 : 1000);
-        sim_free(s);
-    }
-}
-
 /* --- Lag --- */
 
 static uint64_t lag_ms(struct sim *s)
@@ -293,8 +240,6 @@ int main(void)
         cmocka_unit_test(test_another_peer_takes_over_from_a_dead_source),
         cmocka_unit_test(test_new_nodes_that_meet_each_other_first_still_wait_for_the_data),
         cmocka_unit_test(test_empty_nodes_that_start_together_do_not_block_each_other),
-        cmocka_unit_test(test_established_clusters_merge_only_on_request),
-        cmocka_unit_test(test_standalone_node_or_empty_cluster_merges_from_either_side),
         cmocka_unit_test(test_lag_stays_low_under_writes_and_grows_after_a_restart),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -2,6 +2,8 @@
 /* End-to-end behaviour of several nodes, with simulated links, disks and clock. */
 #include "test/unit/testing.h"
 
+#include "cluster/membership.h"
+
 #include "sim/run.h"
 #include "sim/sim.h"
 #include "sim/world/disk.h"
@@ -168,8 +170,8 @@ static void test_waits_between_attempts_double_from_half_a_second(void **state)
         uint32_t before = sim_notices(s, 0, NOTICE_RETRY);
         while (sim_notices(s, 0, NOTICE_RETRY) == before) sim_run_ms(s, 10);
         uint64_t delay = sim_last_notice(s, 0, NOTICE_RETRY)->number;
-        assert_in_range(delay, expected * 8 / 10, expected * 12 / 10);
-        expected = expected * 2 > 30000 ? 30000 : expected * 2;
+        assert_in_range(delay, expected * 8 / 10, lesser(expected * 12 / 10, MEMBER_REDIAL_MS));
+        expected = lesser(expected * 2, MEMBER_REDIAL_MS);
     }
     sim_free(s);
 }

@@ -128,7 +128,9 @@ static void test_the_examples_of_the_formats_page(void **state)
     assert_int_equal(append->as.append.count, 4);
     check_record(&append->as.append.records[0], RECORD_IDENTITY, identity, sizeof identity);
     check_record(&append->as.append.records[1], RECORD_INCARNATION, incarnation, sizeof incarnation);
-    check_record(&append->as.append.records[2], RECORD_MEMBERS, members, sizeof members);
+    struct record member_items = append->as.append.records[2];
+    member_items.skip += 5 * (1 + strlen(n->name) + 21); /* the items of the cluster ID */
+    check_record(&member_items, RECORD_MEMBERS, members, sizeof members);
     check_record(&append->as.append.records[3], RECORD_HISTORIES, histories, sizeof histories);
     actions_release(&actions);
     struct record records[IDENTITY_RECORDS_MAX];

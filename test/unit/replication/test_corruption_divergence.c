@@ -197,6 +197,7 @@ static void test_backup_of_an_incarnation_without_writes_is_restored(void **stat
         pair_kill(&p, 0);
         assert_ok(pair_start(&p, 0));
         p.is_partitioned = false;
+        assert_ok(pair_join(&p, 0));
         expect_exact_without_alarm(&p);
         pair_free(&p);
     }

@@ -289,6 +289,21 @@ static void test_vote_written_with_the_first_entries_survives_a_crash(void **sta
     peer_fixture_free(s);
 }
 
+/* A restored node refuses a HELLO of release 0.9.0. */
+static struct mock_link *greet_with_cluster_id(struct peer_fixture *s, const char *name, uint8_t number)
+{
+    struct mock_link *l;
+    const struct view *view;
+    struct hello hello = peer_hello(name, number);
+    assert_ok(node_view(s->w.node, 0, &view));
+    hello.features = FEATURES_CLUSTER_ID;
+    hello.cluster_id = view->cluster_id;
+    view_drop(view);
+    assert_ok(mock_accept(&s->w, &l));
+    assert_ok(mock_send_hello(&s->w, l, &hello));
+    return l;
+}
+
 /* A backup of a node without members is restored twice. While alone, each copy keeps the lost node's id. */
 static void test_restored_node_changes_its_id_only_once(void **state)
 {
@@ -303,13 +318,11 @@ static void test_restored_node_changes_its_id_only_once(void **state)
     assert_ok(mock_begin(&s->w));
     assert_ok(count_one(&s->w, "ours"));
     expect_own(s, peer_id(1));
-    const struct hello hello = peer_hello("twin:1", 1);
-    assert_ok(mock_accept(&s->w, &clone_link));
-    assert_ok(mock_send_hello(&s->w, clone_link, &hello));
+    clone_link = greet_with_cluster_id(s, "twin:1", 1);
     send_history(s, clone_link, &(struct history_item){ .replica = peer_id(1), .known = 5 },
                  (struct incarnations){ { { 0, MINE }, { 1, OTHER } }, 0, 0 });
     expect_own(s, reassigned_id(1, incarnation_id));
-    assert_ok(mock_connect_peer(&s->w, "good:1", 2, &s->good)); /* the first member */
+    s->good = greet_with_cluster_id(s, "good:1", 2); /* the first member */
     expect_own(s, reassigned_id(1, incarnation_id));
     assert_false(is_closed(s->good));
     assert_int_equal(s->w.notices[NOTICE_RESTORED], 1);
