@@ -38,7 +38,7 @@ static int set_up(void **state)
     cursor_fixture_init(&w.f);
     wait_queue_init(&w.waits,
                     &(struct wait_queue_options){
-                        { &w.reads, &w.catch_up, &w.lock, &w.bulk, NULL, &w.events }, &w.strict, now_ms, NULL });
+                        { &w.reads, &w.catch_up, &w.lock, &w.bulk, NULL, &w.events, NULL }, &w.strict, now_ms, NULL });
     w.catch_up.current_until_ms = UINT64_MAX;
     w.f.serving.service.waits = &w.waits;
     w.s = resp_session_new(&w.f.serving.service, &w.f.serving.peer);
