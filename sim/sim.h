@@ -117,6 +117,8 @@ void sim_heal(struct sim *s, uint32_t from, uint32_t to);
 void sim_heal_all(struct sim *s);
 /* Breaks every link between the two nodes, possibly in the middle of a frame. */
 void sim_break_links(struct sim *s, uint32_t a, uint32_t b);
+/* The host of a killed node resets its connections, so the bytes that it has yet to deliver are lost. */
+void sim_reset_links(struct sim *s, uint32_t node);
 
 void sim_run_ms(struct sim *s, uint64_t ms);
 uint64_t sim_now_ms(const struct sim *s);

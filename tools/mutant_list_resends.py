@@ -119,6 +119,8 @@ LOSSES = tuple(Mutant(*fields, scenario="SIM-25v") for fields in (
      "? WRITER_SETTLED : WRITER_LOST", "? WRITER_SETTLED : WRITER_RUNNING"),
     ("late_closed_port_counts", "... also if its port is found closed after a partition", LOST_MEMBERS,
      "    if (!is_seen_to_stop(n, m)) return;\n", ""),
+    ("reset_link_counts_as_stop", "... even one that is shorter than a heartbeat", LOST_MEMBERS,
+     "(l->was_read_to_end ? n->config.heartbeat_ms : 0)", "(l->id != 0 ? n->config.heartbeat_ms : 0)"),
     ("goodbye_hides_backlog", "... or if it says goodbye before it has sent its entries", LOST_MEMBERS,
      "if (has_all && m->has_shut_down)", "if (m->has_shut_down)"),
     ("loss_spares_earlier_sums", "... whatever time its events have", "src/keyspace/receipts/lost_usage.c",

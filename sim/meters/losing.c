@@ -20,7 +20,8 @@ enum member_end {
     EXIT_BY_KILL,
     EXIT_BY_LEAVE,
     EXIT_BY_HIDDEN_POWER_CUT,
-    EXIT_BY_HIDDEN_KILL, /* its port is found closed only when the partition has healed */
+    EXIT_BY_HIDDEN_KILL,             /* its port is found closed only when the partition has healed */
+    EXIT_BY_KILL_IN_BRIEF_PARTITION, /* it heals before any heartbeat is overdue */
     EXIT_BY_GOODBYE_WITH_BACKLOG,
     MEMBER_ENDS
 };
@@ -43,7 +44,8 @@ static struct key_ref meter_key(const struct episode *e, struct keyspace *k)
     return key_in_db(bytes_of_text(e->meter), keyspace_hash_key(k, bytes_of_text(e->meter)), 0);
 }
 
-static void record_events(struct episode *e)
+/* Their replies have left after wait_ms. */
+static void record_events(struct episode *e, uint32_t wait_ms)
 {
     struct keyspace *k = ids_keyspace(e->s, e->victim);
     const struct key_ref key = meter_key(e, k);
@@ -54,7 +56,7 @@ static void record_events(struct episode *e)
         e->acknowledged += err == ERR_OK && recorded.outcome == RECORD_APPLIED;
     }
     ids_commit(e->s, e->victim);
-    sim_run_ms(e->s, SYNC_MS);
+    sim_run_ms(e->s, wait_ms);
 }
 
 static uint32_t draw_survivor(const struct episode *e)
@@ -126,7 +128,7 @@ static void stop_with_backlog(struct episode *e)
     }
     ids_commit(e->s, e->victim);
     sim_run_ms(e->s, 100);
-    record_events(e);
+    record_events(e, SYNC_MS);
     sim_stop(e->s, e->victim);
     await_exit(e);
     e->s->options.link_bytes_per_ms = 0;
@@ -139,7 +141,7 @@ static void end_member(struct episode *e, enum member_end end)
     for (uint32_t node = 0; node < s->options.nodes && has_one_witness; node++) {
         if (node != e->victim && node != e->witness) sim_partition(s, node, e->victim);
     }
-    record_events(e);
+    record_events(e, SYNC_MS);
     if (end == EXIT_BY_GOODBYE) sim_stop(s, e->victim);
     if (end == EXIT_BY_KILL) sim_kill(s, e->victim);
     if (end == EXIT_BY_LEAVE) sim_leave(s, e->victim);
@@ -147,8 +149,15 @@ static void end_member(struct episode *e, enum member_end end)
     if (end == EXIT_BY_HIDDEN_POWER_CUT || end == EXIT_BY_HIDDEN_KILL) {
         sim_isolate(s, e->victim);
         sim_run_ms(s, sim_random(s, DOWN_MS));
-        record_events(e);
+        record_events(e, SYNC_MS);
         (end == EXIT_BY_HIDDEN_POWER_CUT ? sim_power_cut : sim_kill)(s, e->victim);
+    }
+    if (end == EXIT_BY_KILL_IN_BRIEF_PARTITION) {
+        sim_isolate(s, e->victim);
+        record_events(e, BARRIER_TIMEOUT_MS_DEFAULT + 10);
+        sim_kill(s, e->victim);
+        sim_reset_links(s, e->victim);
+        sim_heal_all(s);
     }
     await_exit(e);
     if (end == EXIT_BY_HIDDEN_KILL) sim_heal_all(s);

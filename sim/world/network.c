@@ -361,6 +361,7 @@ static void run_deliver(struct sim *s, const struct sim_task *task)
     oracle_received_from(s, s->network.wires[task->wire].ends[!task->end].node);
     deliver_schedule(s, task->wire, task->end);
     sent_schedule(s, task->wire, !task->end, s->now_ms + 1);
+    e->has_eof = p->len == 0 && !e->is_broken;
     if (p->len == 0)
         down_soon(s, task->wire, task->end);
     else
@@ -393,7 +394,7 @@ static void end_down(struct sim *s, const struct sim_task *task, const char *rea
     oracle_link_ends(s, task->node, peer, task->end == 0, lived_ms);
     e->link = 0;
     wire_release_if_unused(s, task->wire);
-    enum link_failure failure = LINK_FAILURE_OTHER;
+    enum link_failure failure = e->has_eof ? LINK_FAILURE_CLOSED : LINK_FAILURE_OTHER;
     if (task->kind == SIM_TASK_REFUSE)
         failure = sim_machine(s, peer)->is_loading ? LINK_FAILURE_LOADING : LINK_FAILURE_NO_LISTENER;
     sim_event(
@@ -470,6 +471,7 @@ static void end_break(struct sim *s, uint32_t wire, uint32_t end)
         return;
     }
     struct piece *rest = p->next;
+    e->is_broken = true;
     p->len = 1 + random_below(&s->random, p->len - 1);
     e->queued = p->len;
     p->next = NULL;
@@ -491,6 +493,15 @@ void sim_break_links(struct sim *s, uint32_t a, uint32_t b)
         if (!between) continue;
         end_break(s, i, 0);
         end_break(s, i, 1);
+    }
+}
+
+void sim_reset_links(struct sim *s, uint32_t node)
+{
+    for (uint32_t i = 0; i < s->network.wires_count; i++) {
+        for (uint32_t end = 0; s->network.wires[i].used && end < 2; end++) {
+            if (s->network.wires[i].ends[!end].node == node) down_soon(s, i, end);
+        }
     }
 }
 

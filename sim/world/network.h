@@ -37,6 +37,7 @@ struct wire_end {
     uint64_t queued;            /* bytes in transit to this end */
     uint64_t unreported;        /* bytes sent from this end and not yet reported in LINK_SENT */
     bool has_had_one_read;      /* under INTAKE_ONE_READ */
+    bool is_broken, has_eof;    /* some bytes in transit were dropped; none was, and the last has been delivered */
     bool is_paused;             /* ACTION_PAUSE */
     bool gets_no_clocks;        /* frames_hide_clocks */
     bool is_read;               /* LINK_UP has been delivered: a busy node takes its tasks in any order */

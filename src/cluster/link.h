@@ -28,11 +28,12 @@
 
 typedef uint64_t link_id;
 
-/* What the end of a dialled link says about the other side. */
+/* What the end of a link says about the other side. */
 enum link_failure {
     LINK_FAILURE_OTHER,
     LINK_FAILURE_NO_LISTENER, /* the host refused the connection, so no node runs there */
-    LINK_FAILURE_CLOSED,      /* by the other end */
+    LINK_FAILURE_RESET,       /* by the other end, whose last bytes may be lost */
+    LINK_FAILURE_CLOSED,      /* ... after all its bytes */
     LINK_FAILURE_LOADING,     /* ... after LINK_LOADING */
     LINK_FAILURE_REJECTED,    /* a node answered, but TLS or the peer secret failed */
 };

@@ -206,7 +206,8 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
     struct tcp_link *k = stream->data;
     if (got == 0 || k->state == LINK_ENDED) return;
     if (got < 0) {
-        k->failure = k->state == LINK_AUTHENTICATING && k->auth.step > 0 ? LINK_FAILURE_REJECTED : LINK_FAILURE_CLOSED;
+        k->failure = got == UV_EOF ? LINK_FAILURE_CLOSED : LINK_FAILURE_RESET;
+        if (k->state == LINK_AUTHENTICATING && k->auth.step > 0) k->failure = LINK_FAILURE_REJECTED;
         const char *reason = got == UV_EOF ? "closed by the peer; see its log for the reason" : loop_strerror((int)got);
         if (k->is_peer_loading) {
             k->failure = LINK_FAILURE_LOADING;

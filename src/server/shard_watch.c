@@ -257,6 +257,7 @@ static void on_event(void *context, struct event *event)
         k->unsent_bytes -= event->as.link.sent;
     } else {
         const bool is_refused = event->as.link.failure == LINK_FAILURE_CLOSED /* as by a node without shards */ ||
+                                event->as.link.failure == LINK_FAILURE_RESET ||
                                 event->as.link.failure == LINK_FAILURE_LOADING;
         if (k->line && k->line->agreement == LINE_SILENT && is_refused) k->line->agreement = LINE_DISAGREES;
         if (k->line && event->as.link.failure == LINK_FAILURE_REJECTED && event->as.link.reason)

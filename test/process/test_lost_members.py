@@ -101,6 +101,20 @@ def test_events_of_a_lost_member_are_unverified_until_an_operator_accepts_it(sta
     assert all(map(is_silent, others))
 
 
+def test_a_partition_that_ends_before_a_heartbeat_is_overdue_hides_no_loss(start_hosts):  # noqa: F811
+    """With the default timeouts. The events arrive after all, or the answer is incomplete."""
+    *others, lost = nodes = start_hosts(3)
+    record_events(lost, "other")
+    wait_digests(nodes)
+    with isolated(lost, nodes):
+        record_events(lost)
+        lost.kill()
+    wait_down(others, lost)
+    forget(others[0], lost)
+    eventually(lambda: answer(others[0])[1] in (None, "events_unverified"), 20)
+    assert answer(others[0]) == COMPLETE or answer(others[0])[1] == "events_unverified"
+
+
 def test_a_cluster_without_meters_is_silent_and_a_return_ends_the_doubt(start_hosts):  # noqa: F811
     *others, cut_off = nodes = start_hosts(3, *Cluster.QUICK)
     with isolated(cut_off, nodes):

@@ -163,6 +163,13 @@ static bool has_replicated_events(const struct node *n, const struct peer_link *
     return has_neighbour && l->options & OPTION_READS_FORMAT_8 && !(l->options & OPTION_UNREPLICATED_EVENTS);
 }
 
+/* A member that is cut off acknowledges an event without a peer only after TIMEOUT_REPLY. An idle link is silent for
+ * longer than that, but if it was read to its end, it has also delivered any such event. */
+static bool has_worked_until_end(const struct node *n, const struct peer_link *l, uint64_t silence_ms)
+{
+    return silence_ms < timeout_ms(n, TIMEOUT_REPLY) + (l->was_read_to_end ? n->config.heartbeat_ms : 0);
+}
+
 void lost_members_note_unlinked(struct node *n, const struct peer_link *l)
 {
     const struct member *m = &n->members.members[l->member];
@@ -174,7 +181,7 @@ void lost_members_note_unlinked(struct node *n, const struct peer_link *l)
     if (has_all) record.contact_ms = contact_ms - contact_ms % CONTACT_STEP_MS;
     if (has_all) merge(n, record);
     if (has_all && m->has_shut_down) end_run(n, record, WRITER_SETTLED);
-    const bool may_be_stop = has_all && silence_ms <= 2 * n->config.heartbeat_ms && has_replicated_events(n, l);
+    const bool may_be_stop = has_all && has_worked_until_end(n, l, silence_ms) && has_replicated_events(n, l);
     spinlock_take(&n->receipts->lock);
     struct writer_record *stored = writers_find(&n->receipts->writers, record.writer);
     if (stored) stored->stop_by_ms = may_be_stop ? n->now_ms + n->members.peer_timeout_ms : 0;

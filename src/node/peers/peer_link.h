@@ -45,6 +45,7 @@ struct peer_link {
     link_id id;
     enum link_stage stage;
     bool dialled, to_clone, was_refused;
+    bool was_read_to_end;           /* the peer has closed it, and all its bytes have arrived */
     uint32_t index, member;         /* in n->links and n->members */
     uint32_t replica;               /* the member's; a cache for link_replica */
     char remote[ADDRESS_BYTES_MAX]; /* the dialled or remote address */

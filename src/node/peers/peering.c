@@ -402,6 +402,7 @@ static void dial_ended(struct node *n, struct peer_link *l, const char *reason, 
 static void link_down(struct node *n, struct peer_link *l, const char *reason, enum link_failure failure)
 {
     const char *why = l->why[0] ? l->why : reason ? reason : "connection closed";
+    l->was_read_to_end = failure == LINK_FAILURE_CLOSED && l->stage != LINK_CLOSING;
     if (l->dialled) dial_ended(n, l, why, failure);
     if (l->member != MEMBER_NONE && n->members.members[l->member].link == l->id) {
         uint64_t delay = membership_unlinked(&n->members, l->member, n->now_ms);
