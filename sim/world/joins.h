@@ -6,7 +6,7 @@
 
 #include "sim/sim.h"
 
-/* Call when the node has logged such a refusal. */
+/* Call when the node has logged a refusal. */
 void joins_schedule(struct sim *s, uint32_t node);
 /* For SIM_TASK_JOIN. It repeats until the node shows no foreign node. */
 void joins_run(struct sim *s, uint32_t node);

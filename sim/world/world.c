@@ -116,7 +116,7 @@ static void record_notice(struct sim *s, uint32_t node, const struct notice *not
     struct machine *m = sim_machine(s, node);
     m->notices[notice->kind]++;
     if (notice->kind == NOTICE_HISTORIES) oracle_unresolvable(s, node);
-    if (notice->kind == NOTICE_MERGE_REFUSED) joins_schedule(s, node);
+    if (notice->kind == NOTICE_MERGE_REFUSED || notice->kind == NOTICE_LINK_REFUSED) joins_schedule(s, node);
     if (notice->kind == NOTICE_GUESSED) s->guessed++;
     m->notice_last[notice->kind] = *notice;
     sim_trace(s, node, names[notice->kind], notice->number, 0);

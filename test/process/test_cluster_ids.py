@@ -129,6 +129,8 @@ def test_a_restored_copy_leaves_the_live_cluster_alone(cluster, tmp_path, versio
     assert copy.redis().flushall()
     always(lambda: [(node.count(), len(node.members())) for node in live] == [(100, 2)] * 2, 2, "nothing changes")
     assert cluster_id(copy) not in (None, cluster_id(live[0]))
+    eventually(lambda: run_at(copy, "forget", live[1].id).returncode == 0)
+    eventually(lambda: copy.http.get("/readyz/strict").status == 200, 30)
 
 
 def test_restored_nodes_unite_only_through_peers(cluster, tmp_path):

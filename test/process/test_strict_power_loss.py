@@ -132,6 +132,7 @@ def test_a_budget_is_refused_below_strict_and_a_backup_keeps_the_vote(cluster):
     node.environment = {}
     check_refused(ask(restore(node, archive).start(), *read))
     start_together(peers)
+    output_at(node, "join", peers[0].id)
     path = "/v1/budgets/acme?consistency=local"
     eventually(lambda: node.http.get(path).json.get("available") == str(10 * count), 20)
 

@@ -261,15 +261,22 @@ static bool warn_of_other_relays(const struct output *out, const char *self, con
     return warned;
 }
 
-/* Two clusters may run side by side on purpose, so --check passes. */
-static void warn_of_foreign_nodes(const struct output *out, const char *node, const json_t *report)
+/* One line for each other cluster. Two may run side by side on purpose, so --check passes. */
+static void warn_of_foreign_nodes(const struct output *out, json_t *reports)
 {
-    const json_t *nodes = json_object_get(report, "foreign_nodes");
-    for (size_t i = 0; i < json_array_size(nodes); i++) {
-        const char *foreign = ask_text(json_array_get(nodes, i), "node");
-        const char *error = ask_text(json_array_get(nodes, i), "error");
-        if (foreign && error) output_error(out, "warning: %s refuses %s: %s", node, foreign, error);
+    json_t *shown = json_object(); /* if it is NULL, every node gets a line */
+    for (void *at = json_object_iter(reports); at; at = json_object_iter_next(reports, at)) {
+        const json_t *nodes = json_object_get(json_object_iter_value(at), "foreign_nodes");
+        for (size_t i = 0; i < json_array_size(nodes); i++) {
+            const json_t *foreign = json_array_get(nodes, i);
+            const char *id = ask_text(foreign, "cluster_id"), *node = ask_text(foreign, "node");
+            const char *error = ask_text(foreign, "error");
+            if (!id || !node || !error || json_object_get(shown, id)) continue;
+            output_error(out, "warning: %s refuses %s: %s", json_object_iter_key(at), node, error);
+            (void)json_object_set_new(shown, id, json_true());
+        }
     }
+    json_decref(shown);
 }
 
 /* Only a member itself knows of its clock, its limits, its links and its clients' waits. self may be NULL. */
@@ -279,7 +286,6 @@ static bool warn_of_reports(const struct output *out, const char *self, json_t *
     for (void *at = json_object_iter(reports); at; at = json_object_iter_next(reports, at)) {
         const char *node = json_object_iter_key(at);
         const json_t *report = json_object_iter_value(at), *waits = json_object_get(report, "waits");
-        warn_of_foreign_nodes(out, node, report);
         warned |= warn_of_clock(out, node, report);
         warned |= warn_of_limits(out, node, report);
         warned |= warn_of_certificate(out, node, report);
@@ -479,6 +485,7 @@ static int report_status(const struct options *o, struct output *out, void *cont
     }
     bool warned = status == EXIT_OK && status_warn(out, cluster);
     if (status == EXIT_OK) warned |= warn_of_reports(out, ask_text(cluster, "node"), reports);
+    if (status == EXIT_OK) warn_of_foreign_nodes(out, reports);
     if (status == EXIT_OK) warned |= warn_of_tls_refusal(o, out, cluster, &tls_refusal);
     if (status == EXIT_OK) warned |= voters_warn(out, cluster, reports);
     if (status == EXIT_OK) warned |= warn_of_unverified_usage(out, cluster);

@@ -261,8 +261,10 @@ static void refuse(struct node *n, struct peer_link *l, const struct cluster_cla
 {
     char why[LINK_ERROR_BYTES];
     const uint32_t either = own->flags | peer->flags;
-    const bool is_discovered = either & CLAIM_DISCOVERED && !(either & (CLAIM_LISTS | CLAIM_HAS_MEMBER));
-    foreign_nodes_add(n, peer->node, peer->identity.id, own->identity.id, is_discovered, why);
+    enum foreign_cause cause = FOREIGN_BY_MISTAKE;
+    if (either & CLAIM_DISCOVERED && !(either & (CLAIM_LISTS | CLAIM_HAS_MEMBER))) cause = FOREIGN_BY_DISCOVERY;
+    if (either & CLAIM_DETACHED && !(either & CLAIM_LISTS)) cause = FOREIGN_BY_RESTORE;
+    foreign_nodes_add(n, peer->node, peer->identity.id, own->identity.id, cause, why);
     l->cluster.is_foreign = true;
     l->was_refused = !(own->flags & CLAIM_DETACHED) || own->flags & CLAIM_LISTS;
     link_close(n, l, why);

@@ -8,9 +8,7 @@
 
 #define DISCOVERED_FOR_MS 2000u /* rule (2) */
 #define KEPT_MS_MIN 15000u      /* several rounds of discovery */
-#define REFUSAL                                                                                                        \
-    "it is in cluster " CLUSTER_ID_FORMAT ", and this node in " CLUSTER_ID_FORMAT                                      \
-    "; correct --peers or the addresses, or run `quipu join` to merge the two for good"
+#define BOTH_CLUSTERS "it is in cluster " CLUSTER_ID_FORMAT ", and this node in " CLUSTER_ID_FORMAT
 
 struct foreign_node {
     struct view_foreign_node shown;
@@ -33,8 +31,8 @@ static struct foreign_node *find_slot(struct node *n, struct bytes name)
     return first;
 }
 
-void foreign_nodes_add(struct node *n, struct bytes name, uint64_t cluster_id, uint64_t own_id, bool is_discovered,
-                       char ret_why[LINK_ERROR_BYTES])
+void foreign_nodes_add(struct node *n, struct bytes name, uint64_t cluster_id, uint64_t own_id,
+                       enum foreign_cause cause, char ret_why[LINK_ERROR_BYTES])
 {
     struct foreign_node *f = find_slot(n, name);
     if (!bytes_equal(name, bytes_of_text(f->shown.node)) || f->shown.cluster_id != cluster_id ||
@@ -43,12 +41,17 @@ void foreign_nodes_add(struct node *n, struct bytes name, uint64_t cluster_id, u
         memcpy(f->shown.node, name.ptr, name.len);
     }
     f->until_ms = n->now_ms + greater(KEPT_MS_MIN, 2 * (uint64_t)n->members.backoff_ms_max);
-    (void)snprintf(ret_why, LINK_ERROR_BYTES, REFUSAL, cluster_id, own_id);
+    (void)snprintf(ret_why, LINK_ERROR_BYTES,
+                   cause == FOREIGN_BY_MISTAKE ? BOTH_CLUSTERS
+                       "; correct --peers or the addresses, or run `quipu join` to merge the two for good"
+                                               : BOTH_CLUSTERS
+                       "; they stay separate, unless you run `quipu join` to merge the two for good",
+                   cluster_id, own_id);
     text_copy(f->shown.error, sizeof f->shown.error, ret_why);
-    if (f->is_reported || (is_discovered && n->now_ms - f->since_ms < DISCOVERED_FOR_MS)) return;
+    if (f->is_reported || (cause == FOREIGN_BY_DISCOVERY && n->now_ms - f->since_ms < DISCOVERED_FOR_MS)) return;
     f->is_reported = true;
     n->view_version++;
-    node_notice(n, is_discovered ? NOTICE_LINK_REFUSED : NOTICE_MERGE_REFUSED, f->shown.node, 0, ret_why);
+    node_notice(n, cause == FOREIGN_BY_MISTAKE ? NOTICE_MERGE_REFUSED : NOTICE_LINK_REFUSED, f->shown.node, 0, ret_why);
 }
 
 void foreign_nodes_remove(struct node *n, const char *name)
