@@ -607,7 +607,8 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
 {
     switch (kind) {
     case FRAME_HELLO:
-        forge_hello(r, out);
+    case FRAME_CLUSTER:
+        (kind == FRAME_HELLO ? forge_hello : forge_claim)(r, out);
         break;
     case FRAME_DIGEST:
         forge_digest(r, out);
@@ -641,9 +642,6 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
     case FRAME_VOTE:
     case FRAME_FORWARD:
         (kind == FRAME_VOTE ? forge_vote : forge_forward)(r, out);
-        break;
-    case FRAME_CLUSTER:
-        forge_claim(r, out);
         break;
     case FRAME_RELAY:
         forge_relay(r, out);

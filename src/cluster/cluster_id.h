@@ -17,9 +17,6 @@
 #include "base/bytes.h"
 #include "base/err.h"
 
-#include <inttypes.h>
-
-#define CLUSTER_ID_FORMAT "%016" PRIx64
 #define CLUSTER_FORMER_IDS_MAX 15u /* a further one displaces the first */
 #define CLUSTER_ALIASES_MAX 8u
 #define CLUSTER_PROPOSAL UINT64_MAX

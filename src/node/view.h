@@ -12,6 +12,7 @@
 #include "node/bottleneck.h"
 #include "node/strict_gate.h"
 
+#include <inttypes.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -63,6 +64,8 @@ struct view_contact {
     const char *state;            /* "connecting", "connected", "self", "failed" or "refused" */
     bool is_unreached;            /* a configured peer that has never answered, and so is not among the members */
 };
+
+#define CLUSTER_ID_FORMAT "%016" PRIx64
 
 /* A node of another cluster that this node has refused (peers/foreign_nodes.h). */
 struct view_foreign_node {

@@ -160,7 +160,7 @@ def test_a_first_node_that_lost_its_disk_grants_nothing_twice(cluster, pause):
     assert first.redis().execute_command(*event) == 1
     first.kill()
     shutil.rmtree(first.data)
-    time.sleep(pause)
+    always(lambda: not first.alive, pause, "the others back off")
     first.start()
     question = f"/v1/meters/tokens?from={hour}&to={hour + 3600_000}"
     with first.connect() as budget, first.connect() as meter:

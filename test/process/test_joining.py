@@ -4,8 +4,6 @@ import socket
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-import pytest
-
 from cluster import QUIPU, clean_environment, free_port, wait_counts
 from raw_resp import Raw
 from support.joining import COUNTERS, LAST, half_filled, hidden_node, valve  # noqa: F401 (fixture)

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* This node's view of the cluster, membership changes, the digest for verify, and health checks. */
-#include "cluster/cluster_id.h"
 #include "command/admin.h"
 #include "command/admission.h"
 #include "command/ledger/ledger.h"

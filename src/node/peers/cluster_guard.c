@@ -10,8 +10,6 @@
 #include "node/rotation.h"
 #include "node/staging.h"
 
-#include <stdio.h>
-
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
@@ -200,9 +198,11 @@ void cluster_guard_step(struct node *n)
     struct cluster_guard *g = n->cluster_guard;
     if (is_alone(g) || cluster_identity_is_proposal(&g->identity)) review_identity(n);
     if (g->logged_id == g->identity.id || cluster_identity_is_proposal(&g->identity)) return;
-    char text[32];
-    (void)snprintf(text, sizeof text, CLUSTER_ID_FORMAT, g->identity.id);
-    node_notice(n, NOTICE_CLUSTER_ID, n->name, 0, text);
+    struct buffer text = { 0 };
+    buffer_printf(&text, CLUSTER_ID_FORMAT "%c", g->identity.id, '\0');
+    if (buffer_end(&text) == ERR_OK) node_notice(n, NOTICE_CLUSTER_ID, n->name, 0, (const char *)text.ptr);
+    n->failed |= text.failed;
+    buffer_release(&text);
     g->logged_id = g->identity.id;
 }
 

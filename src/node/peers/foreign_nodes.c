@@ -1,14 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/peers/foreign_nodes.h"
 
-#include "cluster/cluster_id.h"
 #include "node/context.h"
-
-#include <stdio.h>
 
 #define DISCOVERED_FOR_MS 2000u /* rule (2) */
 #define KEPT_MS_MIN 15000u      /* several rounds of discovery */
-#define BOTH_CLUSTERS "it is in cluster " CLUSTER_ID_FORMAT ", and this node in " CLUSTER_ID_FORMAT
 
 struct foreign_node {
     struct view_foreign_node shown;
@@ -31,6 +27,21 @@ static struct foreign_node *find_slot(struct node *n, struct bytes name)
     return first;
 }
 
+static void describe(struct node *n, uint64_t cluster_id, uint64_t own_id, enum foreign_cause cause,
+                     char ret_why[LINK_ERROR_BYTES])
+{
+    struct buffer text = { 0 };
+    buffer_printf(&text, "it is in cluster " CLUSTER_ID_FORMAT ", and this node in " CLUSTER_ID_FORMAT "; ", cluster_id,
+                  own_id);
+    buffer_text(&text, cause == FOREIGN_BY_MISTAKE ? "correct --peers or the addresses, or"
+                                                   : "they stay separate, unless you");
+    buffer_text(&text, " run `quipu join` to merge the two for good");
+    buffer_u8(&text, 0);
+    n->failed |= text.failed;
+    text_copy(ret_why, LINK_ERROR_BYTES, text.failed ? NULL : (const char *)text.ptr);
+    buffer_release(&text);
+}
+
 void foreign_nodes_add(struct node *n, struct bytes name, uint64_t cluster_id, uint64_t own_id,
                        enum foreign_cause cause, char ret_why[LINK_ERROR_BYTES])
 {
@@ -41,12 +52,7 @@ void foreign_nodes_add(struct node *n, struct bytes name, uint64_t cluster_id, u
         memcpy(f->shown.node, name.ptr, name.len);
     }
     f->until_ms = n->now_ms + greater(KEPT_MS_MIN, 2 * (uint64_t)n->members.backoff_ms_max);
-    (void)snprintf(ret_why, LINK_ERROR_BYTES,
-                   cause == FOREIGN_BY_MISTAKE ? BOTH_CLUSTERS
-                       "; correct --peers or the addresses, or run `quipu join` to merge the two for good"
-                                               : BOTH_CLUSTERS
-                       "; they stay separate, unless you run `quipu join` to merge the two for good",
-                   cluster_id, own_id);
+    describe(n, cluster_id, own_id, cause, ret_why);
     text_copy(f->shown.error, sizeof f->shown.error, ret_why);
     if (f->is_reported || (cause == FOREIGN_BY_DISCOVERY && n->now_ms - f->since_ms < DISCOVERED_FOR_MS)) return;
     f->is_reported = true;
