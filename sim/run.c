@@ -230,14 +230,14 @@ static void reconcile(struct sim *s, uint32_t count)
 }
 
 /* Labels each node with its connected component, a number below `count`. Nodes reconnect by themselves if either knows
- * the other, so only other components need a join command. */
+ * the other, so only other components need a join command. The members that a restored node remembers do not count. */
 static void find_components(struct sim *s, uint32_t *component, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) component[i] = i;
     for (uint32_t a = 0; a < count; a++) {
         for (uint32_t b = 0; b < count; b++) {
             if (component[a] == component[b] || !takes_part(s, a) || !takes_part(s, b)) continue;
-            if (knows(s, a, b) != KNOWN) continue;
+            if (knows(s, a, b) != KNOWN || (s->disks_restored > 0 && knows(s, b, a) == NEVER_MET)) continue;
             uint32_t from = component[b], to = component[a];
             for (uint32_t i = 0; i < count; i++) component[i] = component[i] == from ? to : component[i];
         }
