@@ -904,7 +904,7 @@ MUTANTS = (
         "src/node/commit.c",
         "lesser(commit_at(queue, i)->seq_shown, n->own_seq)",
         "commit_at(queue, i)->seq_to",
-        scenario="SIM-92"),
+        scenario="SIM-44t"),
 
     # --- Shutdown
 

@@ -99,6 +99,17 @@ static void heal_and_end(struct sim *s, uint32_t witness)
     scenario_end(s);
 }
 
+/* The witness compares its entries with those of the other two, whose disks keep them from removing any. */
+static void repair_from_stale_peers(struct sim *s, uint32_t witness)
+{
+    sim_heal_all(s);
+    sim_run_ms(s, sim_random(s, 25));
+    for (uint32_t i = 0; i < 2; i++) sim_hold_disk(s, i, true);
+    sim_run_ms(s, 2000);
+    struct node *n = sim_node(s, witness);
+    for (uint32_t i = 1; i < n->syncs_count; i++) n->syncs[i].pull.compared = false;
+}
+
 void scenario_corruption_destroys_a_delete(uint64_t seed, struct tally *tally)
 {
     struct sim *s = begin(seed, 0, tally);
@@ -111,7 +122,9 @@ void scenario_corruption_destroys_a_delete(uint64_t seed, struct tally *tally)
     /* Slow disks delay its removal, so that they still offer it. */
     const uint32_t spread_ms = seed % 2 ? 500 : 5000;
     for (uint32_t i = 0; i < 2; i++) sim_slow_disk(s, i, 500 + (uint32_t)random_below(&s->random, spread_ms));
+    if (seed % 3 == 1) repair_from_stale_peers(s, 2);
     heal_and_watch(s, 2);
+    for (uint32_t i = 0; i < 2; i++) sim_hold_disk(s, i, false);
     for (uint32_t i = 0; i < 2; i++) sim_slow_disk(s, i, 0);
     heal_and_end(s, 2);
 }

@@ -233,6 +233,7 @@ static const struct scenario scenarios[] = {
     { "SIM-44q", "... and is not ready just because its links have closed", scenario_isolation_during_catch_up },
     { "SIM-44r", "... and waits again when its only peer recovers", scenario_cut_from_the_only_source },
     { "SIM-44s", "... and does not blame a peer for its own slow disk", scenario_backlog_on_slow_disk },
+    { "SIM-44t", "a failed turn on a slow disk leaves the turn before it intact", scenario_strict_abort_on_slow_disk },
     { "SIM-50", "both sides of a partition free memory, also after a restart and a join",
       scenario_collection_in_a_partition },
     { "SIM-50b", "a TTL that the excused member extended is not collected", scenario_extension_by_an_excused_member },

@@ -2,6 +2,8 @@
 /* A strict reply precedes the sync of the commit that publishes its turn, so only acceptors have the write on disk. */
 #include "sim/strict/strict.h"
 
+#include "node/context.h"
+#include "node/staging.h"
 #include "sim/scenarios/scenario_common.h"
 #include "sim/strict/increments.h"
 #include "sim/strict/scripted.h"
@@ -106,4 +108,28 @@ void scenario_strict_deferred_sync(uint64_t seed, struct tally *tally)
         for (uint32_t absent = 0; absent <= NODES; absent++) run_power_loss(seed, tally, level, absent);
         run_late_majority(seed, tally, level);
     }
+}
+
+/* An append during a turn's vote is still not on disk when the next turn fails. node_check has the expectation. */
+void scenario_strict_abort_on_slow_disk(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients c;
+    increments_start(&c, (struct sim_options){ .seed = seed, .latency_ms_min = 10, .latency_ms_max = 10 }, tally);
+    struct sim *s = c.sim;
+    struct node *n = sim_node(s, PROPOSER);
+    const struct strict_client *client = increments_admit(&c, PROPOSER);
+    scenario_expect(s, client != NULL, "the command is admitted");
+    while (n->commits.proposed == 0 || n->commits.synced < n->commits.appended) increments_step(&c);
+    sim_slow_disk(s, PROPOSER, 3000);
+    staging_request(n, RECORD_MEMBERS);
+    sim_event(s, PROPOSER, &(struct event){ .kind = EVENT_TICK });
+    scenario_expect(s, increments_await_reply(&c, client) == REQUEST_ACKNOWLEDGED, "the first turn is chosen");
+    client = increments_send(&c, PROPOSER);
+    while (client->stage == CLIENT_WAITING) increments_step(&c);
+    sim_isolate(s, PROPOSER);
+    strict_clients_serve(&c, 2000);
+    sim_slow_disk(s, PROPOSER, 0);
+    sim_heal_all(s);
+    strict_clients_serve(&c, RECOVERY_MS);
+    increments_finish(&c);
 }

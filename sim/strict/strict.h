@@ -67,6 +67,7 @@ void scenario_strict_undo(uint64_t seed, struct tally *tally);
 void scenario_strict_complete_queries(uint64_t seed, struct tally *tally);
 /* All nodes lose power just after a reply. Once a majority is back, reads of every level see the write. */
 void scenario_strict_deferred_sync(uint64_t seed, struct tally *tally);
+void scenario_strict_abort_on_slow_disk(uint64_t seed, struct tally *tally);
 /* Until then, a node refuses to read the keys of its vote. After any other restart, it refuses none. */
 void scenario_strict_power_loss(uint64_t seed, struct tally *tally);
 
