@@ -139,6 +139,11 @@ static void run_growing_cluster(struct sim *s)
     sim_start(s, sim_add_node(s));
     expect_time(s, 1500, ERROR_MS_MAX, SETTLE_MS, "a second node takes the time of the first");
     sim_start(s, sim_add_node(s));
+    if (sim_random(s, 1) == 0) { /* its first reports then come from peers that it has already outvoted */
+        for (uint32_t ms = 0; ms < 100; ms++, sim_run_ms(s, 1)) frames_hide_clocks(s, 2);
+        frames_show_clocks(s);
+        sim_run_ms(s, SIM_HEARTBEAT_MS);
+    }
     sim_run_ms(s, 50);
     for (uint32_t ms = 0; ms < 2000; ms++, sim_run_ms(s, 1)) {
         scenario_expect(s, llabs(error_ms(s, 2) - error_ms(s, 0)) <= 2 * ERROR_MS_MAX,

@@ -110,6 +110,12 @@ void frames_hide_clocks(struct sim *s, uint32_t node)
     }
 }
 
+void frames_show_clocks(struct sim *s)
+{
+    for (struct wire *w = s->network.wires; w < s->network.wires + s->network.wires_count; w++)
+        w->ends[0].gets_no_clocks = w->ends[1].gets_no_clocks = false;
+}
+
 static void put(struct sim *s, uint32_t wire, uint32_t end, const struct shared *frame)
 {
     struct shared *token = NULL;

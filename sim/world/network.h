@@ -97,6 +97,7 @@ void network_put(struct sim *s, uint32_t wire, uint32_t end, struct bytes bytes)
 void frames_pass(struct sim *s, uint32_t wire, uint32_t end, struct shared *frame);
 /* Removes the clock reports from the heartbeat replies that the node gets on its current connections. */
 void frames_hide_clocks(struct sim *s, uint32_t node);
+void frames_show_clocks(struct sim *s); /* ends that for all nodes */
 void frames_release(struct stash *stash);
 
 /* tunnels.c: passes any tunnelled frames in `sent` to the oracles. */
