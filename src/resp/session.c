@@ -537,7 +537,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     s->admits_all = status_is_loading(s->service) | s->service->may_be_behind;
     s->admits_all |= command_has_undecided_keys(&s->context);
     s->admits_all |= s->held.is_open; /* a strict command continues, and the next has to end its turn and reply */
-    s->admits_all |= status_lacks_cluster(s->service) | status_awaits_dial(s->service);
+    s->admits_all |= status_lacks_cluster(s->service) || status_awaits_dial(s->service);
     consistency_update_fast_path(s);
     s->needs_slow_path = s->times_all || s->is_monitored || !s->context.is_unrestricted;
     if (s->service->resp->is_cluster_mode || s->service->resp->failover.name ||
