@@ -20,6 +20,7 @@ node_sources = files(
   'staging.c',
   'stall.c',
   'stall_detector.c',
+  'succession.c',
   'view.c',
   'vector_item.c',
 )

@@ -186,7 +186,8 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     membership_restart_timeouts(&n->members, now_ms);
     identity_announce(n);
     corrector_start(n);
-    lost_members_start(n, last_writer);
+    const bool is_restored = last_writer != REPLICA_NONE && rotation_restore_point(n).replica == last_writer;
+    lost_members_start(n, last_writer, is_restored, rotation_is_copy(n) || salvage_is_corrupt(n));
     acceptor_reset_floor(n);
     initial_sync_start(n);
     bootstrap_start(n, initial_sync_is_unfinished(n));

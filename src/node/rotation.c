@@ -8,10 +8,7 @@
 #include "node/boot_marker.h"
 #include "node/context.h"
 
-#define XXH_INLINE_ALL
-#include <xxhash.h>
-
-#define OPEN_END OWN_SEQ_MAX /* in place of the last sequence number of a former ID */
+_Static_assert(OPEN_END == OWN_SEQ_MAX, "no entry follows an open end");
 
 struct rotation {
     struct id128 offered; /* random: the node's next ID is made from it */
@@ -56,26 +53,6 @@ enum err rotation_take_new_id(struct node *n)
 static uint64_t last_seq(const struct node *n, uint32_t replica)
 {
     return version_highest_seq(replicas_version(n->replicas, replica));
-}
-
-/* Replaces the second half of `id` with the hash that names `former`, up to that seq, as its predecessor. */
-static struct id128 successor_id(const struct id128 *former, uint64_t to, struct id128 id)
-{
-    XXH64_canonical_t hash;
-    XXH64_canonicalFromHash(&hash, XXH3_64bits_withSeed(former, sizeof *former, to));
-    memcpy(id.bytes + sizeof id - sizeof hash, &hash, sizeof hash);
-    return id;
-}
-
-static bool has_predecessor(const struct id128 *id, const struct id128 *former, uint64_t to)
-{
-    const struct id128 expected = successor_id(former, to, *id);
-    return id128_equal(id, &expected);
-}
-
-bool rotation_succeeds(const struct id128 *id, const struct id128 *former, uint64_t last)
-{
-    return has_predecessor(id, former, last) || has_predecessor(id, former, OPEN_END);
 }
 
 /* Whether a clone may drain the replica too: a member writes under its ID, or it has a second successor. */

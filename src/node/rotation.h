@@ -20,6 +20,7 @@
 
 #include "crdt/incarnations.h"
 #include "node/part.h"
+#include "node/succession.h"
 
 /* Incarnations per replica id. One slot stays free for reassigning the running incarnation (divergence.c). */
 #define ROTATION_INCARNATIONS_MAX (INCARNATIONS_MAX - 1)
@@ -45,8 +46,6 @@ MUST_USE enum err rotation_start(struct node *n);
  * may hold entries beyond n->own_seq. */
 MUST_USE enum err rotation_switch(struct node *n, bool is_open);
 
-/* Whether `id` is the one that a node took after `former`, of which entries up to `last` are known. */
-bool rotation_succeeds(const struct id128 *id, const struct id128 *former, uint64_t last);
 /* Stops draining the former ids, because a clone may have the same ones. rotation_step does so for an open end. */
 void rotation_end_chain(struct node *n);
 /* Whether the current ID has been handed over, so that the node must not accept writes under it. */

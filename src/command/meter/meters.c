@@ -179,8 +179,8 @@ void incompleteness_describe(const struct command_context *c, enum completeness 
         [INCOMPLETE_REPAIR_PENDING] = "an event reached only some of its buckets, which have not been repaired yet",
         [INCOMPLETE_STEPS_UNVERIFIED] =
             "a resent step or event may count twice; check the sums, then run quipu accept-usage",
-        [INCOMPLETE_EVENTS_UNVERIFIED] = "events may be missing, because a member was lost; resend them or check the "
-                                         "sums, then run quipu accept-usage",
+        [INCOMPLETE_EVENTS_UNVERIFIED] = ("events may be missing, because a member was lost; resend them or check the "
+                                          "sums, then run quipu accept-usage"),
     };
     REQUIRE(why != COMPLETE);
     snprintf(ret_detail, METER_DETAIL_BYTES, "%s", details[why]);

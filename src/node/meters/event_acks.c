@@ -2,6 +2,7 @@
 #include "node/meters/event_acks.h"
 
 #include "node/context.h"
+#include "node/meters/event_status.h"
 #include "node/peer_rounds.h"
 #include "node/peers/peer_wait.h"
 #include "node/staging.h"
@@ -18,7 +19,6 @@ struct event_acks {
     enum event_acks_state state;
     struct open_round *rounds; /* oldest first, and at most one for each commit */
     uint32_t count, cap;
-    uint64_t awaited_seq;
 };
 
 struct peer_rounds *node_peer_rounds(const struct node *n)
@@ -132,15 +132,13 @@ static void start_timeouts(struct node *n)
 }
 
 /* A commit has no mark until it is on this node's disk. A former replica ID is left to the regular digests. */
-static void update_awaited_seq(struct node *n)
+static uint64_t find_awaited_seq(const struct node *n)
 {
-    struct event_acks *a = n->event_acks;
+    const struct event_acks *a = n->event_acks;
     uint32_t synced = a->count;
     while (synced > 0 && a->rounds[synced - 1].commit > n->commits.synced) synced--;
     const struct ack_mark mark = synced > 0 ? ack_mark_of(n, a->rounds[synced - 1].commit) : (struct ack_mark){ 0 };
-    const uint64_t seq = mark.replica == n->own ? mark.seq : 0;
-    if (seq > a->awaited_seq) n->wake.pump_ms = 0;
-    a->awaited_seq = seq;
+    return mark.replica == n->own ? mark.seq : 0;
 }
 
 void event_acks_step(struct node *n)
@@ -148,11 +146,9 @@ void event_acks_step(struct node *n)
     struct event_acks *a = n->event_acks;
     take_request(n);
     if (a->count == 0) return;
-    const uint64_t options = event_acks_options(n);
     judge_rounds(n);
     start_timeouts(n);
-    update_awaited_seq(n);
-    if (event_acks_options(n) != options) sync_send_options_to_all(n);
+    if (event_status_set(n, find_awaited_seq(n), a->state != EVENTS_REPLICATED)) sync_send_options_to_all(n);
     if (a->state == EVENTS_SUSPENDED && peer_rounds_ended(&a->shared) < atomic_load(&a->shared.started))
         atomic_store(&a->shared.ended, atomic_load(&a->shared.started));
 }
@@ -163,17 +159,6 @@ uint64_t event_acks_wake_at_ms(const struct node *n)
     const struct event_acks *a = n->event_acks;
     if (a->count == 0 || a->state == EVENTS_SUSPENDED) return UINT64_MAX;
     return lesser(deadline_ms(n, a->rounds), n->now_ms + n->config.barrier_period_ms);
-}
-
-uint64_t event_acks_awaited_seq(const struct node *n, const struct peer_link *l)
-{
-    const uint64_t seq = n->event_acks->awaited_seq;
-    return seq > 0 && region_includes(&n->members.members[l->member]) ? seq : 0;
-}
-
-uint64_t event_acks_options(const struct node *n)
-{
-    return n->event_acks->state == EVENTS_REPLICATED ? 0 : OPTION_UNREPLICATED_EVENTS;
 }
 
 static const char *check(const struct node *n)

@@ -20,9 +20,5 @@
 /* Call in each step, before the links are pumped. */
 void event_acks_step(struct node *n);
 uint64_t event_acks_wake_at_ms(const struct node *n);
-/* The highest seq of this node that a round waits for this peer to confirm; 0: none does. */
-uint64_t event_acks_awaited_seq(const struct node *n, const struct peer_link *l);
-/* Rule (5): that option, or 0. */
-uint64_t event_acks_options(const struct node *n);
 
 #endif

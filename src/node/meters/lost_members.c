@@ -5,9 +5,8 @@
 #include "keyspace/receipts/lost_usage.h"
 #include "keyspace/receipts/receipts.h"
 #include "node/context.h"
-#include "node/replication/salvage.h"
-#include "node/rotation.h"
 #include "node/staging.h"
+#include "node/succession.h"
 
 #define TAG "writers" /* followed by the position of the number in its record */
 #define TAG_BYTES (sizeof TAG - 1)
@@ -118,11 +117,10 @@ static void review_own(struct node *n)
     s->next_run_ms = n->now_ms + n->config.heartbeat_ms / 2;
 }
 
-void lost_members_start(struct node *n, uint32_t last_writer)
+void lost_members_start(struct node *n, uint32_t last_writer, bool is_restored, bool may_be_outdated)
 {
-    const bool is_restored = last_writer != REPLICA_NONE && rotation_restore_point(n).replica == last_writer;
     n->lost_members->own = last_writer;
-    if (is_restored || rotation_is_copy(n) || salvage_is_corrupt(n)) n->lost_members->copied_ms = n->clock_ms;
+    if (is_restored || may_be_outdated) n->lost_members->copied_ms = n->clock_ms;
     n->lost_members->is_restart = n->own == last_writer && n->lost_members->copied_ms == 0;
     FOR_EACH_MEMBER (n, m) {
         if (is_restored && member_is_active(m)) end_member_run(n, m, WRITER_SETTLED);

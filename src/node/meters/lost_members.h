@@ -18,8 +18,9 @@
 
 struct member_item;
 
-/* Call after recovery. `last_writer` is the replica that the journal named as this node's, or REPLICA_NONE. */
-void lost_members_start(struct node *n, uint32_t last_writer);
+/* Call after recovery. `last_writer` is the replica that the journal named as this node's, or REPLICA_NONE. The
+ * last two arguments describe the data directory. */
+void lost_members_start(struct node *n, uint32_t last_writer, bool is_restored, bool may_be_outdated);
 void lost_members_tick(struct node *n);
 
 /* The member's own link has ended. */

@@ -2,6 +2,7 @@
 node_sources += files(
   'confirmation.c',
   'event_acks.c',
+  'event_status.c',
   'full_poll.c',
   'lost_members.c',
   'sweeper.c',

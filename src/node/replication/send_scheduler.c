@@ -7,7 +7,7 @@
 
 #include "base/force.h"
 #include "node/context.h"
-#include "node/meters/event_acks.h"
+#include "node/meters/event_status.h"
 #include "node/peers/region.h"
 #include "node/replication/frame_cache.h"
 
@@ -31,7 +31,7 @@ static uint64_t own_top(const struct node *n)
 
 static uint64_t awaited_seq(const struct node *n, const struct peer_link *l)
 {
-    return greater(acks_awaited_seq(n), event_acks_awaited_seq(n, l));
+    return greater(acks_awaited_seq(n), event_status_awaited_seq(n, l));
 }
 
 static bool has_range(const struct range_list *list, uint32_t replica)
