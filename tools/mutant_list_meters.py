@@ -87,5 +87,5 @@ METER_MUTANTS = tuple(Mutant(*fields, scenario="SIM-25f") for fields in (
     Mutant("event_acked_without_peer", "the reply to an event waits until a peer has it", EVENT_ACKS,
            "ack_peers_link_has(n, l, mark)) return true;", "mark.replica == n->own) return true;"),
     Mutant("unreplicated_events_unannounced", "a node announces the events that it has acknowledged without a peer",
-           EVENT_ACKS, "state == EVENTS_REPLICATED ? 0", "state != EVENTS_RESUMED ? 0"),
+           EVENT_ACKS, "a->state != EVENTS_REPLICATED))", "a->state == EVENTS_RESUMED))"),
 )

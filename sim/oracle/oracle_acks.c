@@ -2,7 +2,7 @@
 /* Some clients wait until their increment is on other nodes' disks. Every peer that the node counts must really have
  * it. They also wait as a meter's event does: a peer must have it then, unless the node announces otherwise. */
 #include "node/context.h"
-#include "node/meters/event_acks.h"
+#include "node/meters/event_status.h"
 #include "sim/world/world.h"
 
 #define WAIT_ONE_IN 16u /* one operation in this many waits */
@@ -20,7 +20,7 @@ void oracle_peer_wait_stepped(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
     if (m->peer_wait.round == 0 || m->peer_wait.incarnation != m->incarnation) return;
-    if (peer_rounds_ended(node_peer_rounds(m->node)) < m->peer_wait.round || event_acks_options(m->node) != 0) return;
+    if (peer_rounds_ended(node_peer_rounds(m->node)) < m->peer_wait.round || event_status_options(m->node) != 0) return;
     m->peer_wait.round = 0;
     oracle_acked(s, node, m->peer_wait.commit, &(struct acked){ .peers = 1, .local = true });
 }

@@ -2,7 +2,7 @@
 /* Clients that wait for their writes to be durable on peers, with scripted peers. */
 #include "test/unit/node/protocol_fixture.h"
 
-#include "node/meters/event_acks.h"
+#include "node/meters/event_status.h"
 
 #include <stdio.h>
 
@@ -482,7 +482,7 @@ static void test_an_event_waits_for_the_disk_of_one_peer(void **state)
     assert_true(round_has_ended(s, replay) && !round_has_ended(s, second));
     confirm(s, s->good, seq + 1, seq + 1);
     assert_true(round_has_ended(s, second));
-    assert_int_equal(event_acks_options(s->w.node), 0);
+    assert_int_equal(event_status_options(s->w.node), 0);
     peer_fixture_free(s);
 }
 
@@ -498,12 +498,12 @@ static void test_a_silent_peer_costs_events_one_timeout(void **state)
     const uint64_t probed_seq = s->w.node->own_seq;
     assert_true(round_has_ended(s, record_one(s)));
     confirm(s, s->good, probed_seq, probed_seq);
-    assert_int_equal(event_acks_options(s->w.node), OPTION_UNREPLICATED_EVENTS); /* the peer lacks the second */
+    assert_int_equal(event_status_options(s->w.node), OPTION_UNREPLICATED_EVENTS); /* the peer lacks the second */
     const uint64_t third = record_one(s), seq = s->w.node->own_seq;
     assert_false(round_has_ended(s, third));
     confirm(s, s->good, seq, seq);
     assert_true(round_has_ended(s, third));
-    assert_int_equal(event_acks_options(s->w.node), 0);
+    assert_int_equal(event_status_options(s->w.node), 0);
     peer_fixture_free(s);
 }
 
