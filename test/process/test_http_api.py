@@ -226,7 +226,8 @@ def test_cluster_as_a_node_sees_it(nodes):
     seen = first.http.get("/v1/cluster").json
     assert set(seen) == {"node", "replica", "cluster", "clock", "clock_ahead_ms", "members", "contacts", "version",
                          "clock_skew_ms", "waits", "disk_full", "memory_high", "id_memory_high", "connections_high",
-                         "counters", "keys", "memory_bytes", "memory", "initial_sync", "knows_cluster", "strict"}
+                         "counters", "keys", "memory_bytes", "memory", "initial_sync", "knows_cluster", "strict",
+                         "cluster_id", "foreign_nodes"}
     assert seen["node"] == first.id and seen["cluster"] == first.cluster.name
     assert re.fullmatch("[0-9a-f]{32}", seen["replica"])
     assert {member["node"]: member["state"] for member in seen["members"]} == {node.id: "alive" for node in nodes}
