@@ -184,7 +184,19 @@ def test_a_joining_member_does_not_count_until_it_has_caught_up(cluster):
     connect(d).ask_all([("QUIPU.CONSISTENCY", "local"), ("GET", "k")])  # waits for the first attempt to connect
     d.freeze()
     a.thaw()
-    eventually(lambda: d.id in a.members() and d.id in b.members())
+
+    def is_recorded():
+        """The handshake takes several turns. Only one of the two runs at a time."""
+        if d.id in a.members():
+            return True
+        a.freeze()
+        d.thaw()
+        d.members()
+        d.freeze()
+        a.thaw()
+        return False
+    eventually(is_recorded)
+    eventually(lambda: d.id in b.members())
     wait_strict([a, b])
     with Counting([a, b]):
         d.thaw()
