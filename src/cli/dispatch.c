@@ -164,8 +164,7 @@ static const struct subcommand subcommands[] = {
     { "peers", "", subcommand_peers, 0, 0, ON_NODE, "list the node's connected peers",
       "In a sharded cluster, these are the other nodes of its shard.", "  quipu peers --node 10.0.0.1\n" },
     { "join", "HOST:PORT", subcommand_join, 1, 1, ON_NODE | NEEDS_ONE_NODE | TAKES_CHECK,
-      "connect the node to another, and merge their clusters", NULL,
-      "  quipu join 10.0.0.1:8000 --node 10.0.0.4\n" },
+      "connect the node to another, and merge their clusters", NULL, "  quipu join 10.0.0.1:8000 --node 10.0.0.4\n" },
     { "leave", "", subcommand_leave, 0, 0, ON_NODE | NEEDS_ONE_NODE,
       "hand over the node's data, leave the cluster and stop",
       "A node that is started again rejoins. If a supervisor would restart it, as in a container, stop it there and"
