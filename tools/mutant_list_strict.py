@@ -173,6 +173,8 @@ VOTERS = tuple(Mutant(*fields, scenario="SIM-43u") for fields in (
      "n->leave == LEAVE_NONE && ends_majority(n)", "n->failed && ends_majority(n)"),
     ("strict_leaves_before_sync", "a leave waits until the next voters have the configuration on disk", CHANGE,
      "return report->flags & REPORT_DURABLE && report", "return report"),
+    ("strict_even_voter_stops_at_once", "one of an even number of voters gives up its vote before it stops", CHANGE,
+     " || c->count % 2 == 0;", ";"),
     ("strict_left_voter_stays", "a voter that has left without a vote is gone", "src/node/peers/roster.c",
      "    electorate_force_out(n, m->name_hash); ", "    "),
     ("strict_forget_always_overrides", "a forget overrides the vote only without a quorum", OVERRIDE,

@@ -235,6 +235,25 @@ static void run_retiring_stop(uint64_t seed, struct tally *tally)
     scripted_finish(c);
 }
 
+/* A machine vanishes. Its successor becomes a fourth voter, and the rollout goes on, before anyone has noticed. */
+static void run_stop_after_unnoticed_loss(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = { .seed = seed, .nodes = 3, .forget_after_ms = 60000, .relays = true };
+    struct strict_clients *c = scripted_start(options, tally);
+    struct sim *s = c->sim;
+    c->is_resting = true;
+    sim_start(s, sim_add_node(s));
+    strict_clients_serve(c, 3000);
+    scenario_expect(s, scripted_status(s, 1).voters == 4, "the new node is a voter");
+    sim_isolate(s, 2);
+    sim_stop(s, 1);
+    while (sim_is_up(s, 1)) strict_clients_serve(c, 2);
+    c->is_resting = false;
+    scripted_expect_service(c, 0, true, "a graceful stop leaves a majority");
+    sim_heal_all(s);
+    scripted_finish(c);
+}
+
 /* --- Lost voters --- */
 
 static void run_lost_disks(uint64_t seed, struct tally *tally)
@@ -507,6 +526,7 @@ void scenario_strict_voters(uint64_t seed, struct tally *tally)
         run_hasty_replacement,
         run_slow_successor,
         run_retiring_stop,
+        run_stop_after_unnoticed_loss,
     };
     for (size_t i = 0; i < sizeof runs / sizeof *runs; i++) runs[i](seed, tally);
 }

@@ -191,7 +191,8 @@ bool reconfiguration_prepare_stop(struct node *n)
     const struct configuration *c = electorate_voters(n);
     if (!c || n->members.forget_after_ms == 0 || vote_quorum_own_standing(n, c) == STANDING_NO_VOTER) return false;
     const struct vote_count count = vote_quorum_reachable(n, c);
-    if (!vote_quorum_is_met(count) || vote_quorum_spare(count) > 0) return false;
+    const bool is_needed = vote_quorum_spare(count) == 0 || c->count % 2 == 0;
+    if (!vote_quorum_is_met(count) || !is_needed) return false;
     if (!has_staying_member(n) || reconfiguration_needs_node(n)) return false;
     announcer_retire(n);
     return true;
