@@ -49,6 +49,9 @@ def test_a_minority_that_has_missed_the_first_use_keeps_the_voters(start_hosts):
         for member in majority:
             forget(minority, member)
         assert len(minority.log_lines("keeps the forgotten member as a voter")) == 2
+        repeated = run_at(minority, "forget", majority[0].id)
+        assert repeated.returncode == 0
+        assert all(f"{member.id} is still a voter" in repeated.stderr for member in majority), repeated.stderr
         check_refusing([minority], "no majority")
         assert f"quipu forget {majority[0].id} {OVERRIDE}" in run_at(minority, "status").stderr
         for member in majority:
@@ -63,6 +66,7 @@ def test_a_region_that_never_used_strict_needs_no_flag(cluster):
     kill(lost, [survivor])
     for member in lost:
         forget(survivor, member)
+    assert run_at(survivor, "forget", lost[0].id).stderr == ""
     fund(wait_voters([survivor])[0])
     check_budget([survivor])
 

@@ -63,7 +63,7 @@ static int report_join(const struct options *o, const struct output *out, const 
     return o->check ? EXIT_FAILED : EXIT_OK;
 }
 
-/* Waits for the outcome of the node's first attempt. Releases up to 0.2.0 do not report it. */
+/* Waits for the outcome of the node's first attempt. */
 static int await_join(const struct options *o, const struct output *out, const char *address)
 {
     const uint64_t until_ms = clock_ms() + JOIN_WAIT_MS;
@@ -72,10 +72,10 @@ static int await_join(const struct options *o, const struct output *out, const c
         uv_sleep(JOIN_POLL_MS);
         json_t *cluster = ask(o, out, &(struct question){ .path = "/v1/cluster" });
         if (!cluster) return EXIT_FAILED;
-        const json_t *contacts = json_object_get(cluster, "contacts"), *contact = find_by(contacts, "address", address);
-        const bool is_reported = contacts && !ask_text_is(cluster, "node", address);
-        waits = is_reported && (!contact || ask_text_is(contact, "state", "connecting")) && clock_ms() < until_ms;
-        if (is_reported && !waits) status = report_join(o, out, address, contact);
+        const json_t *contact = find_by(json_object_get(cluster, "contacts"), "address", address);
+        const bool is_other = !ask_text_is(cluster, "node", address);
+        waits = is_other && (!contact || ask_text_is(contact, "state", "connecting")) && clock_ms() < until_ms;
+        if (is_other && !waits) status = report_join(o, out, address, contact);
         json_decref(cluster);
     }
     return status;
@@ -126,7 +126,11 @@ static int forget_member(const struct options *o, struct output *out, void *cont
                                 .suffix = o->flags.override_vote ? "?override_vote=true" : NULL,
                                 .missing = o->shard ? &is_elsewhere : NULL };
     *is_forgotten = ask_done(o, out, &q);
-    return *is_forgotten || is_elsewhere ? EXIT_OK : EXIT_FAILED;
+    if (!*is_forgotten) return is_elsewhere ? EXIT_OK : EXIT_FAILED;
+    json_t *cluster = ask_quietly(&o->node, &o->caller, "/v1/cluster", CLIENT_TIMEOUT_MS, NULL);
+    voters_warn_of_forgotten(out, cluster);
+    json_decref(cluster);
+    return EXIT_OK;
 }
 
 int subcommand_forget(const struct options *o, struct output *out)

@@ -5,7 +5,7 @@
 
 #include "cli/output.h"
 
-/* For a terminal. `cluster` is the node's /v1/cluster. Prints nothing for a release up to 0.8.0. */
+/* For a terminal. `cluster` is the node's /v1/cluster. */
 void status_memory_show(struct output *out, const json_t *cluster);
 
 #endif

@@ -111,6 +111,21 @@ bool voters_warn(const struct output *out, const json_t *cluster, json_t *report
     return warned;
 }
 
+void voters_warn_of_forgotten(const struct output *out, const json_t *cluster)
+{
+    const json_t *members = json_object_get(cluster, "members");
+    for (size_t i = 0; i < json_array_size(members); i++) {
+        const json_t *member = json_array_get(members, i);
+        const char *node = ask_text(member, "node");
+        const bool is_needed = json_is_true(json_object_get(member, "forget_overrides_vote"));
+        if (!node || !is_needed || !ask_text_is(member, "state", "left")) continue;
+        output_error(out,
+                     "warning: %s is still a voter, because it may be running; if it will stay stopped, forget it with "
+                     "--override-vote before you use strict commands or budgets",
+                     node);
+    }
+}
+
 void voters_warn_of_leave(const struct output *out, const json_t *cluster)
 {
     if (voters_of(cluster).is_used) return; /* the node refuses instead */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* voters: what status and leave say about the voters of the level `strict`. `cluster` is a node's /v1/cluster.
- * These print nothing if it is NULL, or comes from a release up to 0.6.0, which reports no voters. */
+/* voters: what status, forget and leave say about the voters of the level `strict`. `cluster` is a node's
+ * /v1/cluster. These print nothing if it is NULL. */
 #ifndef QUIPU_CLI_COMMANDS_VOTERS_H
 #define QUIPU_CLI_COMMANDS_VOTERS_H
 
@@ -14,6 +14,9 @@ void voters_show(struct output *out, const json_t *cluster);
 /* Warns of nodes that refuse strict commands in a region that uses them. `reports` has the members' own /v1/cluster, by
  * name. True if --check should fail. */
 bool voters_warn(const struct output *out, const json_t *cluster, json_t *reports);
+
+/* Call after a forget. Names the removed members that still have a vote which the region needs. */
+void voters_warn_of_forgotten(const struct output *out, const json_t *cluster);
 
 /* Call before the request. */
 void voters_warn_of_leave(const struct output *out, const json_t *cluster);
