@@ -124,10 +124,23 @@ static void restart_in_turn(struct deployment *d, uint32_t nodes, const char *re
     }
 }
 
+/* As `quipu status` shows it. Such a node has not refused anything: it may still be in its backoff. */
+static bool have_unanswered_peer(struct deployment *d, uint32_t nodes)
+{
+    bool waits = false;
+    FOR_EACH_NODE (node, nodes) {
+        const struct view *view = sim_view(d->sim, node);
+        waits |= bootstrap_is_waiting(view->bootstrap.state) && view->bootstrap.state != BOOTSTRAP_AWAITS_REGION;
+        view_drop(view);
+    }
+    return waits;
+}
+
 /* Rule (2). Returns false if the nodes have not passed the probe, and the site is without a region again. */
 static bool await_or_undo_region(struct deployment *d, uint32_t site, uint32_t nodes)
 {
     if (deployment_try_probe(d, nodes, d->probe, JOIN_MS_MAX + draw(d, 20000))) return true;
+    if (have_unanswered_peer(d, nodes) && deployment_try_probe(d, nodes, d->probe, PATIENCE_MS)) return true;
     announce(d, "OPERATOR UNDOES THE REGION", site);
     d->sites[site].region = NULL;
     uint32_t named = 0;
