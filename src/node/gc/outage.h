@@ -18,7 +18,7 @@
  *      gaining. It gets no entries, and counts as absent, until the link has lasted long enough. Meanwhile its own
  *      entries are accepted. A read barrier ends the probation, as does a peer that awaits the member.
  *  (6) A member that reports ready has only the shortest probation, during which its clients wait (catch_up.h). It is
- *      told of a probation (OPTION_PROBATION), and does not become ready by timeout meanwhile.
+ *      told of a probation (OPTION_PROBATION), and does not become ready meanwhile, even if it lacks nothing.
  *  (7) The link of a stalled member is on probation too, until the member shows progress.
  *  (8) --forget-after-ms cannot tell a lost machine from a partitioned one that still has clients. So a member that is
  *      removed during its absence, and has not shut down, keeps its contact time for the retention time, and stays in

@@ -175,7 +175,7 @@ static void update_ready(struct node *n)
     bool met = false;
     FOR_EACH_PEER (n, l) met |= l->digest.received_full && l->clock.is_known;
     if (!n->readiness->caught_up && n->commits.synced >= 1 && met && bootstrap_knows_cluster(n) && !pull_is_behind(n) &&
-        !resync_is_pending(n)) {
+        !resync_is_pending(n) && !outage_is_on_probation(n)) {
         n->readiness->caught_up = true;
         node_notice(n, NOTICE_CAUGHT_UP, n->name, n->now_ms - n->started_ms, "");
     }
