@@ -26,6 +26,7 @@ struct contact {
     uint64_t incarnation_id;    /* of the process that answered last */
     bool reached_self;          /* it answered, and was this node */
     bool is_self;               /* ... and is not dialled again */
+    bool is_own_alias;          /* ... or is a seed that has kept leading here, and that nothing waits for */
     bool gone;                  /* abandoned; the slot may be reused */
     link_id link;               /* dialling or up; 0: none */
     uint64_t next_ms;           /* not dialled before */

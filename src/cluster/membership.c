@@ -228,7 +228,7 @@ bool membership_is_alone(const struct membership *m)
     if (membership_has_members(m)) return false;
     for (uint32_t i = 0; i < m->contacts_count; i++) {
         const struct contact *c = &m->contacts[i];
-        if (c->gone || c->is_self || contact_is_only_discovered(c)) continue;
+        if (c->gone || c->is_self || c->is_own_alias || contact_is_only_discovered(c)) continue;
         /* A configured peer is still dialled after it has left or was forgotten, but nothing waits for it. */
         if (!c->is_seed || !is_member_name(m, c)) return false;
     }

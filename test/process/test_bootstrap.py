@@ -219,6 +219,14 @@ def balancer():
         server.shutdown()
 
 
+def test_a_single_node_that_lists_another_name_of_itself_gives_complete_answers(cluster):
+    """As the only pod of a Helm release does."""
+    node = cluster.new(*FLAGS)
+    set_flag(node, "--peers", f"127.0.0.1:{node.port}")
+    node.start()
+    eventually(lambda: sum_of(node).get("complete"), 20, "the node stops waiting for that address")
+
+
 def test_nodes_that_a_load_balancer_has_paired_become_one_cluster(cluster, balancer):
     a, b, c, d = balancer.nodes = [cluster.new(*FLAGS, peers=[balancer]) for _ in range(4)]
     balancer.partners = {a: b, b: a, c: d, d: c}

@@ -18,6 +18,7 @@
 #include "node/gc/horizon.h"
 #include "node/gc/reconcile.h"
 #include "node/peers/alias_probe.h"
+#include "node/peers/bootstrap.h"
 #include "node/peers/format.h"
 #include "node/peers/heartbeat.h"
 #include "node/peers/query.h"
@@ -123,15 +124,22 @@ static void meet_clone(struct node *n, struct peer_link *l)
     divergence_clone_met(n, l);
 }
 
+/* A seed may be a DNS name or a load balancer for several nodes, so another attempt may reach a peer. A node without
+ * members stops waiting for that once its former members would have dialled it. */
+static void note_own_address(const struct node *n, struct contact *c)
+{
+    c->reached_self = true;
+    c->is_self = c->kind != CONTACT_SEED;
+    c->is_own_alias = bootstrap_knows_cluster(n) && n->now_ms - n->started_ms >= membership_redial_ms(&n->members);
+}
+
 /* True if the link will not be established. */
 static bool objected(struct node *n, struct peer_link *l, const struct hello *hello, const char *objection)
 {
     if (!objection) return false;
     if (objection == objection_self) {
         struct contact *contact = l->dialled ? membership_contact_of(&n->members, l->id) : NULL;
-        /* A seed may be a DNS name for several nodes, so another attempt may reach a peer. */
-        if (contact) contact->is_self = contact->kind != CONTACT_SEED;
-        if (contact) contact->reached_self = true;
+        if (contact) note_own_address(n, contact);
         if (!l->dialled) send_hello(n, l); /* so that the dialling end finds out too */
         l->peering.to_self = true;
         link_close(n, l, objection);
