@@ -47,7 +47,7 @@ typedef bool query_responder(void *context, struct bytes question, struct buffer
     X(NOT_YET, "the range has not ended on every member")                                                              \
     X(SKEWED, "this node's clock differs from its peers', so the range may not have ended")                            \
     X(UNREACHABLE, "a member is unreachable; restore it, or remove it with quipu forget")                              \
-    X(UNCONFIRMED, "not every member has confirmed in time that this node holds its data")                             \
+    X(UNCONFIRMED, "not every member has confirmed in time that this node holds its data; see quipu status")           \
     X(STOPPING, "the node is shutting down")                                                                           \
     X(SNAPSHOT_FAILED, "the snapshot failed, or an old file could not be removed; see the node's log")                 \
     X(FULL, "cannot record the change: no space left on the disk")
