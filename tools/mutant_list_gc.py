@@ -221,6 +221,13 @@ GC_MUTANTS = (
         "",
         scenario="SIM-50u"),
     Mutant(
+        "caught_up_on_probation",
+        "a member that gets no entries is not ready, even if it lacks none",
+        "src/node/peers/readiness.c",
+        " && !outage_is_on_probation(n)) {",
+        ") {",
+        scenario="SIM-50u"),
+    Mutant(
         "restore_keeps_absences",
         "a restore counts as contact with every member",
         "src/node/rotation.c",

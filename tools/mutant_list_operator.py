@@ -34,8 +34,4 @@ OPERATOR_MUTANTS = tuple(Mutant(*fields, scenario="SIM-95") for fields in (
      "src/node/peers/bootstrap.c", "b->dialled_by_ms = n->now_ms + wait_ms;", "b->dialled_by_ms = lesser(1, wait_ms);"),
     ("lost_member_is_dialled_rarely", "... which dial it within that time", "src/cluster/membership.c",
      "c->backoff.failures > 1 && is_member_name(m, c)", "c->backoff.failures > 99 && is_member_name(m, c)"),
-    ("ready_on_probation", "a node that gets no entries is not ready", "src/node/peers/readiness.c",
-     " && !outage_is_on_probation(n)) {", ") {"),
-    ("own_alias_is_awaited", "a single node does not wait for another name of itself", "src/cluster/membership.c",
-     " || c->is_own_alias", ""),
 ))

@@ -151,8 +151,21 @@ static void read_fresh(uint64_t seed, struct tally *tally)
     scenario_end(s);
 }
 
+/* A rolling restart would otherwise stop the next node, whose latest writes this one does not get. */
+static void stay_unready(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = crash_after_an_outage(seed, tally);
+    sim_start(s, 2);
+    sim_run_ms(s, 3 * BARRIER_TIMEOUT_MS_DEFAULT);
+    scenario_expect(s, !sim_node(s, 2)->ready, "a member on probation is not ready, even if it has missed nothing");
+    sim_run_ms(s, 8 * BARRIER_TIMEOUT_MS_DEFAULT);
+    scenario_expect(s, sim_node(s, 2)->ready, "it is ready after the probation");
+    scenario_end(s);
+}
+
 void scenario_clients_on_probation(uint64_t seed, struct tally *tally)
 {
+    stay_unready(seed, tally);
     wait_for_missed_writes(seed, tally);
     read_fresh(seed, tally);
 }
