@@ -235,7 +235,7 @@ static void run_retiring_stop(uint64_t seed, struct tally *tally)
     scripted_finish(c);
 }
 
-/* A machine vanishes. Its successor becomes a fourth voter, and the rollout goes on, before anyone has noticed. */
+/* A machine vanishes. Its successor has become a fourth voter, and the rollout goes on before the loss is noticed. */
 static void run_stop_after_unnoticed_loss(uint64_t seed, struct tally *tally)
 {
     const struct sim_options options = { .seed = seed, .nodes = 3, .forget_after_ms = 60000, .relays = true };

@@ -176,13 +176,18 @@ static bool has_staying_member(const struct node *n)
     return founding_size(n) > retiring;
 }
 
+static struct configuration choose_successors(const struct node *n)
+{
+    struct voter_report retiring = *announcer_own_report(n);
+    retiring.flags |= REPORT_RETIRING;
+    return choose_voters(n, &retiring);
+}
+
 bool reconfiguration_needs_node(const struct node *n)
 {
     const struct configuration *c = electorate_voters(n);
-    struct voter_report retiring = *announcer_own_report(n);
-    retiring.flags |= REPORT_RETIRING;
     if (!c || vote_quorum_own_standing(n, c) == STANDING_NO_VOTER) return false;
-    const struct configuration next = choose_voters(n, &retiring);
+    const struct configuration next = choose_successors(n);
     return has_quorum(n, c) && has_staying_member(n) && !has_quorum(n, &next);
 }
 
@@ -190,10 +195,10 @@ bool reconfiguration_prepare_stop(struct node *n)
 {
     const struct configuration *c = electorate_voters(n);
     if (!c || n->members.forget_after_ms == 0 || vote_quorum_own_standing(n, c) == STANDING_NO_VOTER) return false;
-    const struct vote_count count = vote_quorum_reachable(n, c);
-    const bool is_needed = vote_quorum_spare(count) == 0 || c->count % 2 == 0;
-    if (!vote_quorum_is_met(count) || !is_needed) return false;
-    if (!has_staying_member(n) || reconfiguration_needs_node(n)) return false;
+    const struct configuration next = choose_successors(n);
+    if (!has_quorum(n, c) || !has_staying_member(n) || !has_quorum(n, &next)) return false;
+    const uint32_t spare = vote_quorum_spare(vote_quorum_reachable(n, c));
+    if (vote_quorum_spare(vote_quorum_reachable(n, &next)) < spare) return false;
     announcer_retire(n);
     return true;
 }

@@ -12,9 +12,8 @@
  *  (4) A suggestion needs a reachable quorum of both the current and the next voters.
  *  (5) Without clients, the voters start a round for it one after another, so that they rarely compete.
  *  (6) A node that leaves stays until a quorum of the next voters has the configuration on disk, unless all members
- *      of the region leave. With --forget-after-ms a stopped node may never return, so a voter does the same if its
- *      stop would end the quorum, or if the number of voters is even. One of those may have failed unnoticed, and its
- *      successor would then have made a majority harder to reach.
+ *      of the region leave. With --forget-after-ms a stopped node may never return, so a stopping voter does the same
+ *      if the next voters can bear as many failures as the current ones. One of those may have happened unnoticed.
  *  (7) Once all members of the region are fit and moving to the same name, the suggestion renames the region,
  *      unless that name has voters. */
 #ifndef QUIPU_NODE_STRICT_RECONFIGURATION_H
