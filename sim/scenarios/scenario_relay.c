@@ -186,3 +186,24 @@ void scenario_busy_tunnel_is_kept(uint64_t seed, struct tally *tally)
     for (uint32_t bytes_per_ms = 6; bytes_per_ms <= 18; bytes_per_ms += 4)
         transfer_through_tunnel(seed, bytes_per_ms, tally);
 }
+
+static uint64_t total_bytes_sent(struct sim *s)
+{
+    uint64_t total = 0;
+    for (uint32_t i = 0; i < s->options.nodes; i++) total += sim_bytes_sent(s, i);
+    return total;
+}
+
+/* SIM-42i: every check times out while round trips are this long. If queues are the cause, probes keep them full. */
+void scenario_congested_links_carry_no_probes(uint64_t seed, struct tally *tally)
+{
+    const uint32_t nodes = 5, seconds = 20, bytes_per_second_max = 400; /* per link and direction */
+    struct sim *s = begin((struct sim_options){ .seed = seed, .nodes = nodes, .unchecked = true }, tally);
+    s->options.latency_ms_min = s->options.latency_ms_max = 700;
+    sim_run_ms(s, seconds * 1000);
+    const uint64_t before = total_bytes_sent(s);
+    sim_run_ms(s, seconds * 1000);
+    const uint64_t bytes_per_second = (total_bytes_sent(s) - before) / seconds / nodes / (nodes - 1);
+    scenario_expect(s, bytes_per_second <= bytes_per_second_max, "the links carry little more than heartbeats");
+    scenario_end(s);
+}

@@ -11,5 +11,6 @@ void scenario_relay_memory_is_bounded(uint64_t seed, struct tally *tally);
 void scenario_relay_fails(uint64_t seed, struct tally *tally);
 void scenario_good_link_is_kept(uint64_t seed, struct tally *tally);
 void scenario_busy_tunnel_is_kept(uint64_t seed, struct tally *tally);
+void scenario_congested_links_carry_no_probes(uint64_t seed, struct tally *tally);
 
 #endif

@@ -187,6 +187,7 @@ static const struct scenario scenarios[] = {
     { "SIM-42f", "memory levels off while one link stays bad", bad_link_run },
     { "SIM-42g", "applications read what they expect meanwhile", bad_link_run_applications },
     { "SIM-42h", "a transfer gets through a tunnel on a slow network", scenario_busy_tunnel_is_kept },
+    { "SIM-42i", "no probes are sent on congested links", scenario_congested_links_carry_no_probes },
     { "SIM-43", "strict commands are strictly serializable, under all faults", scenario_strict_safety },
     { "SIM-43a", "reads of other keys pass a strict turn, and none shows its writes", scenario_strict_read_gate },
     { "SIM-43b", "... also while members change and disks are lost", scenario_strict_in_churn },

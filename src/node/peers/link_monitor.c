@@ -11,6 +11,7 @@
 #define CHECK_ROUNDS 3u
 #define PAUSE_MS 5u
 #define SLOW_US (UINT64_C(1000) * (CHECK_ROUNDS - 1) * PAUSE_MS)
+#define ROUND_HEARTBEATS 2u /* how long a routine round waits for a reply, and roughly an urgent one */
 #define URGENT_RETRY_MS 10u
 #define ROUTINE_RELAYS 3u
 #define PADDING_BYTES 1024u
@@ -64,6 +65,12 @@ static void end_as_unreachable(struct node *n, struct member *m)
     lost_members_note_port_closed(n, m);
 }
 
+/* Rule (6). */
+static bool is_congested(const struct node *n, const struct peer_link *carrier)
+{
+    return carrier->rtt_us / 1000 > (uint64_t)ROUND_HEARTBEATS * n->config.heartbeat_ms;
+}
+
 static void send_probes(struct node *n, struct member *m)
 {
     struct link_check *c = &m->health.check;
@@ -76,7 +83,7 @@ static void send_probes(struct node *n, struct member *m)
     for (uint32_t i = 0; i < count && c->unanswered < most; i++) {
         struct peer_link *carrier = n->links[(first + i) % count];
         if (!leads_to(n, carrier, member)) continue;
-        relay_send(n, carrier, member, probe);
+        if (!is_congested(n, carrier)) relay_send(n, carrier, member, probe);
         c->unanswered++;
     }
     c->probe_us = n->now_us;
@@ -93,7 +100,7 @@ static void begin_round(struct node *n, struct member *m)
     c->state = LINK_CHECK_PROBING;
     c->round_us = n->now_us;
     c->retry_ms = c->rounds == 0 ? URGENT_RETRY_MS : 2 * link_monitor_period_ms(n);
-    if (c->urgency == LINK_CHECK_ROUTINE) c->retry_ms = 2 * n->config.heartbeat_ms;
+    if (c->urgency == LINK_CHECK_ROUTINE) c->retry_ms = ROUND_HEARTBEATS * n->config.heartbeat_ms;
     send_probes(n, m);
     struct peer_link *l = region_link(n, m);
     /* Without a relay too, waiting clients need to know whether the member answers (peer_wait.h). */

@@ -12,7 +12,9 @@
  *      carries only probes, until they have been quick for a time that doubles with each recent failure.
  *  (4) A closed port shows that a member has stopped only if no relay reaches it, since a firewall gives the same
  *      answer.
- *  (5) A member whose link has just ended counts as reachable for one barrier timeout, unless it has stopped. */
+ *  (5) A member whose link has just ended counts as reachable for one barrier timeout, unless it has stopped.
+ *  (6) No probe is sent on a link whose round trip is longer than a round of a check. Its reply would be too late, and
+ *      repeated checks would keep the queues of a slow network full. The probe counts as unanswered. */
 #ifndef QUIPU_NODE_PEERS_LINK_MONITOR_H
 #define QUIPU_NODE_PEERS_LINK_MONITOR_H
 
