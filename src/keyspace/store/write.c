@@ -165,12 +165,15 @@ enum err stripe_defer_ttl(struct keyspace *k, struct stripe *s, uint32_t number,
     const struct deferred_ttl deferred = { greater(state.timestamp, state.lifetime.now_ms * 1000),
                                            ttl.kind == TTL_AFTER ? lifetime_after_ms(&state.lifetime, ttl.ms) : ttl.ms,
                                            conditions };
-    keyspace_use_format_8(k);
-    err = entry_renew(own.entry, own.replica, own.pending_seq);
-    own.has_changed = err == ERR_OK;
     own.is_quiet = is_quiet;
-    if (err == ERR_OK) err = extras_reserve_rare(own.entry->extras, 0);
-    if (err == ERR_OK) own_defer_ttl(s, c, &own, &state.lifetime, deferred);
+    /* One that has passed could end the generation that sets the key's time. Its later copy would set that back. */
+    if (deferred.at_ms > state.lifetime.now_ms) {
+        keyspace_use_format_8(k);
+        err = entry_renew(own.entry, own.replica, own.pending_seq);
+        own.has_changed = err == ERR_OK;
+        if (err == ERR_OK) err = extras_reserve_rare(own.entry->extras, 0);
+        if (err == ERR_OK) own_defer_ttl(s, c, &own, &state.lifetime, deferred);
+    }
     stripe_end_own(k, s, number, &own);
     return err;
 }

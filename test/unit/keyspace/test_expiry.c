@@ -81,6 +81,9 @@ static void test_a_time_that_has_passed_is_not_deferred(void **state)
     (void)state;
     run("a add 5; wait 1; b expire 0; sync; all get 5; all ttl -");
     run("a add 5; wait 1; b expire 0 lt; sync; all get 5; all ttl -");
+    /* Here it has passed only by the key's time, so the ordinary TTL alone applies. */
+    run("a skew 2; a add 5; a expire 50; sync; b expireat 1; b ttl 1; wait 1; b expire 90 gt; b get -; sync; all get "
+        "-");
 }
 
 static void test_a_deferred_ttl_revives_nothing(void **state)
