@@ -210,7 +210,9 @@ VOTERS = tuple(Mutant(*fields, scenario="SIM-43u") for fields in (
 
 IDENTITY = tuple(Mutant(*fields, scenario="SIM-43v") for fields in (
     ("strict_moves_at_once", "a node with a new --region keeps voting in its former one", ELECTORATE,
-     "is_shared && directory != DIRECTORY_RESTORED", "is_shared && n->failed"),
+     "has_met_region && directory != DIRECTORY_RESTORED", "has_met_region && n->failed"),
+    ("strict_joiner_moves_at_once", "... also during its initial sync, once it knows the voters", ELECTORATE,
+     "DIRECTORY_NEW || e->current.count > 0", "DIRECTORY_NEW"),
     ("strict_mover_is_foreign", "... whose members still include it", "src/node/peers/region.c",
      " && l->votes.report.region != voting_region", " && voting_region != 0"),
     ("strict_empty_mover_founds", "... also if it has lost its disk and its seat", ELECTORATE,

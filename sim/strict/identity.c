@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* SIM-43v: nodes restart with another name, region, directory or list of peers. All clients share one serial order. */
 #include "node/context.h"
+#include "node/peers/bootstrap.h"
 #include "node/strict/electorate.h"
 #include "sim/scenarios/scenario_common.h"
 #include "sim/strict/scripted.h"
@@ -73,6 +74,31 @@ static void run_occupied_region(uint64_t seed, struct tally *tally)
     c->idle_nodes |= 1u << 1;
     restart_in(c, 1, "west", true);
     scripted_expect_service(c, 0, true, "a voter that has begun anew in another region is gone");
+    scripted_finish(c);
+}
+
+/* A rollout of a new region name reaches a new node during its initial sync. */
+static void run_rename_while_joining(uint64_t seed, struct tally *tally)
+{
+    struct strict_clients *c = scripted_prepare((struct sim_options){ .seed = seed, .nodes = 3, .seeds = 3 }, tally);
+    struct sim *s = c->sim;
+    for (uint32_t i = 0; i < 3; i++) sim_machine(s, i)->region = "east";
+    sim_start_all(s);
+    scripted_expect_service(c, 0, true, "the region serves");
+    rest(c, 1500);
+    const uint32_t node = sim_add_node(s);
+    sim_machine(s, node)->region = "east";
+    s->network.fault_rates.drop = 10000; /* every block */
+    sim_start(s, node);
+    rest(c, 1500);
+    scenario_expect(s, electorate_voters(sim_node(s, node)) && !bootstrap_knows_cluster(sim_node(s, node)),
+                    "the new node has the voters, but not the data");
+    sim_kill(s, node);
+    s->network.fault_rates.drop = 0;
+    sim_machine(s, node)->region = "north";
+    sim_start(s, node);
+    scenario_expect(s, electorate_is_moving(sim_node(s, node)), "it stays in the region that it was joining");
+    scripted_expect_service(c, node, true, "it serves there");
     scripted_finish(c);
 }
 
@@ -170,4 +196,5 @@ void scenario_strict_identity(uint64_t seed, struct tally *tally)
     run_power_loss(seed, tally);
     run_renamed_majority(seed, tally);
     run_single_node(seed, tally);
+    run_rename_while_joining(seed, tally);
 }

@@ -366,7 +366,8 @@ void electorate_finish_recovery(struct node *n, enum directory_state directory)
     e->latest = e->current;
     e->current_id = e->latest_id = configuration_id(&e->current);
     const bool is_shared = acceptor_is_used(n) || (n->config.gc_enabled && membership_has_members(&n->members));
-    const bool is_bound = is_shared && directory != DIRECTORY_RESTORED && directory != DIRECTORY_NEW;
+    const bool has_met_region = directory != DIRECTORY_NEW || e->current.count > 0;
+    const bool is_bound = is_shared && has_met_region && directory != DIRECTORY_RESTORED;
     const bool moves = electorate_is_moving(n) && !is_bound, was_renamed = e->recovered_name != e->own.name_hash;
     if (was_renamed) electorate_force_out(n, e->recovered_name);
     if (moves) change_region(n, e->named_region);

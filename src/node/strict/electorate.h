@@ -16,8 +16,8 @@
  *      operator forces a voter out, and a renamed node its former self. Without a configuration, or if all its voters
  *      are gone, the region's members vote (founding.h).
  *  (7) So only a stop changes the region in which a node votes. Until then, a node with another --region is moving. The
- *      stop leaves a forward under the former name. A backup and a node that has not finished joining take their
- *      --region at once, with a new token.
+ *      stop leaves a forward under the former name. A backup, and a joining node that knows no voters of its
+ *      region, take their --region at once, with a new token.
  *  (8) A region that has never had a strict client has no votes to keep either, but its members share the region lock.
  *      They move without a stop once none of them has the former name, or if their new region is already running. */
 #ifndef QUIPU_NODE_STRICT_ELECTORATE_H
