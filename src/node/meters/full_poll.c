@@ -5,6 +5,9 @@
 #include "node/peers/bootstrap.h"
 #include "node/strict/announcer.h"
 
+#define AGE_PER_PAUSE 32u
+#define RETRY_MS_MAX 1000u
+
 enum admin_result full_poll_obstacle(const struct node *n)
 {
     if (bootstrap_is_waiting(bootstrap_state(n))) return ADMIN_RESULT_UNREACHABLE;
@@ -21,6 +24,7 @@ struct full_poll full_poll_join(const struct node *n)
 {
     return (struct full_poll){ .poll = barrier_poll_next(n),
                                .append = n->commits.appended + keyspace_is_dirty(n->keyspace),
+                               .began_ms = n->now_ms,
                                .started_ms = n->now_ms };
 }
 
@@ -50,12 +54,22 @@ static bool is_consistent(const struct node *n)
     return bootstrap_knows_cluster(n) && !n->fenced && !n->reassignments_due;
 }
 
+/* Divergent histories keep a poll from ending until an operator acts, so the pauses grow with its age. */
+static void retry_if_due(struct node *n, struct full_poll *p)
+{
+    const uint64_t began_ms = p->began_ms;
+    const uint64_t pause_ms = lesser((p->started_ms - began_ms) / AGE_PER_PAUSE, RETRY_MS_MAX);
+    if (n->now_ms < p->started_ms + greater(pause_ms, FULL_POLL_RETRY_MS)) return;
+    *p = full_poll_start(n);
+    p->began_ms = began_ms;
+}
+
 bool full_poll_has_ended(struct node *n, struct full_poll *p)
 {
     const enum poll_state state = barrier_poll_state(n, p->poll);
     if (state == POLL_PENDING || n->commits.synced < p->append) return false;
     if (state == POLL_COMPLETE && is_consistent(n) && !announcer_has_seen_orphan(n, p->started_ms)) return true;
-    if (n->now_ms >= p->started_ms + FULL_POLL_RETRY_MS) *p = full_poll_start(n);
+    retry_if_due(n, p);
     return false;
 }
 

@@ -17,7 +17,8 @@
 
 struct full_poll {
     struct barrier_poll poll;
-    uint64_t append, started_ms;
+    uint64_t append;
+    uint64_t began_ms, started_ms; /* of the first attempt, and of the current one */
 };
 
 /* ADMIN_RESULT_DONE if every member can be asked. Otherwise ADMIN_RESULT_UNREACHABLE. */
