@@ -76,7 +76,9 @@ static bool is_defined(const struct budget_clients *c, const struct budget_step_
         return minority_age_ms(&c->minority, c->sim, step) + 2 * wrong_clocks_tolerance_ms(c->clocks) < c->retention_ms;
     if (step->request == 0) return true;
     const struct client_request *q = &c->requests[step->request];
-    for (uint32_t i = 0; i < q->first.count && q->first.count > 1; i++) {
+    /* The run shortens the id window once a history is closed, so only some nodes keep the receipts of its refunds. */
+    const bool is_old_refund = step->action == BUDGET_REFUND && q->steps_before < c->checked;
+    for (uint32_t i = 0; i < q->first.count && (q->first.count > 1 || is_old_refund); i++) {
         if (c->deleted_by[q->first.budgets[i]] > q->steps_before) return false;
     }
     if (step->action == BUDGET_TOPUP) return step->ttl_ms == 0 || now_ms >= c->granted_ms + GRANT_PAUSE_MS;
