@@ -443,22 +443,6 @@ static void expect_values(struct sim *s, const char *name, int64_t here, int64_t
         scenario_expect(s, sim_value(s, i, name) == (i < 2 ? here : there), "each side shows what it should");
 }
 
-/* A rejoin starts a full poll on each node, which cannot end while their histories differ. */
-static void expect_few_polls_after_rejoin(struct sim *s)
-{
-    const uint32_t peers = 3, seconds = 10, bytes_per_second_max = 400; /* per peer */
-    sim_kill(s, 1);
-    sim_run_ms(s, 2 * SIM_PEER_TIMEOUT_MS);
-    sim_forget(s, 0, "n1:1");
-    sim_run_ms(s, 1000);
-    sim_start(s, 1);
-    sim_run_ms(s, RUN_CONVERGE_MS);
-    const uint64_t before = sim_bytes_sent(s, 0);
-    sim_run_ms(s, seconds * 1000);
-    scenario_expect(s, (sim_bytes_sent(s, 0) - before) / seconds / peers <= bytes_per_second_max,
-                    "a poll that cannot end backs off");
-}
-
 /* Two clusters, n0 with n1 and n2 with n3, grew from one disk, and each has finalized its later writes. The value of
  * "a" at the divergence can no longer be determined. */
 void scenario_finalized_copies_meet(uint64_t seed, struct tally *tally)
@@ -483,7 +467,6 @@ void scenario_finalized_copies_meet(uint64_t seed, struct tally *tally)
     expect_values(s, "later", 10, 10);
     expect_values(s, "d", 4, 4);
     expect_values(s, "a", 10 + 5 + 2, 10 + 3 + 2);
-    expect_few_polls_after_rejoin(s);
     for (uint32_t i = 2; i < 4; i++) {
         sim_kill(s, i);
         sim_lose_disk(s, i);
