@@ -79,12 +79,16 @@ static void restart(struct rollouts *o, uint32_t node)
     (void)sim_try_start(s, node); /* otherwise the run starts it */
 }
 
+static bool has_seat(const struct configuration *c, const struct member *m)
+{
+    const uint32_t seat = configuration_find(c, m->name_hash);
+    return seat != SEAT_NONE && !(c->forced_out >> seat & 1);
+}
+
 /* `quipu status` asks the operator to forget such a member again. */
 static bool still_votes(const struct node *n, const struct member *m)
 {
-    const struct configuration *c = electorate_configuration(n, 0);
-    const uint32_t seat = configuration_find(c, m->name_hash);
-    return seat != SEAT_NONE && !(c->forced_out >> seat & 1);
+    return has_seat(electorate_configuration(n, 0), m) || has_seat(&acceptor_state(n)->next, m);
 }
 
 /* Finds a member of the node whose machine now has another name. */
