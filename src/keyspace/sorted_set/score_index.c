@@ -187,7 +187,8 @@ static enum err follow(struct stripe *s, struct collection *coll, uint32_t numbe
     return err;
 }
 
-static void score_index_follow(struct stripe *s, uint32_t number, struct reader_view by)
+/* Not inlined: GCC resolves the hook, and would copy the whole index into the flattened stripe_merge_plain. */
+__attribute__((noinline)) static void score_index_follow(struct stripe *s, uint32_t number, struct reader_view by)
 {
     if (follow(s, collection_of(s, stripe_cell(s, number)), number, by) != ERR_OK) mem_tolerate_failure();
 }
