@@ -16,7 +16,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ inputs.timeout-minutes }}
     container:
-      image: debian:12
+      image: gcc:16  # Debian with the compiler that the build requires
       options: --privileged --init  # the tests create network namespaces and mount file systems
     env:
       CI: "true"  # a test fails if a dependency is missing

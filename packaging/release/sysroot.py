@@ -129,7 +129,7 @@ class Sysroot:
                 shutil.rmtree(folder)
             cross_file.write_text(self.cross_file())
             run(MESON, "setup", folder, ROOT, "--cross-file", cross_file, "-Doptimization=2", "-Ddebug=false",
-                "-Dwerror=true", *options)
+                "-Dwerror=true", "-Ddebian_gcc=true", *options)
             stamp.write_text(settings)
         return folder
 

@@ -10,7 +10,7 @@
 #define BEACON_VERSION 1
 #define CHECKSUM_BYTES 8
 
-static const char magic[8] = "QUIPUDSC";
+static const char magic[8] = { 'Q', 'U', 'I', 'P', 'U', 'D', 'S', 'C' };
 
 enum err beacon_encode(const struct beacon *beacon, struct buffer *out)
 {

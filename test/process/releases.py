@@ -98,7 +98,9 @@ def build(name: str) -> Path:
             shutil.rmtree(folder, ignore_errors=True)
             with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
                 tar.extractall(folder)  # git made it from our own tree
-            run_quietly("/usr/bin/meson", "setup", folder / "build", folder, *OPTIONS, *llhttp_options(folder))
+            # Debian's GCC, for which these commits were written: later ones initialize unions differently.
+            run_quietly("env", "CC=/usr/bin/gcc", "/usr/bin/meson", "setup", folder / "build", folder, *OPTIONS,
+                        *llhttp_options(folder))
             run_quietly("ninja", "-C", folder / "build", "src/quipu")
     return program
 

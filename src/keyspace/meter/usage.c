@@ -42,7 +42,7 @@ static void examine_deleted(struct reading *r, struct bucket deleted)
 {
     struct meter_scan *scan = r->scan;
     const enum resolution finer = deleted.resolution;
-    if (scan->is_repeated || finer == RESOLUTION_DAY || bucket_start_ms(deleted) < scan->retained.ms[finer]) return;
+    if (scan->is_repeated || finer >= RESOLUTION_DAY || bucket_start_ms(deleted) < scan->retained.ms[finer]) return;
     const struct bucket period = bucket_at(finer + 1, bucket_start_ms(deleted));
     const uint32_t index = period.number - bucket_at(finer + 1, scan->retained.ms[finer]).number;
     if (bucket_end_ms(period) <= scan->unfloored.ms[finer]) return;

@@ -367,7 +367,7 @@ static void receive(struct world *w, struct node *n, const struct node *from, co
     struct block_reader r;
     assert_ok(block_open(&r, buffer_view(&block->bytes)));
     enum err end;
-    for (uint32_t i = 0; merge_next(w, n, n->replica_of[from->index], &r, &end); i++) {
+    while (merge_next(w, n, n->replica_of[from->index], &r, &end)) {
         for (uint32_t name = 0; name < NAMES; name++) {
             if (!block->has[name] || block->versions[name].seq != r.seq_last) continue;
             const struct version **known = &n->counters[name].known[from->index];
