@@ -194,8 +194,9 @@ static const struct subcommand subcommands[] = {
       "shard.",
       "  quipu backup counters.tar\n" },
     { "restore", "FILE DIR [SHARD]", subcommand_restore, 2, 3, TAKES_JSON, "create a data directory from a backup",
-      "If FILE is -, the backup is read from standard input. For a sharded cluster, SHARD is the node's range of "
-      "slots. If root runs it, the files get the owner of DIR.",
+      "A node that starts on DIR is a new cluster, and shows the original members as down. Its budgets wait until you "
+      "replace or forget them. If FILE is -, the backup is read from standard input. For a sharded cluster, SHARD is "
+      "the node's range of slots. If root runs it, the files get the owner of DIR.",
       "  quipu restore counters.tar /var/lib/quipu\n"
       "  quipu restore counters.tar /var/lib/quipu 0-8191\n" },
     { "check", "PATH", subcommand_check, 1, 1, TAKES_JSON, "validate a backup or a stopped node's directory",

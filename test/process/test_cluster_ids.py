@@ -129,6 +129,10 @@ def test_a_restored_copy_leaves_the_live_cluster_alone(cluster, tmp_path, versio
     assert copy.redis().flushall()
     always(lambda: [(node.count(), len(node.members())) for node in live] == [(100, 2)] * 2, 2, "nothing changes")
     assert cluster_id(copy) not in (None, cluster_id(live[0]))
+    if version == "1.0.0":
+        for node in (live[1], copy):
+            eventually(lambda: "restored copy, whose writes and deletions `quipu join` would apply to both" in
+                       run_at(node, "status").stderr, 15)
     eventually(lambda: run_at(copy, "forget", live[1].id).returncode == 0)
     eventually(lambda: copy.http.get("/readyz/strict").status == 200, 30)
 

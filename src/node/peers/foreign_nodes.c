@@ -30,12 +30,15 @@ static struct foreign_node *find_slot(struct node *n, struct bytes name)
 static void describe(struct node *n, uint64_t cluster_id, uint64_t own_id, enum foreign_cause cause,
                      char ret_why[LINK_ERROR_BYTES])
 {
+    static const char *const advice[] = {
+        [FOREIGN_BY_MISTAKE] = "correct --peers or the addresses, or run `quipu join` to merge the two for good",
+        [FOREIGN_BY_DISCOVERY] = "they stay separate, unless you run `quipu join` to merge the two for good",
+        [FOREIGN_BY_RESTORE] = "one is a restored copy, whose writes and deletions `quipu join` would apply to both",
+    };
     struct buffer text = { 0 };
     buffer_printf(&text, "it is in cluster " CLUSTER_ID_FORMAT ", and this node in " CLUSTER_ID_FORMAT "; ", cluster_id,
                   own_id);
-    buffer_text(&text, cause == FOREIGN_BY_MISTAKE ? "correct --peers or the addresses, or"
-                                                   : "they stay separate, unless you");
-    buffer_text(&text, " run `quipu join` to merge the two for good");
+    buffer_text(&text, advice[cause]);
     buffer_u8(&text, 0);
     n->failed |= text.failed;
     text_copy(ret_why, LINK_ERROR_BYTES, text.failed ? NULL : (const char *)text.ptr);
