@@ -37,8 +37,8 @@ typedef bool query_responder(void *context, struct bytes question, struct buffer
     X(OVERRIDES_VOTE,                                                                                                  \
       "this would override the vote, because this node reaches no majority of the voters or does not know them yet. "  \
       "Strict writes that only the forgotten nodes hold would be lost, and if those still run, both sides can grant "  \
-      "the same credit. If they will stay stopped, add --override-vote (HTTP: ?override_vote=true, Redis: "            \
-      "OVERRIDE-VOTE)")                                                                                                \
+      "the same credit. Restore the connection to them. Only if they will stay stopped, add --override-vote (HTTP: "   \
+      "?override_vote=true, Redis: OVERRIDE-VOTE)")                                                                    \
     X(UNSAFE,                                                                                                          \
       "no reachable peer has all of this node's data on disk; the node remains a member and accepts writes again")     \
     X(LAST_MAJORITY,                                                                                                   \

@@ -412,8 +412,8 @@ static bool warn_of_unverified_usage(const struct output *out, const json_t *clu
                      from, to);
     if (json_is_true(json_object_get(range, "may_be_missing")))
         output_error(out,
-                     "events that a lost member took from %s to %s may be missing, so usage is not complete; resend "
-                     "them or check the sums, then run quipu accept-usage",
+                     "events that were sent to a lost member from %s to %s may be missing, so usage is not complete; "
+                     "resend them or check the sums, then run quipu accept-usage",
                      from, to);
     return true;
 }
