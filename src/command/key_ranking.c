@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/key_ranking.h"
 
-#include "command/budget/call.h"
+#include "command/budget/ownership.h"
 #include "command/hyperloglog.h"
 
 #define SLICE_CELLS 4096u

@@ -108,10 +108,6 @@ struct budget_call {
 
 /* Whether the user's prefixes cover the keys of this budget. */
 bool budget_is_permitted(const struct command_context *c, struct bytes name);
-/* Whether the user may list a budget of this name. It may replace the held key locks, and counts no read. */
-bool budget_exists(struct command_context *c, struct bytes name);
-/* Likewise, whether the key is part of such a budget or, if it does not exist, has the name of one. */
-bool budget_owns_key(struct command_context *c, struct bytes key, const struct read_result *reading);
 /* ERR_INVALID, ERR_DENIED. */
 MUST_USE enum err budget_call_check(const struct command_context *c, struct budget_call *call);
 /* ERR_LOCKED: the client waits for a peer or another command's keys; dispatch the request again when it wakes.

@@ -2,6 +2,7 @@
 #include "command/budget/due.h"
 
 #include "command/budget/chain.h"
+#include "command/budget/ownership.h"
 
 #define SLICE_BUDGETS 256u
 #define SLICE_ROW_BYTES (128u << 10) /* approximate */

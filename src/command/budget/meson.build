@@ -10,6 +10,7 @@ command_sources += files(
   'due.c',
   'ended_step.c',
   'marks.c',
+  'ownership.c',
   'plan.c',
   'plan_change.c',
   'plan_order.c',

@@ -8,10 +8,6 @@
 
 #define AMOUNT_LIMIT decimal_make(INT64_C(1000000000000000), 0)
 
-const char *const part_suffixes[PARTS] = { SPENT_SUFFIX,       ":entries",      ":sums",
-                                           ":entries:history", ENDED_INFIX "0", ENDED_INFIX "1",
-                                           ENDED_INFIX "2",    ENDED_INFIX "3", ENDED_INFIX "4" };
-
 struct bytes name_join(struct bytes name, const char *suffix, struct key_room *room)
 {
     const size_t len = strlen(suffix);
@@ -19,13 +15,6 @@ struct bytes name_join(struct bytes name, const char *suffix, struct key_room *r
     memcpy(room->bytes, name.ptr, name.len);
     memcpy(room->bytes + name.len, suffix, len + 1);
     return bytes_of(room->bytes, name.len + len);
-}
-
-struct bytes budget_name_of_sums(struct bytes key)
-{
-    const struct bytes suffix = bytes_of_text(part_suffixes[PART_SUMS]);
-    const size_t len = key.len - lesser(key.len, suffix.len);
-    return bytes_of(key.ptr, len <= BUDGET_NAME_BYTES_MAX && bytes_equal(bytes_after(key, len), suffix) ? len : 0);
 }
 
 struct key run_key(struct budget_run *r, struct bytes name, enum budget_part part)

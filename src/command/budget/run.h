@@ -13,21 +13,11 @@
 #include "command/sorted_sets.h"
 #include "node/budgets.h"
 
-#define REQUEST_INFIX ":request:"
-#define BUDGET_NAME_BYTES_MAX                                                                                          \
-    245u /* with REQUEST_INFIX and an id of one byte, it is the longest id of an increment                             \
-          */
-
-enum budget_part { PART_SPENT, PART_ENTRIES, PART_SUMS, PART_HISTORY, PART_ENDED, PARTS = PART_ENDED + ENDED_KEYS };
-extern const char *const part_suffixes[PARTS];
-
 struct key_room {
     uint8_t bytes[ID_BYTES_MAX + 32];
 };
 /* The name followed by the suffix, as a view of *room. */
 struct bytes name_join(struct bytes name, const char *suffix, struct key_room *room);
-/* The NAME of a key NAME:sums. Empty for any other key. */
-struct bytes budget_name_of_sums(struct bytes key);
 /* The locks of the parts before `end`. */
 lock_set parts_locks(const struct command_context *c, struct bytes name, enum budget_part end);
 

@@ -5,7 +5,6 @@
 #include "command/budget/chain.h"
 #include "command/budget/record.h"
 #include "command/budget/report.h"
-#include "command/data_type.h"
 #include "command/glob.h"
 #include "command/jobs.h"
 #include "command/scan.h"
@@ -15,8 +14,6 @@
 #define SLICE_KEYS 8192u
 #define SLICE_MATCH_STEPS (128u << 10)
 #define SLICE_BUDGETS 256u
-
-static const enum key_type part_types[] = { KEY_COUNTER, KEY_SORTED_SET, KEY_HASH, KEY_SORTED_SET, KEY_HASH };
 
 struct budget_name {
     uint8_t len, bytes[BUDGET_NAME_BYTES_MAX];
@@ -92,34 +89,6 @@ static bool has_any_field(struct budget_run *r, struct bytes key, const char *co
                                               &(struct read_result){ 0 });
     while (err == ERR_OK && count > 0 && !fields[count - 1].exists) count--;
     return err != ERR_WRONG_TYPE && run_note(r, err) && count > 0;
-}
-
-bool budget_exists(struct command_context *c, struct bytes name)
-{
-    if (name.len == 0 || name.len > BUDGET_NAME_BYTES_MAX || !budget_is_permitted(c, name)) return false;
-    struct key_room room;
-    struct read_result hash = { 0 };
-    struct member_value marks[] = { { .name = bytes_of_text("version") }, { .name = bytes_of_text("cap") } };
-    const struct key_ref sums = command_key_ref(c, command_lock_key(c, name_join(name, ":sums", &room)));
-    const enum err err = keyspace_members_read(c->service->keyspace, &sums, KEY_HASH, marks, 2, NULL, &hash);
-    command_depend_on(c, hash.commit);
-    return err == ERR_OK && (marks[0].exists || marks[1].exists);
-}
-
-/* Tries every split, because a name and an id may both contain REQUEST_INFIX. A request is a hash, like PART_ENDED. */
-bool budget_owns_key(struct command_context *c, struct bytes key, const struct read_result *reading)
-{
-    for (size_t len = 1; len <= lesser(key.len, BUDGET_NAME_BYTES_MAX); len++) {
-        if (len < key.len && key.ptr[len] != ':') continue;
-        const struct bytes name = bytes_of(key.ptr, len), rest = bytes_after(key, len);
-        enum budget_part part = 0;
-        while (part < PARTS && !bytes_equal(rest, bytes_of_text(part_suffixes[part]))) part++;
-        const bool is_part = part < PARTS || bytes_starts_with(rest, REQUEST_INFIX);
-        if (!is_part && (reading->exists || rest.len > 0)) continue;
-        if (reading->exists && reading->type != part_types[lesser(part, PART_ENDED)]) continue;
-        if (!(reading->exists && data_type_of_key(reading) == DATA_STRING) && budget_exists(c, name)) return true;
-    }
-    return false;
 }
 
 /* --- Listing --- */
@@ -273,7 +242,7 @@ static bool delete_parts(struct survey *s, struct budget_run *r)
     for (enum budget_part part = 0; part < PARTS && r->err == ERR_OK; part++) {
         struct read_result key;
         if (!run_note(r, command_stat(r->context, run_key(r, name, part), &key)) || !key.exists) continue;
-        (void)run_note(r, key.type == part_types[lesser(part, PART_ENDED)] ? ERR_OK : ERR_WRONG_TYPE);
+        (void)run_note(r, key.type == budget_part_type(part) ? ERR_OK : ERR_WRONG_TYPE);
         if (part < PART_ENDED) run_check_precondition(r, true);
         is_large[part] = part != PART_SPENT && key.value > KEY_ATOMIC_MEMBERS_MAX;
         is_whole &= !is_large[part] || part >= PART_ENDED;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "http/routes/explain.h"
 
-#include "command/budget/call.h"
+#include "command/budget/ownership.h"
 #include "http/exchange.h"
 
 #include <inttypes.h>

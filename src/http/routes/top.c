@@ -3,7 +3,7 @@
  * scan of the keys, and then writes the rows. Scanning and writing yield to other clients between slices. */
 #include "base/alloc.h"
 #include "command/activity.h"
-#include "command/budget/call.h"
+#include "command/budget/ownership.h"
 #include "command/connection.h"
 #include "command/key_ranking.h"
 #include "http/key_json.h"

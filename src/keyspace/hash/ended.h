@@ -10,11 +10,8 @@
 #ifndef QUIPU_KEYSPACE_HASH_ENDED_H
 #define QUIPU_KEYSPACE_HASH_ENDED_H
 
+#include "keyspace/budget_keys.h"
 #include "keyspace/receipts/ids.h"
-
-#define SPENT_SUFFIX ":spent"
-#define ENDED_INFIX ":entries:ended:" /* between the budget's name and the digit of the key */
-#define ENDED_KEYS 5u
 
 enum ended_flag {
     ENDED_STEP_MASK = 3,   /* an enum recorded_step */
