@@ -25,7 +25,7 @@ static void check_origin(struct resp_fixture *f, struct bytes step, struct bytes
                          struct buffer *encoded)
 {
     struct command_context c = { .service = &f->service, .peer = &f->peer };
-    struct forwarded_user user = { .user = { .name = "", .role = ROLE_ADMIN } };
+    struct forwarded_user user = { .user = { .name = "" } };
     struct budget_call call = { .level = CONSISTENCY_STRICT };
     struct buffer again = { 0 };
     REQUIRE(transfer_read_step(step, &c, &user, &call));

@@ -33,7 +33,7 @@ struct option_flags {
     const char *name, *amount_column, *time_column, *id_column;
     bool dry_run, growing, replace, complete, set, single_shard;
     /* budget */
-    const char *cap, *consistency, *start, *max_holds, *as_of, *below;
+    const char *cap, *consistency, *start, *max_holds, *as_of, *below, *expires_at, *revoke_id;
     bool restart, update;
     const char *limits[OPTION_REPEATS_MAX + 1], *meters[OPTION_REPEATS_MAX + 1];
     /* ledger */

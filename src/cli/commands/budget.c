@@ -18,9 +18,17 @@
 
 /* A required argument that has no option is an operand after the names. */
 static const char *const option_names[ARGUMENT_COUNT] = {
-    [ARGUMENT_ID] = "--id",       [ARGUMENT_TTL] = "--ttl",         [ARGUMENT_ZONE] = "--tz",
-    [ARGUMENT_START] = "--start", [ARGUMENT_RESTART] = "--restart", [ARGUMENT_AS_OF] = "--as-of",
-    [ARGUMENT_TO] = "--to",       [ARGUMENT_BELOW] = "--below",     [ARGUMENT_MATCH] = "--match",
+    [ARGUMENT_ID] = "--id",
+    [ARGUMENT_TTL] = "--ttl",
+    [ARGUMENT_ZONE] = "--tz",
+    [ARGUMENT_START] = "--start",
+    [ARGUMENT_RESTART] = "--restart",
+    [ARGUMENT_AS_OF] = "--as-of",
+    [ARGUMENT_TO] = "--to",
+    [ARGUMENT_BELOW] = "--below",
+    [ARGUMENT_MATCH] = "--match",
+    [ARGUMENT_EXPIRES_AT] = "--expires-at",
+    [ARGUMENT_REVOKE_ID] = "--revoke-id",
 };
 
 struct order {
@@ -89,7 +97,9 @@ static bool read_options(const struct options *o, const struct output *out, stru
                                              budget_step_takes(step, i), step->required >> i & 1))
             return false;
     }
-    if (!check_option(out, step, "--cap", caps, step->has_caps, false) ||
+    if (o->flags.amount) order->arguments[ARGUMENT_AMOUNT] = o->flags.amount;
+    if (!check_option(out, step, "--amount", o->flags.amount, step->optional & ARGUMENT_BIT(AMOUNT), false) ||
+        !check_option(out, step, "--cap", caps, step->has_caps, false) ||
         !check_option(out, step, "--max-holds", holds, step->has_max_holds, false) ||
         !check_option(out, step, "--limit", o->flags.limits[0], step->has_limits, false) ||
         !check_option(out, step, "--meter", o->flags.meters[0], step->has_meters, false) ||
@@ -121,7 +131,7 @@ static bool read_operands(const struct options *o, const struct output *out, str
     const int names_max = step->names == NAMES_SEVERAL ? o->words_count : !is_list || !o->flags.match;
     if (order->names_count < !is_list || order->names_count > names_max)
         return output_error(out, "usage: quipu budget %s %s%s%s", step->name, names[step->names],
-                            budget_step_takes(step, ARGUMENT_AMOUNT) ? " AMOUNT" : "",
+                            step->required & ARGUMENT_BIT(AMOUNT) ? " AMOUNT" : "",
                             budget_step_takes(step, ARGUMENT_ALLOWANCE) ? " ALLOWANCE PERIOD" : "");
     for (int i = 0; i < order->names_count && !is_list; i++) {
         if (!name_is_valid(out, order->names[i])) return false;
@@ -318,6 +328,8 @@ int subcommand_budget(const struct options *o, struct output *out)
                            .names_count = o->words_count - 1,
                            .arguments = { [ARGUMENT_ID] = o->id,
                                           [ARGUMENT_TTL] = o->ttl,
+                                          [ARGUMENT_EXPIRES_AT] = o->flags.expires_at,
+                                          [ARGUMENT_REVOKE_ID] = o->flags.revoke_id,
                                           [ARGUMENT_ZONE] = o->flags.zone,
                                           [ARGUMENT_START] = o->flags.start,
                                           [ARGUMENT_RESTART] = o->flags.restart ? "true" : NULL,

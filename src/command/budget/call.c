@@ -11,6 +11,7 @@
 #include "command/budget/survey.h"
 #include "command/budget/transfer.h"
 #include "command/budget/usage.h"
+#include "command/meter/usage_range.h"
 #include "command/shard_table.h"
 
 #define TTL_MS_MAX INT64_C(999999999999)
@@ -31,7 +32,6 @@ const char *budget_state_name(enum budget_state state)
 static void check_names(struct budget_run *r)
 {
     const struct budget_call *call = r->call;
-    const struct bytes id = call->arguments[ARGUMENT_ID];
     for (uint32_t i = 0; i < call->count; i++) {
         const struct bytes name = call->budgets[i].name;
         if (name.len == 0 || name.len > BUDGET_NAME_BYTES_MAX)
@@ -41,10 +41,26 @@ static void check_names(struct budget_run *r)
                 (void)run_refuse(r, REFUSAL_INVALID, "the budget %.*s is given twice", SHOWN(name, 245));
         }
     }
-    if (id.ptr && id.len == 0) (void)run_refuse(r, REFUSAL_INVALID, "the id must not be empty");
-    if (call->budgets[0].name.len + id.len > BUDGET_NAME_BYTES_MAX + 1)
-        (void)run_refuse(r, REFUSAL_INVALID, "the budget's name and the id have at most %u bytes together",
+}
+
+static void check_id(struct budget_run *r, enum budget_argument argument)
+{
+    const struct bytes id = r->call->arguments[argument];
+    const char *label = budget_argument_names[argument];
+    if (id.ptr && id.len == 0) (void)run_refuse(r, REFUSAL_INVALID, "the %s must not be empty", label);
+    if (r->call->budgets[0].name.len + id.len > BUDGET_NAME_BYTES_MAX + 1)
+        (void)run_refuse(r, REFUSAL_INVALID, "the budget's name and the %s have at most %u bytes together", label,
                          BUDGET_NAME_BYTES_MAX + 1);
+}
+
+static void check_combinations(struct budget_run *r)
+{
+    const struct bytes *arguments = r->call->arguments;
+    if (arguments[ARGUMENT_TTL].ptr && arguments[ARGUMENT_EXPIRES_AT].ptr)
+        (void)run_refuse(r, REFUSAL_INVALID, "give either a TTL or expires_at, not both");
+    if (budget_action_of(r->call->step) != BUDGET_REVOKE) return;
+    if (arguments[ARGUMENT_AMOUNT].ptr && !arguments[ARGUMENT_REVOKE_ID].ptr)
+        (void)run_refuse(r, REFUSAL_INVALID, "a partial revocation needs a revoke_id, so that a resend is recognized");
 }
 
 static void check_keys(struct budget_run *r, const struct command_context *c)
@@ -76,14 +92,21 @@ enum err budget_call_check(const struct command_context *c, struct budget_call *
     struct budget_run r = { .call = call };
     const struct bytes *arguments = call->arguments;
     const enum budget_action action = budget_action_of(call->step);
+    const bool expires = arguments[ARGUMENT_TTL].ptr || arguments[ARGUMENT_EXPIRES_AT].ptr;
     for (enum budget_argument i = 0; i < ARGUMENT_COUNT; i++) {
         if (call->step->required >> i & 1 && !arguments[i].ptr)
             (void)run_refuse(&r, REFUSAL_INVALID, "%s is missing", budget_argument_names[i]);
     }
     check_names(&r);
+    check_id(&r, ARGUMENT_ID);
+    check_id(&r, ARGUMENT_REVOKE_ID);
+    check_combinations(&r);
     check_keys(&r, c);
     run_read_amount(&r, arguments[ARGUMENT_AMOUNT], action == BUDGET_SETTLE ? "cost" : "amount",
-                    action == BUDGET_TOPUP && !arguments[ARGUMENT_TTL].ptr, &call->amount);
+                    action == BUDGET_TOPUP && !expires, &call->amount);
+    if (arguments[ARGUMENT_EXPIRES_AT].ptr && !budget_parse_time(arguments[ARGUMENT_EXPIRES_AT], &call->end_ms))
+        (void)run_refuse(&r, REFUSAL_INVALID, "expires_at must be " TIME_ALLOWED ", from 1971 to 9998, not \"%.*s\"",
+                         SHOWN(arguments[ARGUMENT_EXPIRES_AT], 70));
     run_read_amount(&r, arguments[ARGUMENT_ALLOWANCE], "allowance", false, &call->amount);
     for (struct named_budget *b = call->budgets; b < call->budgets + call->count; b++) {
         run_read_amount(&r, b->cap, "cap", false, &b->cap_amount);
@@ -199,7 +222,7 @@ bool budget_transfer_run(const struct service *service, struct bytes step, struc
 {
     const struct peer_info peer = { .id = random_u64(service->random), .address = "(peer)" };
     struct command_context c = { .service = service, .peer = &peer };
-    struct forwarded_user user = { .user = { .name = "(forwarded)", .role = ROLE_ADMIN } };
+    struct forwarded_user user = { .user = { .name = "(forwarded)" } };
     struct budget_call call = { .level = CONSISTENCY_STRICT, .marks = marks };
     const bool may_run = !key_claims_exist(service) && transfer_read_step(step, &c, &user, &call);
     command_set_user(&c, &user.user);

@@ -90,6 +90,7 @@ struct budget_call {
     /* Set by budget_call_check. */
     decimal amount; /* or the allowance, or `below` */
     int64_t ttl_ms, limit;
+    int64_t end_ms;           /* `expires_at`; 0 without one */
     struct limit_batch batch; /* it gets results, unless a budget refuses the step */
 
     /* The result. */

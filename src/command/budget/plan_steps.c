@@ -6,8 +6,6 @@
 #include "command/meter/calendar.h"
 #include "command/meter/usage_range.h"
 
-#define TIME_MS_MIN INT64_C(31536000000)     /* 1971; an earlier time was given in seconds */
-#define TIME_MS_MAX INT64_C(253370764800000) /* 9999; in any zone, an earlier time can be stored */
 #define IMPORTED_TOPUP REQUEST_INFIX "import"
 
 /* --- Arguments. One that is missing leaves the result as it is. --- */
@@ -21,14 +19,6 @@ static bool copy_word(struct bytes text, char ret_word[ALLOWANCE_WORD_BYTES])
     memcpy(ret_word, text.ptr, text.len);
     ret_word[text.len] = '\0';
     return true;
-}
-
-static bool parse_time(struct bytes text, int64_t *ret_ms)
-{
-    struct parsed_time time = { 0 };
-    const bool is_valid = calendar_parse(text, &time) && time.ms >= TIME_MS_MIN && time.ms < TIME_MS_MAX;
-    *ret_ms = time.ms;
-    return is_valid;
 }
 
 static void read_period(struct budget_run *r, struct bytes text, enum budget_period *period)
@@ -46,7 +36,7 @@ static void read_start(struct budget_run *r, struct bytes text, struct plan_chan
     if (bytes_equal_folded(text, "renewal")) {
         c->start_kind = START_AT_RENEWAL;
         c->allowance.start[0] = '\0';
-    } else if (!copy_word(text, c->allowance.start) || !parse_time(text, &(int64_t){ 0 })) {
+    } else if (!copy_word(text, c->allowance.start) || !budget_parse_time(text, &(int64_t){ 0 })) {
         (void)run_refuse(r, REFUSAL_INVALID,
                          "the start must be " TIME_ALLOWED ", from 1971 to 9998, or renewal, not \"%.*s\"",
                          SHOWN(text, 70));
@@ -56,7 +46,7 @@ static void read_start(struct budget_run *r, struct bytes text, struct plan_chan
 /* A time that is far ahead would make every later event outdated. */
 static void read_as_of(struct budget_run *r, struct bytes text, int64_t *as_of_ms)
 {
-    if (text.ptr && !parse_time(text, as_of_ms))
+    if (text.ptr && !budget_parse_time(text, as_of_ms))
         (void)run_refuse(r, REFUSAL_INVALID, "as_of must be " TIME_ALLOWED ", from 1971 on, not \"%.*s\"",
                          SHOWN(text, 70));
     if (*as_of_ms > r->now_ms + (int64_t)DAY_MS)

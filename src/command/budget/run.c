@@ -2,10 +2,13 @@
 #include "command/budget/run.h"
 
 #include "command/atomic.h"
+#include "command/meter/calendar.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 
+#define TIME_MS_MIN INT64_C(31536000000)     /* 1971; an earlier time was given in seconds */
+#define TIME_MS_MAX INT64_C(253370764800000) /* 9999; in any zone, an earlier time can be stored */
 #define AMOUNT_LIMIT decimal_make(INT64_C(1000000000000000), 0)
 
 struct bytes name_join(struct bytes name, const char *suffix, struct key_room *room)
@@ -94,6 +97,14 @@ void run_read_amount(struct budget_run *r, struct bytes text, const char *label,
                          SHOWN(text, 40));
     if (*amount < 0 && !may_be_negative)
         (void)run_refuse(r, REFUSAL_INVALID, "the %s must not be negative: %.*s", label, SHOWN(text, 40));
+}
+
+bool budget_parse_time(struct bytes text, int64_t *ret_ms)
+{
+    struct parsed_time time = { 0 };
+    const bool is_valid = calendar_parse(text, &time) && time.ms >= TIME_MS_MIN && time.ms < TIME_MS_MAX;
+    *ret_ms = time.ms;
+    return is_valid;
 }
 
 void run_check_precondition(struct budget_run *r, bool exists)

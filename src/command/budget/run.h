@@ -76,6 +76,8 @@ const char *run_damage_text(const struct budget_run *r);
 
 /* Leaves *amount as it is if the argument is missing. */
 void run_read_amount(struct budget_run *r, struct bytes text, const char *label, bool may_be_negative, decimal *amount);
+/* Accepts the years 1971 to 9998. A time without an offset is in UTC. */
+bool budget_parse_time(struct bytes text, int64_t *ret_ms);
 void run_check_precondition(struct budget_run *r, bool exists);
 /* Fails if the node has reached its memory limit, which the writes of a section ignore. */
 void run_require_memory(struct budget_run *r);

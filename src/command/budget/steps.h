@@ -14,6 +14,8 @@
     X(ID, "id")                                                                                                        \
     X(AMOUNT, "amount")                                                                                                \
     X(TTL, "ttl_ms")                                                                                                   \
+    X(EXPIRES_AT, "expires_at")                                                                                        \
+    X(REVOKE_ID, "revoke_id")                                                                                          \
     X(ALLOWANCE, "allowance")                                                                                          \
     X(PERIOD, "period")                                                                                                \
     X(ZONE, "tz")                                                                                                      \

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/budget/transfer.h"
 
+#include <stdio.h>
+
 #define TEXTS_MAX (ARGUMENT_COUNT + 3 * BUDGETS_MAX + 4 * LIMITS_MAX + 2 * STEP_METERS_MAX)
 
 /* The byte before each text. */
@@ -9,13 +11,29 @@ enum text_presence { TEXT_MISSING, TEXT_PRESENT, TEXT_PRESENT_REPORT_REPLAY };
 /* The flags before the user's prefixes. */
 enum { USER_HAS_ALL_NAMES = 1, USER_IS_NAMED = 2 };
 
+/* Before the name of a step that has the user's role and further arguments. A runner of release 0.9.0 would ignore
+ * those, so it must not recognize the name. */
+#define EXTENDED_MARK "+"
+
+static bool needs_extension(const struct command_context *c, const struct budget_call *call)
+{
+    const struct bytes *arguments = call->arguments;
+    const bool has_optional_amount = arguments[ARGUMENT_AMOUNT].ptr && call->step->optional & ARGUMENT_BIT(AMOUNT);
+    return has_optional_amount || arguments[ARGUMENT_EXPIRES_AT].ptr || arguments[ARGUMENT_REVOKE_ID].ptr ||
+           (call->step->writes && c->user->role < ROLE_WRITER);
+}
+
 /* Lists the call's texts in the order in which they are sent, and returns their number. */
-static uint32_t list_texts(struct budget_call *call, struct bytes *ret_texts[TEXTS_MAX])
+static uint32_t list_texts(struct budget_call *call, bool is_extended, struct bytes *ret_texts[TEXTS_MAX])
 {
     struct bytes **next = ret_texts;
     *next++ = &call->arguments[ARGUMENT_ID];
     *next++ = &call->arguments[ARGUMENT_AMOUNT];
     *next++ = &call->arguments[budget_step_takes(call->step, ARGUMENT_TO) ? ARGUMENT_TO : ARGUMENT_TTL];
+    if (is_extended) {
+        *next++ = &call->arguments[ARGUMENT_EXPIRES_AT];
+        *next++ = &call->arguments[ARGUMENT_REVOKE_ID];
+    }
     for (struct named_budget *b = call->budgets; b < call->budgets + call->count; b++) {
         *next++ = &b->name;
         *next++ = &b->cap;
@@ -37,12 +55,16 @@ static uint32_t list_texts(struct budget_call *call, struct bytes *ret_texts[TEX
 void transfer_write_step(const struct command_context *c, struct budget_call *call, struct buffer *out)
 {
     struct bytes *texts[TEXTS_MAX];
-    buffer_string(out, bytes_of_text(call->step->name));
+    const bool is_extended = needs_extension(c, call);
+    char name[16];
+    snprintf(name, sizeof name, "%s%s", is_extended ? EXTENDED_MARK : "", call->step->name);
+    buffer_string(out, bytes_of_text(name));
+    if (is_extended) buffer_u8(out, (uint8_t)c->user->role);
     buffer_u8(out, (uint8_t)c->db);
     buffer_u8(out, (uint8_t)call->count);
     buffer_u8(out, (uint8_t)call->limits_count);
     buffer_u8(out, (uint8_t)call->meters_count);
-    for (uint32_t i = 0, count = list_texts(call, texts); i < count; i++) {
+    for (uint32_t i = 0, count = list_texts(call, is_extended, texts); i < count; i++) {
         buffer_u8(out, !texts[i]->ptr         ? TEXT_MISSING
                        : call->reports_replay ? TEXT_PRESENT_REPORT_REPLAY
                                               : TEXT_PRESENT);
@@ -80,14 +102,19 @@ bool transfer_read_step(struct bytes step, struct command_context *c, struct for
 {
     struct bytes *texts[TEXTS_MAX];
     struct reader r = reader_of(step);
-    call->step = budget_step_find(reader_string(&r, step.len));
+    struct bytes name = reader_string(&r, step.len);
+    const bool is_extended = bytes_take_byte(&name, (uint8_t)*EXTENDED_MARK);
+    const uint8_t role = is_extended ? reader_u8(&r) : ROLE_WRITER;
+    if (role > ROLE_ADMIN) return false;
+    user->user.role = role;
+    call->step = budget_step_find(name);
     c->db = reader_u8(&r);
     call->count = reader_u8(&r);
     call->limits_count = reader_u8(&r);
     call->meters_count = reader_u8(&r);
     if (!call->step || !budget_step_may_forward(call->step) || c->db >= DATABASES || !has_valid_counts(call))
         return false;
-    for (uint32_t i = 0, count = list_texts(call, texts); i < count; i++) {
+    for (uint32_t i = 0, count = list_texts(call, is_extended, texts); i < count; i++) {
         const uint8_t presence = reader_u8(&r);
         if (presence != TEXT_MISSING) *texts[i] = reader_string(&r, step.len);
         call->reports_replay |= presence == TEXT_PRESENT_REPORT_REPLAY;

@@ -305,14 +305,15 @@ static bool read_query(struct exchange *x, struct name rooms[PARAMETERS_MAX], st
 
 /* For the arguments that are integers or may be Unix milliseconds. */
 struct integer_rooms {
-    char arguments[3][INT128_TEXT_BYTES], max_holds[BUDGETS_MAX][INT128_TEXT_BYTES];
+    char arguments[4][INT128_TEXT_BYTES], max_holds[BUDGETS_MAX][INT128_TEXT_BYTES];
     char limits[LIMITS_MAX][INT128_TEXT_BYTES], costs[LIMITS_MAX][INT128_TEXT_BYTES];
 };
 
 /* The call takes only plain digits, as does a peer that it is forwarded to, so 800.0 and 8e2 become 800 here. */
 static void rewrite_integers(struct budget_call *call, struct integer_rooms *rooms)
 {
-    static const enum budget_argument integers[] = { ARGUMENT_LIMIT, ARGUMENT_START, ARGUMENT_AS_OF };
+    static const enum budget_argument integers[] = { ARGUMENT_LIMIT, ARGUMENT_START, ARGUMENT_AS_OF,
+                                                     ARGUMENT_EXPIRES_AT };
     for (size_t i = 0; i < sizeof integers / sizeof *integers; i++)
         call->arguments[integers[i]] = json_integer_digits(call->arguments[integers[i]], rooms->arguments[i]);
     for (uint32_t i = 0; i < call->count; i++)
