@@ -4,8 +4,8 @@
 #ifndef QUIPU_KEYSPACE_ALGEBRA_MEMBER_TABLE_H
 #define QUIPU_KEYSPACE_ALGEBRA_MEMBER_TABLE_H
 
-#include "keyspace/sorted_set/order_tree.h"
 #include "keyspace/sorted_set/sorted_set.h"
+#include "keyspace/store/order_tree.h"
 
 /* It starts as zeroes, but for `k`. */
 struct member_table {

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 keyspace_sources += files(
-  'order_tree.c',
   'range_snapshot.c',
   'ranges.c',
   'score.c',

@@ -6,8 +6,8 @@
 #define QUIPU_KEYSPACE_SORTED_SET_RANGE_SNAPSHOT_H
 
 #include "keyspace/keys/open_key.h"
-#include "keyspace/sorted_set/order_tree.h"
 #include "keyspace/sorted_set/sorted_set.h"
+#include "keyspace/store/order_tree.h"
 
 struct range_snapshot {
     struct range_snapshot *next; /* of its stripe */

@@ -9,7 +9,7 @@
 #define QUIPU_KEYSPACE_SORTED_SET_SCORE_INDEX_H
 
 #include "keyspace/keys/open_key.h"
-#include "keyspace/sorted_set/order_tree.h"
+#include "keyspace/store/order_tree.h"
 
 /* Its items are scores and cell numbers. */
 const struct order_tree *score_index_tree(const struct stripe *s, const struct collection *coll);

@@ -19,6 +19,7 @@ keyspace_sources += files(
   'key_index.c',
   'memory_usage.c',
   'meter_reserve.c',
+  'order_tree.c',
   'pending_pool.c',
   'placement.c',
   'position.c',

@@ -3,8 +3,8 @@
 #include "test/unit/testing.h"
 
 #include "base/random.h"
-#include "keyspace/sorted_set/order_tree.h"
 #include "keyspace/sorted_set/score.h"
+#include "keyspace/store/order_tree.h"
 
 #define IDS 30000u /* enough for two levels of branches */
 

@@ -5,8 +5,8 @@
  *  (1) All insertions and removals of one tree use the same order: ORDER_BY_SCORE_AND_NAME or ORDER_BY_ID.
  *  (2) No node is empty. A branch records the first item and the number of items of each child.
  *  (3) It only asks for the names of items that it holds. */
-#ifndef QUIPU_KEYSPACE_SORTED_SET_ORDER_TREE_H
-#define QUIPU_KEYSPACE_SORTED_SET_ORDER_TREE_H
+#ifndef QUIPU_KEYSPACE_STORE_ORDER_TREE_H
+#define QUIPU_KEYSPACE_STORE_ORDER_TREE_H
 
 #include "base/bytes.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "keyspace/sorted_set/order_tree.h"
+#include "keyspace/store/order_tree.h"
 
 #include "base/alloc.h"
 
