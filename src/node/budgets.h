@@ -4,5 +4,6 @@
 #define QUIPU_NODE_BUDGETS_H
 
 #include "keyspace/hash/ended.h"
+#include "keyspace/ops/budget_names.h"
 
 #endif

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 keyspace_sources += files(
+  'budget_names.c',
   'bulk_reset.c',
   'change.c',
   'explain.c',

@@ -17,8 +17,10 @@
 #ifndef QUIPU_KEYSPACE_STORE_COLLECTION_H
 #define QUIPU_KEYSPACE_STORE_COLLECTION_H
 
+#include "keyspace/budget_range.h"
 #include "keyspace/store/cell_set.h"
 #include "keyspace/store/groups.h"
+#include "keyspace/store/order_tree.h"
 
 struct collection {
     uint8_t *key;            /* NULL: this slot of the index is free */
@@ -62,6 +64,7 @@ struct key_index {
     struct expiry_index timers;       /* by the number of the collection */
     struct range_snapshot *snapshots; /* in use; they outlive their collections */
     uint32_t keys[DATABASES], volatile_keys[DATABASES];
+    struct order_tree budgets[BUDGET_NAME_KINDS]; /* budget_index.h */
 };
 
 static inline struct key_index *stripe_index(const struct keyspace *k, const struct stripe *s)

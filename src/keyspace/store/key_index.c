@@ -2,6 +2,7 @@
 #include "keyspace/store/key_index.h"
 
 #include "base/alloc.h"
+#include "keyspace/store/budget_index.h"
 
 static struct key_ref key_of_parts(const struct stripe *s, const struct name_parts *parts)
 {
@@ -83,6 +84,25 @@ static uint32_t take_slot(struct key_index *x)
     return *chunk ? ++x->used : 0;
 }
 
+static void collection_free(struct key_index *x, struct collection *coll)
+{
+    collection_release(x, coll);
+    x->heap_bytes -= coll->key_len + cell_set_bytes(&coll->members);
+    cell_set_release(&coll->members);
+    mem_free(coll->key);
+    *coll = (struct collection){ .number = coll->number };
+}
+
+static void index_erase(struct key_index *x, struct collection *coll)
+{
+    uint32_t *link = index_bucket(x, coll->hash);
+    while (*link != coll->number) link = &index_slot(x, *link)->next;
+    *link = coll->next;
+    collection_free(x, coll);
+    list_push(&x->free, coll);
+    if (--x->count == 0) index_release(x);
+}
+
 /* NULL without memory. */
 static struct collection *index_insert(struct stripe *s, const struct key_ref *key)
 {
@@ -104,27 +124,16 @@ static struct collection *index_insert(struct stripe *s, const struct key_ref *k
     list_push(index_bucket(x, coll->hash), coll);
     x->count++;
     x->heap_bytes += coll->key_len;
-    return coll;
+    if (budget_index_add(s, coll) == ERR_OK) return coll;
+    index_erase(x, coll);
+    return NULL;
 }
 
-static void collection_free(struct key_index *x, struct collection *coll)
-{
-    collection_release(x, coll);
-    x->heap_bytes -= coll->key_len + cell_set_bytes(&coll->members);
-    cell_set_release(&coll->members);
-    mem_free(coll->key);
-    *coll = (struct collection){ .number = coll->number };
-}
-
-static void index_erase_if_unused(struct key_index *x, struct collection *coll)
+static void index_erase_if_unused(struct stripe *s, struct collection *coll)
 {
     if (cell_set_count(&coll->members) > 0 || coll->head > 0) return;
-    uint32_t *link = index_bucket(x, coll->hash);
-    while (*link != coll->number) link = &index_slot(x, *link)->next;
-    *link = coll->next;
-    collection_free(x, coll);
-    list_push(&x->free, coll);
-    if (--x->count == 0) index_release(x);
+    budget_index_remove(s, coll);
+    index_erase(stripe_index(s->keyspace, s), coll);
 }
 
 void index_release(struct key_index *x)
@@ -136,6 +145,7 @@ void index_release(struct key_index *x)
     mem_free(x->score_indexes);
     mem_free(x->buckets);
     expiry_index_release(&x->timers);
+    for (enum budget_names kind = 0; kind < BUDGET_NAME_KINDS; kind++) order_tree_release(&x->budgets[kind]);
     memset(x, 0, offsetof(struct key_index, timers));
 }
 
@@ -154,7 +164,7 @@ enum err index_add_cell(struct stripe *s, uint32_t number, const struct name_par
     } else if (cell_set_add(&coll->members, number) == ERR_OK) {
         x->heap_bytes += cell_set_bytes(&coll->members) - old_bytes;
     } else {
-        index_erase_if_unused(x, coll);
+        index_erase_if_unused(s, coll);
         return ERR_NOMEM;
     }
     *ret_collection = coll->number;
@@ -177,7 +187,7 @@ void index_remove_cell(struct stripe *s, uint32_t number)
         x->heap_bytes += cell_set_bytes(&coll->members);
         if (cell_set_count(&coll->members) == 0 && coll->head > 0) gc_queue_add(s, coll->head);
     }
-    index_erase_if_unused(x, coll);
+    index_erase_if_unused(s, coll);
 }
 
 void index_counter_changed(struct stripe *s, const struct cell *c, struct counter_transition t)
@@ -255,5 +265,6 @@ const char *index_check(const struct stripe *s)
     }
     if (members != 0) return "a member is in no collection";
     if (existing != s->existing) return "the number of counters is wrong";
-    return memcmp(keys, x->keys, sizeof keys) == 0 ? NULL : "the size of a database is not the number of its keys";
+    if (memcmp(keys, x->keys, sizeof keys) != 0) return "the size of a database is not the number of its keys";
+    return budget_index_check(s);
 }

@@ -30,7 +30,8 @@ void index_release(struct key_index *x);
 static inline size_t index_bytes(const struct key_index *x)
 {
     return x->count * (sizeof(struct collection) + sizeof *x->buckets) + x->heap_bytes +
-           x->score_indexes_cap * sizeof(struct score_index *) + expiry_index_bytes(&x->timers);
+           x->score_indexes_cap * sizeof(struct score_index *) + expiry_index_bytes(&x->timers) +
+           x->budgets[NAMES_OF_BUDGETS].bytes + x->budgets[NAMES_OF_REQUESTS].bytes;
 }
 
 /* Before a member or head is created under this cell number. ERR_NOMEM changes nothing. */

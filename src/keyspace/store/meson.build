@@ -2,6 +2,7 @@
 keyspace_sources += files(
   'arena.c',
   'before_image.c',
+  'budget_index.c',
   'cell_set.c',
   'check.c',
   'clock.c',
