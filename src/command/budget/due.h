@@ -3,10 +3,8 @@
 #ifndef QUIPU_COMMAND_BUDGET_DUE_H
 #define QUIPU_COMMAND_BUDGET_DUE_H
 
+#include "command/budget/walk.h"
 #include "command/ledger/row.h"
-#include "command/scan.h"
-
-#define DUE_SLICE_KEYS 8192u
 
 /* Its views last for the visitor's call. */
 struct due_budget {
@@ -20,10 +18,14 @@ struct due_budget {
 };
 typedef void due_visitor(void *context, const struct due_budget *budget);
 
-/* Visits the budgets among the scan's next slice of keys, in the selected database. The caller begins the scan at
- * WALK_FIRST_COLLECTION, and admits the request at this level. It visits none while the ledger is disabled.
- * ERR_PARTIAL: the scan has further keys. ERR_DENIED, ERR_NOMEM. */
-MUST_USE enum err due_scan(struct command_context *c, enum consistency level, struct key_scan *scan, due_visitor *visit,
-                           void *context);
+/* Visits the next few budgets of the selected database after *position, which starts as zeroes, and advances that. The
+ * caller admits the request at this level. It visits none while the ledger is disabled.
+ * ERR_PARTIAL: more may follow. ERR_DENIED, ERR_NOMEM. */
+MUST_USE enum err due_scan(struct command_context *c, enum consistency level, struct budget_name *position,
+                           due_visitor *visit, void *context);
+
+/* A position as a client's cursor. An empty text is the start. */
+bool due_parse_cursor(struct bytes text, struct budget_name *ret_position);
+void due_write_cursor(const struct budget_name *position, struct buffer *out);
 
 #endif

@@ -3,217 +3,123 @@
 
 #include "base/alloc.h"
 #include "command/budget/chain.h"
+#include "command/budget/ownership.h"
 #include "command/budget/record.h"
 #include "command/budget/report.h"
-#include "command/glob.h"
+#include "command/budget/walk.h"
 #include "command/jobs.h"
-#include "command/scan.h"
+#include "command/key_locks.h"
 
-#include <stdlib.h>
-
-#define SLICE_KEYS 8192u
-#define SLICE_MATCH_STEPS (128u << 10)
 #define SLICE_BUDGETS 256u
-
-struct budget_name {
-    uint8_t len, bytes[BUDGET_NAME_BYTES_MAX];
-};
+#define SLICE_REQUESTS 1024u
 
 struct survey {
-    struct budget_run *run; /* of the current slice */
-    struct key_scan scan;
-    struct buffer prefix;
-    bool has_scanned;
-    struct budget_name name; /* the budget to delete, or the one before the page */
+    struct budget_name name; /* the budget to delete, or the last one on the page */
 
     /* Of a deletion. */
-    bool has_begun, is_deleted;
-    int64_t gone_ms; /* when the keys expire that were left to do so */
+    bool has_begun, is_deleted, has_no_requests;
+    int64_t gone_ms;       /* when the keys expire that were left to do so */
+    struct buffer request; /* the last key that it has looked at */
 
-    /* Of a list. `names` has room for two pages, and is cut to the first one whenever it is full. */
-    struct buffer pattern;
-    uint64_t match_steps;
-    struct budget_name *names;
-    uint32_t count, reported;
-    bool has_more;
-    bool has_bound;           /* the call has `below` */
-    struct buffer candidates; /* struct budget_name: the budgets of this slice, if their balances must be read */
+    /* Of a list. */
+    struct buffer prefix, pattern;
+    struct budget_walk walk;
+    bool has_bound; /* the call has `below` */
+    bool has_more;  /* a budget did not fit the page */
 };
-
-static struct bytes name_view(const struct budget_name *name)
-{
-    return bytes_of(name->bytes, name->len);
-}
-
-static void name_copy(struct budget_name *name, struct bytes bytes)
-{
-    REQUIRE(bytes.len > 0 && bytes.len <= sizeof name->bytes);
-    name->len = (uint8_t)bytes.len;
-    memcpy(name->bytes, bytes.ptr, bytes.len);
-}
 
 void survey_free(struct survey *s)
 {
     if (!s) return;
+    buffer_release(&s->request);
     buffer_release(&s->prefix);
     buffer_release(&s->pattern);
-    buffer_release(&s->candidates);
-    mem_free(s->names);
+    budget_walk_release(&s->walk);
     mem_free(s);
 }
 
 /* NULL after an error. */
-static struct survey *survey_new(struct budget_run *r, struct bytes prefix)
+static struct survey *survey_new(struct budget_run *r)
 {
-    struct survey *s = r->call->survey = mem_alloc_zero(1, sizeof *s);
-    if (s) buffer_bytes(&s->prefix, prefix);
-    if (!run_note(r, s ? buffer_end(&s->prefix) : ERR_NOMEM) || !s) return NULL;
-    s->scan = (struct key_scan){ .cursor = WALK_FIRST_COLLECTION, .prefix = buffer_view(&s->prefix) };
-    return s;
+    r->call->survey = mem_alloc_zero(1, sizeof(struct survey));
+    (void)run_note(r, r->call->survey ? ERR_OK : ERR_NOMEM);
+    return r->call->survey;
 }
 
-static void scan_slice(struct survey *s, struct budget_run *r, key_visitor *visit)
+void survey_read_budget(struct budget_run *r, struct bytes name, budget_reader *read, void *context)
 {
-    s->run = r;
-    s->scan.cells_left = SLICE_KEYS;
-    s->match_steps = 0;
-    s->has_scanned = !command_scan(r->context, &s->scan, visit, s);
-}
-
-/* Whether the hash has one of these fields. An ordinary key may have the name of a budget's. */
-static bool has_any_field(struct budget_run *r, struct bytes key, const char *const *names, uint32_t count)
-{
-    struct member_value fields[RECORDED_STEPS];
-    for (uint32_t i = 0; i < count; i++) fields[i] = (struct member_value){ .name = bytes_of_text(names[i]) };
-    const enum err err = command_members_read(r->context, command_key(r->context, key), KEY_HASH, fields, count, NULL,
-                                              &(struct read_result){ 0 });
-    while (err == ERR_OK && count > 0 && !fields[count - 1].exists) count--;
-    return err != ERR_WRONG_TYPE && run_note(r, err) && count > 0;
+    struct budget_run own = { .context = r->context, .call = r->call, .ledger = r->ledger };
+    const lock_set locks = parts_locks(r->context, name, PART_ENDED);
+    for (bool is_read = false; !is_read;) {
+        own.err = ERR_OK;
+        run_begin(&own, locks, false);
+        read(&own, name, context);
+        is_read = run_end(&own) != ERR_LOCKED || own.has_all_locks || !own.needs_all_locks;
+    }
+    (void)run_note(r, own.err);
 }
 
 /* --- Listing --- */
 
-static int compare_names(const void *a, const void *b)
-{
-    return bytes_compare(name_view(a), name_view(b));
-}
-
-static void keep_first_page(struct survey *s, uint32_t limit)
-{
-    qsort(s->names, s->count, sizeof *s->names, compare_names);
-    s->has_more |= s->count > limit;
-    s->count = (uint32_t)lesser(s->count, limit);
-}
-
-static void keep_name(struct survey *s, struct bytes name)
-{
-    const uint32_t limit = (uint32_t)s->run->call->limit;
-    name_copy(&s->names[s->count++], name);
-    if (s->count == 2 * limit) keep_first_page(s, limit);
-}
-
-static bool collect_budget(void *context, struct bytes key, const struct read_result *reading)
-{
-    static const char *const marks[] = { "version", "cap" };
-    struct survey *s = context;
-    const uint32_t limit = (uint32_t)s->run->call->limit;
-    if (s->match_steps >= SLICE_MATCH_STEPS || s->candidates.len == SLICE_BUDGETS * sizeof(struct budget_name))
-        return false;
-    const struct bytes name = budget_name_of_sums(key);
-    if (reading->type != KEY_HASH || name.len == 0) return true;
-    if (name.len < s->prefix.len || bytes_compare(name, name_view(&s->name)) <= 0 ||
-        (s->has_more && bytes_compare(name, name_view(&s->names[limit - 1])) > 0) ||
-        (s->pattern.len > 0 && !glob_match_measured(buffer_view(&s->pattern), name, &s->match_steps)) ||
-        !budget_is_permitted(s->run->context, name) || !has_any_field(s->run, key, marks, 2))
-        return true;
-    struct budget_name candidate = { 0 };
-    name_copy(&candidate, name);
-    if (s->has_bound)
-        buffer_bytes(&s->candidates, bytes_of(&candidate, sizeof candidate));
-    else
-        keep_name(s, name);
-    return true;
-}
-
-static bool is_listed(const struct survey *s, const struct balance *b)
-{
-    return b->run->err == ERR_OK && b->exists && (!s->has_bound || balance_available(b, b->cap) < b->run->call->amount);
-}
-
-/* A balance can be opened only in a section, which a scan's visitor cannot have. */
-static void filter_candidates(struct survey *s, struct budget_run *r)
-{
-    const struct budget_name *names = (const void *)s->candidates.ptr;
-    if (!run_note(r, buffer_end(&s->candidates)) || s->candidates.len == 0) return;
-    run_begin(r, LOCKS_ALL, false);
-    for (size_t i = 0; i < s->candidates.len / sizeof *names && r->err == ERR_OK; i++) {
-        struct balance b;
-        balance_open(&b, r, name_view(&names[i]));
-        if (run_has_met_damage(r) || is_listed(s, &b)) keep_name(s, b.name);
-        balance_close(&b);
-        if (run_has_met_damage(r)) r->err = ERR_OK;
-    }
-    r->err = run_end(r);
-    buffer_clear(&s->candidates);
-}
-
-static bool name_parse_hex(struct bytes hex, struct budget_name *ret_name)
-{
-    if (hex.len % 2 != 0 || hex.len / 2 > sizeof ret_name->bytes) return false;
-    for (size_t i = 0; i < hex.len; i += 2) {
-        const int byte = hex_value(hex.ptr + i, 2);
-        if (byte < 0) return false;
-        ret_name->bytes[ret_name->len++] = (uint8_t)byte;
-    }
-    return true;
-}
-
 static void begin_list(struct budget_run *r)
 {
     const struct bytes *arguments = r->call->arguments;
-    struct survey *s = survey_new(r, arguments[ARGUMENT_PREFIX]);
+    struct survey *s = survey_new(r);
     if (!s) return;
     s->has_bound = arguments[ARGUMENT_BELOW].ptr != NULL;
+    buffer_bytes(&s->prefix, arguments[ARGUMENT_PREFIX]);
     buffer_bytes(&s->pattern, arguments[ARGUMENT_MATCH]);
-    s->names = mem_alloc(2 * (size_t)r->call->limit * sizeof *s->names);
-    (void)run_note(r, s->names ? buffer_end(&s->pattern) : ERR_NOMEM);
-    if (!name_parse_hex(arguments[ARGUMENT_CURSOR], &s->name))
+    (void)run_note(r, s->prefix.failed ? ERR_NOMEM : buffer_end(&s->pattern));
+    s->walk = (struct budget_walk){ buffer_view(&s->prefix), .pattern = buffer_view(&s->pattern) };
+    if (!budget_name_parse_cursor(arguments[ARGUMENT_CURSOR], &s->walk.after))
         (void)run_refuse(r, REFUSAL_INVALID, "the cursor is invalid; pass that of the previous page, or none");
 }
 
-/* A budget with a damaged key gets a row with the error, so that it does not hide the others. */
-static void report_slice(struct survey *s, struct budget_run *r)
+static void keep_rows(struct budget_call *call, size_t len, uint32_t count)
 {
-    run_begin(r, LOCKS_ALL, false);
-    for (uint32_t i = 0; i < SLICE_BUDGETS && s->reported < s->count && r->err == ERR_OK; i++) {
-        struct balance b;
-        balance_open(&b, r, name_view(&s->names[s->reported++]));
-        if (is_listed(s, &b)) report_budget(&b, b.cap);
-        balance_close(&b);
-        if (!run_has_met_damage(r)) continue;
-        report_error(r->call, b.name, run_damage_text(r));
-        r->err = ERR_OK;
-    }
+    call->rows.len = len;
+    call->rows_count = count;
 }
 
+/* A budget with a damaged key gets a row with the error, so that it does not hide the others. */
+static void list_budget(struct budget_run *r, struct bytes name, void *survey)
+{
+    struct survey *s = survey;
+    struct budget_call *call = r->call;
+    const size_t rows_len = call->rows.len;
+    const uint32_t rows_count = call->rows_count;
+    struct balance b;
+    balance_open(&b, r, name);
+    if (r->err == ERR_OK && b.exists && (!s->has_bound || balance_available(&b, b.cap) < call->amount))
+        report_budget(&b, b.cap);
+    balance_close(&b);
+    if (r->err != ERR_OK) keep_rows(call, rows_len, rows_count);
+    if (run_has_met_damage(r)) {
+        report_error(call, name, run_damage_text(r));
+        r->err = ERR_OK;
+    }
+    if (call->rows_count == rows_count) return;
+    s->has_more = rows_count >= call->limit;
+    if (s->has_more)
+        keep_rows(call, rows_len, rows_count);
+    else
+        budget_name_set(&s->name, name);
+}
+
+/* It looks for one budget more than fit, so that the last page has no cursor. */
 enum err survey_list(struct budget_run *r)
 {
     struct budget_call *call = r->call;
     if (!call->survey) begin_list(r);
     struct survey *s = call->survey;
     if (r->err != ERR_OK) return r->err;
-    if (!s->has_scanned) {
-        scan_slice(s, r, collect_budget);
-        filter_candidates(s, r);
-        if (!s->has_scanned || r->err != ERR_OK) return r->err == ERR_OK ? ERR_PARTIAL : r->err;
-        keep_first_page(s, (uint32_t)call->limit);
-    }
-    report_slice(s, r);
-    if (run_end(r) != ERR_OK) return r->err;
-    if (s->reported < s->count) return ERR_PARTIAL;
-    for (size_t i = 0; s->has_more && i < s->names[s->count - 1].len; i++)
-        buffer_printf(&call->cursor, "%02x", s->names[s->count - 1].bytes[i]);
-    return ERR_OK;
+    const uint64_t wanted = s->has_bound ? SLICE_BUDGETS : (uint64_t)call->limit + 1 - call->rows_count;
+    (void)run_note(r, budget_walk_next(r->context, &s->walk, (uint32_t)lesser(wanted, SLICE_BUDGETS)));
+    struct reader names = reader_of(buffer_view(&s->walk.names));
+    while (r->err == ERR_OK && !s->has_more && reader_left(&names) > 0)
+        survey_read_budget(r, reader_string(&names, BUDGET_NAME_BYTES_MAX), list_budget, s);
+    if (s->has_more) budget_name_write_cursor(&s->name, &call->cursor);
+    return r->err != ERR_OK || s->has_more || s->walk.has_ended ? r->err : ERR_PARTIAL;
 }
 
 /* --- Deleting --- */
@@ -221,7 +127,7 @@ enum err survey_list(struct budget_run *r)
 /* A large key of ended requests expires instead, which takes one write (record.h). */
 static void delete_part(struct survey *s, struct budget_run *r, enum budget_part part, bool is_large)
 {
-    const struct key key = run_key(r, name_view(&s->name), part);
+    const struct key key = run_key(r, budget_name_view(&s->name), part);
     if (is_large && part >= PART_ENDED) {
         run_set_ttl(r, key, 1);
         s->gone_ms = r->now_ms + 1;
@@ -236,7 +142,7 @@ static void delete_part(struct survey *s, struct budget_run *r, enum budget_part
  * Returns whether it is gone. */
 static bool delete_parts(struct survey *s, struct budget_run *r)
 {
-    const struct bytes name = name_view(&s->name);
+    const struct bytes name = budget_name_view(&s->name);
     bool is_large[PARTS] = { false }, is_whole = true;
     run_begin(r, parts_locks(r->context, name, PARTS), true);
     for (enum budget_part part = 0; part < PARTS && r->err == ERR_OK; part++) {
@@ -251,24 +157,50 @@ static bool delete_parts(struct survey *s, struct budget_run *r)
     s->has_begun = r->err == ERR_OK;
     for (enum budget_part part = 0; part < PARTS && is_whole; part++) delete_part(s, r, part, is_large[part]);
     if (run_end(r) != ERR_OK) return false;
+    if (is_whole) return true;
     key_locks_take(r->context->service, LOCKS_ALL);
     for (enum budget_part part = 0; part < PART_ENDED; part++) {
         if (is_large[part]) delete_part(s, r, part, true);
     }
-    return is_whole;
+    return false;
 }
 
-/* If a client has created the budget again, the requests may be its new ones. They expire anyway. */
-static bool delete_request(void *context, struct bytes key, const struct read_result *reading)
+/* An ordinary key may have such a name, and so may a request of a budget whose longer name has REQUEST_INFIX. If a
+ * client has created this budget again, the requests may be its new ones. Those that are left expire anyway. */
+static bool is_orphaned_request(struct budget_run *r, struct bytes name, struct bytes key)
 {
-    struct survey *s = context;
-    struct budget_run *r = s->run;
-    struct read_result sums;
-    if (reading->type == KEY_HASH && has_any_field(r, key, recorded_step_names, RECORDED_STEPS) &&
-        run_note(r, command_peek(r->context, run_key(r, name_view(&s->name), PART_SUMS), &sums)) && !sums.exists &&
-        run_delete_key(r, command_key(r->context, key)))
-        r->call->state = BUDGET_IS_DELETED;
-    return true;
+    struct member_value fields[RECORDED_STEPS];
+    for (uint32_t i = 0; i < RECORDED_STEPS; i++)
+        fields[i] = (struct member_value){ .name = bytes_of_text(recorded_step_names[i]) };
+    const enum err err = command_members_read(r->context, command_key(r->context, key), KEY_HASH, fields,
+                                              RECORDED_STEPS, NULL, &(struct read_result){ 0 });
+    if (err == ERR_WRONG_TYPE || !run_note(r, err)) return false;
+    bool is_orphaned = false;
+    for (uint32_t i = 0; i < RECORDED_STEPS; i++) is_orphaned |= fields[i].exists;
+    for (struct budget_key split = { 0 }; is_orphaned && budget_key_next(key, &split);)
+        is_orphaned = split.part != PART_REQUEST || split.name.len < name.len || !budget_exists(r->context, split.name);
+    return is_orphaned;
+}
+
+static void delete_requests(struct survey *s, struct budget_run *r)
+{
+    struct command_context *c = r->context;
+    struct key_room room;
+    const struct bytes name = budget_name_view(&s->name);
+    const struct budget_range range = { NAMES_OF_REQUESTS, c->db, name_join(name, REQUEST_INFIX, &room),
+                                        buffer_view(&s->request) };
+    struct name_list list = { 0 };
+    (void)run_note(r, keyspace_budget_names(c->service->keyspace, &range, SLICE_REQUESTS, &list));
+    if (list.count > 0) key_locks_take(c->service, LOCKS_ALL);
+    for (uint32_t i = 0; i < list.count && r->err == ERR_OK; i++) {
+        if (is_orphaned_request(r, name, list.names[i]) && run_delete_key(r, command_key(c, list.names[i])))
+            r->call->state = BUDGET_IS_DELETED;
+    }
+    s->has_no_requests = !list.has_more;
+    buffer_clear(&s->request);
+    if (list.has_more) buffer_bytes(&s->request, list.names[list.count - 1]);
+    (void)run_note(r, buffer_end(&s->request));
+    name_list_release(&list);
 }
 
 enum err survey_delete(struct budget_run *r)
@@ -277,19 +209,18 @@ enum err survey_delete(struct budget_run *r)
     struct budget_call *call = r->call;
     struct survey *s = call->survey;
     if (!s) {
-        struct key_room room;
-        s = survey_new(r, name_join(call->budgets[0].name, REQUEST_INFIX, &room));
+        s = survey_new(r);
         if (!s) return r->err;
-        name_copy(&s->name, call->budgets[0].name);
+        budget_name_set(&s->name, call->budgets[0].name);
         call->state = BUDGET_IS_ABSENT;
     }
     if (!run_note(r, command_step_jobs(c))) return r->err;
     if (!s->is_deleted) {
         s->is_deleted = delete_parts(s, r);
         if (s->is_deleted && call->state == BUDGET_IS_DELETED)
-            command_audit_key(c, AUDIT_BUDGET_DELETED, c->db, name_view(&s->name), bytes_of(NULL, 0));
+            command_audit_key(c, AUDIT_BUDGET_DELETED, c->db, budget_name_view(&s->name), bytes_of(NULL, 0));
     }
-    if (r->err == ERR_OK && s->is_deleted && !s->has_scanned) scan_slice(s, r, delete_request);
+    if (r->err == ERR_OK && s->is_deleted && !s->has_no_requests) delete_requests(s, r);
     const bool is_due = (int64_t)keyspace_clock_ms(c->service->keyspace) + 1 == s->gone_ms;
-    return r->err != ERR_OK || (s->has_scanned && !c->jobs && !is_due) ? r->err : ERR_PARTIAL;
+    return r->err != ERR_OK || (s->has_no_requests && !c->jobs && !is_due) ? r->err : ERR_PARTIAL;
 }
