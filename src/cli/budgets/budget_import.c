@@ -2,7 +2,7 @@
 #include "cli/budgets/budget_import.h"
 
 #include "cli/budgets/budget_reader.h"
-#include "cli/budgets/budget_sender.h"
+#include "cli/budgets/import_pass.h"
 #include "cli/commands/saving.h"
 #include "cli/subcommand.h"
 #include "cli/transfer/row_reader.h"
@@ -19,7 +19,6 @@
 #include <unistd.h>
 
 #define CHUNK_BYTES (64u << 10)
-#define TIMEOUT_MS 60000
 #define NAME_SHOWN_BYTES 256
 
 struct importing {
@@ -36,16 +35,13 @@ static bool read_options(struct importing *im)
     const struct option_flags *flags = &im->options->flags;
     const char *misplaced = options_find_given(im->options, NEEDS_NO_FILE | TAKES_ID | TAKES_TTL);
     const int order = flags->date_order ? spelling_find(bytes_of_text(flags->date_order), DATE_ORDERS) : 0;
-    int64_t timeout_ms = TIMEOUT_MS;
     if (im->options->words_count != 2)
         return output_error(im->out, "usage: quipu budget import FILE, or - for standard input");
     if (misplaced) return output_error(im->out, "%s does not apply to import", misplaced);
     if (order < 0) return output_refuse(im->out, "--date-order", flags->date_order, DATE_ORDERS);
     if (flags->date_order) im->reader.date_order = (enum date_order)(DATE_ORDER_DMY + order);
-    if (flags->timeout && spelling_duration(bytes_of_text(flags->timeout), &timeout_ms) != ERR_OK)
-        return output_refuse(im->out, "--timeout", flags->timeout, "a duration such as 30s or 5m");
-    im->sender.timeout_ms = (uint64_t)timeout_ms;
-    return input_read_layout(flags, im->out, &im->reader.input) &&
+    return budget_sender_init(&im->sender, im->options, im->out) &&
+           input_read_layout(flags, im->out, &im->reader.input) &&
            amount_rules_read(flags, im->out, &im->reader.amounts);
 }
 
@@ -188,7 +184,8 @@ static bool report(const struct importing *im)
 
 static bool check(struct importing *im)
 {
-    const bool is_checked = read_file(im) && budget_sender_open(&im->sender) && budget_sender_run(&im->sender, false);
+    struct import_pass pass = { .table = &im->reader.table };
+    const bool is_checked = read_file(im) && budget_sender_open(&im->sender) && import_pass_run(&pass, &im->sender);
     const size_t refused = report_refusals(im);
     if (refused > 0)
         return output_error(im->out, "%zu invalid row%s; nothing was imported", refused, output_plural(refused));
@@ -199,11 +196,12 @@ static bool check(struct importing *im)
 
 static bool write_rows(struct importing *im)
 {
-    if (budget_sender_run(&im->sender, true)) return true;
+    struct import_pass pass = { .table = &im->reader.table, .writes = true };
+    if (import_pass_run(&pass, &im->sender)) return true;
     (void)report_refusals(im);
     return output_error(im->out,
                         "the rows from %s %" PRIu64 " on may not be imported; it is safe to run the same command again",
-                        row_unit(im->reader.input.has_items), im->reader.table.rows[im->sender.rows_passed].line);
+                        row_unit(im->reader.input.has_items), im->reader.table.rows[pass.rows_passed].line);
 }
 
 int budget_import(const struct options *o, struct output *out)
@@ -214,7 +212,6 @@ int budget_import(const struct options *o, struct output *out)
         .reader = { .input = { .warn = warn, .context = &im },
                     .now_ms = (int64_t)(clock_wall_us() / 1000),
                     .seed = entropy_u64() },
-        .sender = { .options = o, .out = out, .table = &im.reader.table },
     };
     if (!read_options(&im)) return EXIT_USAGE;
     const bool ok = check(&im) && (o->flags.dry_run || write_rows(&im)) && report(&im);

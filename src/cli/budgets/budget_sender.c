@@ -1,17 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/budgets/budget_sender.h"
 
-#include "cli/commands/saving.h"
-#include "cli/shard_set.h"
+#include "config/spelling.h"
 #include "os/clock.h"
 
 #include <uv.h>
 
-#define BATCH_ROWS 256u
+#define TIMEOUT_MS 60000
 #define REPLY_TIMEOUT_MS_MIN 1000u
 #define REPLY_TIMEOUT_MS_MAX 15000u
 #define PAUSE_MS_MIN 100u
 #define PAUSE_MS_MAX 2000u
+
+bool budget_sender_init(struct budget_sender *s, const struct options *o, const struct output *out)
+{
+    int64_t timeout_ms = TIMEOUT_MS;
+    const char *timeout = o->flags.timeout;
+    const bool is_valid = !timeout || spelling_duration(bytes_of_text(timeout), &timeout_ms) == ERR_OK;
+    *s = (struct budget_sender){ .options = o, .out = out, .timeout_ms = (uint64_t)timeout_ms };
+    return is_valid || output_refuse(out, "--timeout", timeout, "a duration such as 30s or 5m");
+}
 
 /* Connecting */
 
@@ -53,87 +61,39 @@ void budget_sender_close(struct budget_sender *s)
     pipeline_close(&s->node);
 }
 
-/* One attempt at a batch */
+/* Retrying */
 
-static void queue_row(struct budget_sender *s, const struct import_row *row)
+bool budget_sender_take_error(struct budget_sender *s, const char *what, const redisReply *reply)
 {
-    const struct import_values values = budget_table_values(s->table, row);
-    const struct bytes name = values.items[BUDGET_COLUMN_NAME];
-    const bool updates = s->options->flags.update;
-    size_t words = 2 + (size_t)updates + (size_t)!s->writes;
-    for (size_t i = BUDGET_COLUMN_NAME + 1; i < BUDGET_VALUES; i++) words += values.items[i].len > 0 ? 2 : 0;
-    pipeline_shard_command(&s->node, shard_of_key(s->options, name), "QUIPU.BUDGET", words);
-    pipeline_text(&s->node, "IMPORT");
-    pipeline_bytes(&s->node, name);
-    for (size_t i = BUDGET_COLUMN_NAME + 1; i < BUDGET_VALUES; i++) {
-        if (values.items[i].len == 0) continue;
-        pipeline_text(&s->node, budget_column_names[i]);
-        pipeline_bytes(&s->node, values.items[i]);
-    }
-    if (updates) pipeline_text(&s->node, "UPDATE");
-    if (!s->writes) pipeline_text(&s->node, "DRY_RUN");
+    s->is_hopeless = redis_reply_is_error(reply, "OOM") ||
+                     (redis_reply_is_error(reply, "NOPERM") && strstr(reply->str, "to run the"));
+    const bool is_general = s->is_hopeless || failover_is_due(reply) || redis_reply_is_error(reply, "NOREPLICAS") ||
+                            redis_reply_is_error(reply, "UNCONFIRMED") || redis_reply_is_error(reply, "MOVED") ||
+                            redis_reply_is_error(reply, "CLUSTERDOWN") || redis_reply_is_error(reply, "TRYAGAIN");
+    if (is_general) pipeline_reject(&s->node, what, reply);
+    return is_general;
 }
 
-static void take_state(struct budget_sender *s, struct import_row *row, const redisReply *reply)
+void budget_sender_reject(struct budget_sender *s, const char *what, const redisReply *reply)
 {
-    const bool is_state = redis_reply_is_strings(reply) && reply->elements > 0;
-    for (enum import_outcome state = 0; is_state && state < IMPORT_STATES; state++) {
-        if (strcmp(reply->element[0]->str, import_state_names[state]) != 0) continue;
-        const bool was_written =
-            row->may_be_written && (row->outcome == IMPORT_CREATED || row->outcome == IMPORT_UPDATED);
-        if (state != IMPORT_UNCHANGED || !was_written) row->outcome = state;
-        return;
-    }
     s->is_hopeless = true;
-    pipeline_reject(&s->node, "the import", reply);
+    pipeline_reject(&s->node, what, reply);
 }
 
-static void take_error(struct budget_sender *s, struct import_row *row, const redisReply *reply)
+const char *budget_refusal_reason(const redisReply *reply)
 {
-    const bool is_denied = redis_reply_is_error(reply, "NOPERM");
-    const bool is_old = redis_reply_is_error(reply, "ERR unknown");
-    const char *space = strchr(reply->str, ' '), *reason = space ? space + 1 : reply->str;
-    if (is_denied) reason = "the user's prefixes do not cover this budget";
-    if (redis_reply_is_error(reply, "WRONGTYPE")) reason = "one of the budget's keys exists, and has another type";
-    s->is_hopeless = is_old || redis_reply_is_error(reply, "OOM") || (is_denied && strstr(reply->str, "to run the"));
-    if (is_old) {
-        pipeline_fail(&s->node, "%s runs a release that cannot import budgets; upgrade it first", s->node.server);
-    } else if (s->is_hopeless || failover_is_due(reply) || redis_reply_is_error(reply, "NOREPLICAS") ||
-               redis_reply_is_error(reply, "UNCONFIRMED") || redis_reply_is_error(reply, "MOVED") ||
-               redis_reply_is_error(reply, "CLUSTERDOWN") || redis_reply_is_error(reply, "TRYAGAIN")) {
-        pipeline_reject(&s->node, "the import", reply);
-    } else if (!budget_table_refuse(s->table, row, reason)) {
-        s->is_hopeless = true;
-        pipeline_fail(&s->node, "%s", err_text(ERR_NOMEM));
-    }
+    if (redis_reply_is_error(reply, "NOPERM")) return "the user's prefixes do not cover this budget";
+    if (redis_reply_is_error(reply, "WRONGTYPE")) return "one of the budget's keys exists, and has another type";
+    const char *space = strchr(reply->str, ' ');
+    return space ? space + 1 : reply->str;
 }
 
-/* Returns whether any row was answered. */
-static bool attempt(struct budget_sender *s, struct import_row *first, struct import_row *end)
-{
-    bool has_progressed = false;
-    for (const struct import_row *row = first; row < end; row++)
-        if (row->is_due) queue_row(s, row);
-    for (struct import_row *row = first; row < end; row++) {
-        if (!row->is_due) continue;
-        const redisReply *reply = s->node.failed ? NULL : pipeline_read(&s->node);
-        if (reply) (reply->type == REDIS_REPLY_ERROR ? take_error : take_state)(s, row, reply);
-        row->is_due = s->node.failed;
-        row->may_be_written |= row->is_due && s->writes;
-        has_progressed |= !row->is_due;
-    }
-    return has_progressed;
-}
-
-/* Batches */
-
-static bool send_batch(struct budget_sender *s, struct import_row *first, struct import_row *end)
+bool budget_sender_send(struct budget_sender *s, batch_attempt *attempt, void *batch)
 {
     uint64_t failure_ms = 0; /* when the current failures began */
     uint64_t pause_ms = PAUSE_MS_MIN;
-    for (struct import_row *row = first; row < end; row++) row->is_due = row->outcome != IMPORT_REFUSED;
     for (bool is_connected = true;; is_connected = connect_next_node(s)) {
-        if (is_connected && attempt(s, first, end)) failure_ms = 0;
+        if (is_connected && attempt(s, batch)) failure_ms = 0;
         if (!s->node.failed) return true;
         if (s->is_hopeless) return output_error(s->out, "%s", s->node.failure.text);
         if (failure_ms == 0) {
@@ -146,22 +106,4 @@ static bool send_batch(struct budget_sender *s, struct import_row *first, struct
         uv_sleep((unsigned)pause_ms);
         pause_ms = lesser(2 * pause_ms, PAUSE_MS_MAX);
     }
-}
-
-bool budget_sender_run(struct budget_sender *s, bool writes)
-{
-    const size_t count = s->table->count;
-    struct progress progress = {
-        .action = writes ? "imported" : "checked", .unit = "budgets", .began_ms = clock_ms(), .total = count
-    };
-    s->writes = writes;
-    for (s->rows_passed = 0; s->rows_passed < count;) {
-        struct import_row *first = s->table->rows + s->rows_passed;
-        const size_t rows = lesser(BATCH_ROWS, count - s->rows_passed);
-        if (!send_batch(s, first, first + rows)) return false;
-        s->rows_passed += rows;
-        progress_add(&progress, rows);
-    }
-    output_progress(NULL);
-    return true;
 }

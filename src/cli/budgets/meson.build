@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 cli_sources += files(
   'budget_columns.c',
+  'budget_deletion.c',
   'budget_import.c',
   'budget_reader.c',
   'budget_sender.c',
   'budget_table.c',
+  'import_pass.c',
 )
