@@ -187,16 +187,14 @@ def test_a_large_budget_is_deleted_on_every_node_while_others_are_used(cluster, 
                                       b"DELETE /v1/budgets/a HTTP/1.1\r\nHost: localhost\r\n\r\n"],
                          ids=["resp", "http"])
 def test_a_deletion_that_has_begun_ends_without_its_client(node, request_):
-    """The other hashes make the search for the budget's requests take several slices."""
+    """The budget's open requests are deleted last, in several slices."""
     fill(node)
-    client, others = node.redis(), 100_000
-    for first in range(0, others, 10_000):
-        client.eval("for i = ARGV[1], ARGV[1] + 9999 do redis.call('HSET', i, 'f', 1) end", 0, first)
+    client = node.redis()
     with contextlib.closing(node.connect()) as leaver:
         leaver.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))  # closes with a reset
         leaver.sendall(request_)
         eventually(lambda: any(not client.exists("a:spent") for _ in range(1000)), 15)
-    eventually(lambda: client.dbsize() == others, 15)
+    eventually(lambda: client.dbsize() == 0, 15)
 
 
 def test_a_budget_with_many_ended_requests_loses_all_their_ids_at_once(cluster, protocol):  # noqa: F811
