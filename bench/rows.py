@@ -6,6 +6,7 @@ Defaults: one node, Quipu's default levels, async durability, 50 connections, pi
 import math
 
 from bad_link import BadLink
+from budget_lists import LIST_ROWS
 from budgets import Reservations
 from bulk_events import EVENT_ROWS
 from cloud import CLOUD_ROWS
@@ -111,6 +112,7 @@ ROWS: list[Workload] = [
     Ids("ids", "INCREX with an id (Redis: script), sync", SYNC),
     Ids("ids-steady", "a steady stream of ids that expire after 1 s", Config(id_window_s=1)),
     Reservations("budget-history", "a reservation after 100,000 top-ups; target: 1.2 times that after one"),
+    *LIST_ROWS,
     Http("http", "HTTP increment, one key"),
     HttpScript("http-script", "limiter script over HTTP beside RESP (target: 1.5)", script=LIMITER),
     Visibility("visibility", "replication delay, 3 idle nodes", CLUSTER),
