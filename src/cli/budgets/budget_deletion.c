@@ -29,7 +29,7 @@ static bool check_options(const struct options *o, const struct output *out)
     others.flags.dry_run = false;
     const char *misplaced = options_find_given(&others, NEEDS_FILE | NEEDS_NO_FILE | TAKES_ID | TAKES_TTL);
     const char *level = o->flags.consistency;
-    if (o->words_count != 1) return output_error(out, "delete takes either a name or --match");
+    if (o->words_count != 1) return output_error(out, "--match does not apply to the deletion of a named budget");
     if (misplaced || o->flags.format)
         return output_error(out, "%s does not apply to delete", misplaced ? misplaced : "--format");
     if (!o->flags.match[0]) return output_refuse(out, "--match", "", "a glob pattern, such as 'acme:*'");
