@@ -3,7 +3,6 @@
 
 #include "command/budget/ownership.h"
 #include "command/glob.h"
-#include "node/budgets.h"
 
 /* The work of one batch, in steps of glob_match_measured. It takes about a millisecond. */
 #define BATCH_STEPS (256u << 10)

@@ -8,7 +8,7 @@
 #define QUIPU_COMMAND_BUDGET_WALK_H
 
 #include "command/context.h"
-#include "keyspace/budget_keys.h"
+#include "node/budgets.h"
 
 struct budget_name {
     uint8_t len, bytes[BUDGET_NAME_BYTES_MAX];
