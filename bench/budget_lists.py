@@ -20,7 +20,8 @@ from workloads import Results, Size, Workload
 
 PAGE, LOW = 100, 20
 NAME = "org:{n}"  # the number has 12 digits, of which the first 10 name the organization
-CREATE = f"QUIPU.BUDGET SET {NAME} 1000 month; QUIPU.BUDGET TOPUP {NAME} payment 50; QUIPU.BUDGET CHARGE {NAME} job 2.75"
+CREATE = (f"QUIPU.BUDGET SET {NAME} 1000 month; QUIPU.BUDGET TOPUP {NAME} payment 50; "
+          f"QUIPU.BUDGET CHARGE {NAME} job 2.75")
 TABLE = """
 CREATE TABLE budgets (name text PRIMARY KEY, spent numeric, held numeric, cap numeric, allowance numeric, period text,
                       period_spent numeric, period_end timestamptz, purchased numeric, tz text);

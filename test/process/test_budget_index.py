@@ -148,7 +148,7 @@ def test_any_name_is_deleted_and_printed(node):
 def test_doubtful_arguments_delete_nothing(node):
     create(node, ["a"])
     for words, message in [(("--match", ""), "--match"), (("a", "--match", "*"), "--match does not apply"),
-                           (("a", "--dry-run"), "--dry-run needs --match"), (("--match", "*", "--below", 0), "--below"),
+                           (("a", "--dry-run"), "without --match"), (("--match", "*", "--below", 0), "--below"),
                            (("--match", "*", "--format", "csv"), "--format"), (("--match", "*", "--id", 1), "--id"),
                            (("--match", "*", "--consistency", "x"), "--consistency"),
                            (("--match", "*", "--timeout", "x"), "--timeout")]:
