@@ -69,8 +69,10 @@ static void check_listed_name(struct bytes name)
         return;
     base64_write(&coded, name);
     json_t *budget = json_pack("{s:s%}", "name_base64", (const char *)coded.ptr, coded.len);
-    const json_t *rows[] = { budget };
-    REQUIRE(budget && budget_rows_print(&budget_steps[BUDGET_LIST], rows, 1, REPORT_CSV, &out));
+    struct buffer rows = { 0 };
+    budget_rows_add(&rows, budget);
+    REQUIRE(!rows.failed && budget_rows_print(&budget_steps[BUDGET_LIST], buffer_view(&rows), REPORT_CSV, &out));
+    buffer_release(&rows);
     REQUIRE(parse(&r, buffer_view(&out.text), out.text.len) && r.table.count == 1);
     REQUIRE(r.table.rows->outcome != IMPORT_REFUSED);
     REQUIRE(bytes_equal(name, budget_table_values(&r.table, r.table.rows).items[BUDGET_COLUMN_NAME]));

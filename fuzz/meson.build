@@ -22,6 +22,7 @@ fuzz_targets = {
   'import': cli,
   'journal': sim,
   'json': http,
+  'json_rows': cli,
   'ledger': http,
   'ledger_rows': cli,
   'limit': resp,

@@ -151,13 +151,13 @@ bool ledger_call_read_due(struct sim_session *session, enum consistency level, s
 {
     struct keyspace *k = session->service.keyspace;
     const bool was_dirty = keyspace_is_dirty(k);
-    struct key_scan scan = { .cursor = WALK_FIRST_COLLECTION };
+    struct budget_name position = { 0 };
     enum err err = ERR_PARTIAL;
     page->count = 0;
     page->time_ms = (int64_t)keyspace_clock_ms(k);
     page->budgets = 0;
     while (err == ERR_PARTIAL)
-        err = due_scan(&session->context, level, &scan, add_due_rows, &(struct page_reader){ session, page });
+        err = due_scan(&session->context, level, &position, add_due_rows, &(struct page_reader){ session, page });
     expect(session, was_dirty || !keyspace_is_dirty(k), "reading the due rows has written");
     return has_succeeded(session, err);
 }

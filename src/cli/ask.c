@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/ask.h"
 
+#include "cli/json_rows.h"
 #include "cli/nodes.h"
 #include "cli/shard_set.h"
 #include "http/fault.h"
@@ -83,7 +84,11 @@ static bool has_status(const struct output *out, const struct question *q, const
 
 static json_t *read_body(const struct output *out, const struct question *q, const struct answer *answer)
 {
-    json_t *value = parse(answer);
+    struct answer rest = { 0 };
+    const bool is_valid =
+        !q->rows_member || json_rows_split(buffer_view(&answer->body), q->rows_member, q->rows, &rest.body);
+    json_t *value = is_valid ? parse(q->rows_member ? &rest : answer) : NULL;
+    buffer_release(&rest.body);
     if (!value) {
         output_error(out, "the response from %s is not JSON%s%s", q->node->text, q->indeterminate_hint ? "; " : "",
                      q->indeterminate_hint ? q->indeterminate_hint : "");

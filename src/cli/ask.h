@@ -33,6 +33,8 @@ struct question {
     client_part *part; /* as in struct call */
     uint64_t *part_bytes;
     const char *event_id;
+    const char *rows_member; /* unless NULL, the items of this array go to *rows instead (json_rows.h) */
+    struct buffer *rows;
 };
 
 /* Terminates the path that was built in the buffer, and returns it. NULL without memory. */

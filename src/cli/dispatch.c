@@ -110,7 +110,8 @@ static const struct subcommand subcommands[] = {
       "  quipu budget list --below 10\n"
       "  quipu budget import customers.csv --dry-run\n"
       "  quipu budget history acme\n"
-      "  quipu budget delete acme\n" },
+      "  quipu budget delete acme\n"
+      "  quipu budget delete --match 'acme:*' --dry-run\n" },
     { "ledger", "ACTION [DATABASE] [BUDGET]", subcommand_ledger, 1, INT_MAX, ON_KEYS | TAKES_CHECK,
       "record each change of a budget in SQLite or PostgreSQL",
       "ACTION is enable, disable, status, export, statement or balances. Once the ledger is enabled, each change of "

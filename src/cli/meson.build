@@ -6,6 +6,7 @@ cli_sources = files(
   'events.c',
   'fan_out.c',
   'help.c',
+  'json_rows.c',
   'key_shown.c',
   'kubernetes.c',
   'login.c',

@@ -133,6 +133,10 @@ bool output_refuse(const struct output *out, const char *what, const char *value
 
 static void buffer_shown(struct buffer *b, struct bytes text)
 {
+    size_t plain = 0;
+    while (plain < text.len && text.ptr[plain] >= ' ' && text.ptr[plain] <= '~' && text.ptr[plain] != '\\') plain++;
+    buffer_bytes(b, bytes_of(text.ptr, plain));
+    if (plain > 0) text = bytes_after(text, plain);
     while (text.len > 0) {
         char shown[TEXT_CHARACTER_BYTES_MAX];
         size_t len = text_show_next(&text, shown);

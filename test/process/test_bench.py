@@ -309,6 +309,13 @@ def test_budget_row_compares_with_a_new_budget():
     assert re.search(r"\| CPU / after one top-up \| \d", result.stdout), result.stdout
 
 
+@pytest.mark.parametrize("row, ratios", [("growth", 4), pytest.param("pg", 2, marks=needs_postgresql)])
+def test_list_rows_report_ratios(row, ratios):
+    result = bench(f"budget-list-{row}")
+    assert result.returncode == 0, result.stderr
+    assert len(re.findall(r"/ (small|PostgreSQL's) \| \d", result.stdout)) == ratios, result.stdout
+
+
 def test_limit_rows_compare_with_a_script():
     result = bench("cloud-limit*", "limit-rejected*", "memory-limit")
     assert result.returncode == 0, result.stderr

@@ -2,6 +2,7 @@
 /* The subcommand budget, a client of /v1/budgets. The node checks the amounts. */
 #include "base/consistency.h"
 #include "cli/ask.h"
+#include "cli/budgets/budget_deletion.h"
 #include "cli/budgets/budget_import.h"
 #include "cli/commands/budget_rows.h"
 #include "cli/dispatch.h"
@@ -40,7 +41,7 @@ struct order {
     enum report_format format;
     json_t *limits, *meters; /* NULL if there are none */
     json_t *responses;
-    struct buffer rows; /* json_t *, which point into the responses */
+    struct buffer rows; /* as for budget_rows_print */
 };
 
 /* --- Arguments. A function that returns false has printed a message. --- */
@@ -250,19 +251,20 @@ static json_t *ask_any_node(const struct options *o, const struct output *out, s
 
 /* --- The responses --- */
 
+static const char *rows_member_of(const struct budget_step *step)
+{
+    return step->result != RESULT_PAGE ? NULL : step->names == NAMES_NONE ? "budgets" : "history";
+}
+
 /* Takes the response, and returns its cursor: empty after the last page, NULL if the response is malformed. */
 static const char *keep_response(struct order *order, json_t *response)
 {
     if (json_array_append_new(order->responses, response) != 0) order->rows.failed = true;
     if (order->rows.failed) return "";
-    const bool is_page = order->step->result == RESULT_PAGE;
-    const json_t *page = json_object_get(response, order->step->names == NAMES_NONE ? "budgets" : "history");
-    for (size_t i = 0; i < (is_page ? json_array_size(page) : 1); i++) {
-        const json_t *row = is_page ? json_array_get(page, i) : response;
-        buffer_bytes(&order->rows, bytes_of((const void *)&row, sizeof(json_t *)));
-    }
-    if (is_page && !json_is_array(page)) return NULL;
-    return is_page && json_object_get(response, "cursor") ? ask_text(response, "cursor") : "";
+    if (order->step->result == RESULT_ROW) budget_rows_add(&order->rows, response);
+    if (order->step->result != RESULT_PAGE) return "";
+    if (!json_is_array(json_object_get(response, rows_member_of(order->step)))) return NULL;
+    return json_object_get(response, "cursor") ? ask_text(response, "cursor") : "";
 }
 
 static int ask_pages(const struct options *o, struct output *out, void *context)
@@ -278,6 +280,8 @@ static int ask_pages(const struct options *o, struct output *out, void *context)
                           .body = body,
                           .key = step->names == NAMES_NONE ? NULL : order->names[0],
                           .db = o->db,
+                          .rows_member = rows_member_of(step),
+                          .rows = &order->rows,
                           .indeterminate_hint = step->writes ? "repeat the command to learn its outcome" : NULL };
     int status = EXIT_OK;
     for (const char *cursor = NULL; status == EXIT_OK && (!cursor || *cursor);) {
@@ -296,8 +300,8 @@ static int ask_pages(const struct options *o, struct output *out, void *context)
 
 static int show(const struct options *o, struct output *out, const struct order *order)
 {
-    const json_t **rows = (void *)order->rows.ptr, *first = json_array_get(order->responses, 0);
-    const size_t count = order->rows.len / sizeof(json_t *);
+    const json_t *first = json_array_get(order->responses, 0);
+    const struct bytes rows = buffer_view(&order->rows);
     const char *state = ask_text(first, "state");
     if (order->rows.failed) {
         out->text.failed = true;
@@ -305,20 +309,13 @@ static int show(const struct options *o, struct output *out, const struct order 
         output_json(out, first);
     } else if (order->step->result == RESULT_STATE && state) {
         output_line(out, "%s", state);
-    } else if (order->step->result == RESULT_STATE ||
-               !budget_rows_print(order->step, rows, count, order->format, out)) {
+    } else if (order->step->result == RESULT_STATE || !budget_rows_print(order->step, rows, order->format, out)) {
         return ask_report_unexpected(out, &o->node);
     }
     if (json_is_true(json_object_get(first, "replayed"))) output_error(out, "already applied");
     if (json_is_true(json_object_get(first, "outdated")))
         output_error(out, "outdated: the budget has a later plan, so nothing was changed");
-    int status = EXIT_OK;
-    for (size_t i = 0; i < count; i++) {
-        const char *error = ask_text(rows[i], "error"), *name = ask_text(rows[i], "name");
-        if (error) output_error(out, "cannot read the budget %s: %s", name ? name : "with a binary name", error);
-        if (error) status = EXIT_FAILED;
-    }
-    return status;
+    return budget_rows_report_errors(rows, out) ? EXIT_FAILED : EXIT_OK;
 }
 
 int subcommand_budget(const struct options *o, struct output *out)
@@ -338,6 +335,9 @@ int subcommand_budget(const struct options *o, struct output *out)
                                           [ARGUMENT_BELOW] = o->flags.below,
                                           [ARGUMENT_MATCH] = o->flags.match } };
     if (order.step == &budget_steps[BUDGET_IMPORT]) return budget_import(o, out);
+    if (order.step == &budget_steps[BUDGET_DELETE] && o->flags.match) return budget_delete_matching(o, out);
+    if (order.step == &budget_steps[BUDGET_DELETE] && o->flags.dry_run)
+        return output_usage_error(out, "--dry-run does not apply to delete without --match");
     if (!order.step) (void)output_refuse(out, "STEP", o->words[0], STEP_NAMES);
     if (!order.step || !read_operands(o, out, &order) || !read_options(o, out, &order)) return EXIT_USAGE;
     if (order.step->writes) warn_of_oddities(out, &order);

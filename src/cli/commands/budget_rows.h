@@ -6,8 +6,12 @@
 #include "cli/meters/report.h"
 #include "command/budget/steps.h"
 
+/* Appends a row as json_rows_split does. */
+void budget_rows_add(struct buffer *rows, const json_t *row);
 /* Sorts the rows of a list by name. False if one is malformed, without any output. */
-MUST_USE bool budget_rows_print(const struct budget_step *step, const json_t **rows, size_t count,
-                                enum report_format format, struct output *out);
+MUST_USE bool budget_rows_print(const struct budget_step *step, struct bytes rows, enum report_format format,
+                                struct output *out);
+/* Prints a message for each budget that the node cannot read. Returns whether there is one. */
+bool budget_rows_report_errors(struct bytes rows, const struct output *out);
 
 #endif

@@ -26,5 +26,6 @@ command_sources += files(
   'timeline.c',
   'transfer.c',
   'usage.c',
+  'walk.c',
   'words.c',
 )

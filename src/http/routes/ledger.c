@@ -8,7 +8,6 @@
 #include "command/budget/words.h"
 #include "http/ledger_json.h"
 #include "http/routes/key_body.h"
-#include "http/routes/paging.h"
 
 #define PAGE_ROWS_DEFAULT 1000
 #define PAGE_BYTES_MAX (2u << 20) /* approximate; a row can be long */
@@ -92,18 +91,22 @@ static void add_due_budget(void *context, const struct due_budget *budget)
 void ledger_get_due(struct exchange *x)
 {
     struct buffer *body = &x->answer->body;
-    struct key_scan scan = { .cursor = WALK_FIRST_COLLECTION };
-    struct cursor from;
-    if (!paging_read(x, &(int64_t){ 1 }, &from) ||
-        !paging_has_resumed(x, command_resume_scan(x->context, from, DUE_SLICE_KEYS, &scan)))
+    struct budget_name position;
+    if (!due_parse_cursor(exchange_parameter(x, "cursor").text, &position)) {
+        (void)exchange_refuse(x, "invalid cursor: pass that of the previous page, or none");
         return;
+    }
     struct ledger_status status;
     ledger_read_status(x->service, &status);
     buffer_printf(body, "{\"time_ms\":%lld,\"budgets\":[", (long long)status.now_ms);
-    const enum err err = due_scan(x->context, x->level, &scan, add_due_budget, body);
+    const enum err err = due_scan(x->context, x->level, &position, add_due_budget, body);
     if (err != ERR_PARTIAL && !exchange_succeeded(x, err)) return;
     buffer_u8(body, ']');
-    if (err == ERR_PARTIAL) paging_write_cursor(x, command_scan_cursor(x->context, &scan));
+    if (err == ERR_PARTIAL) {
+        buffer_text(body, ",\"cursor\":\"");
+        due_write_cursor(&position, body);
+        buffer_u8(body, '"');
+    }
     write_origin(x);
     buffer_u8(body, '}');
 }

@@ -11,6 +11,7 @@ unit_tests = {
   'copy_intent': { 'link': command, 'threaded': true },
   'like_redis': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'order_tree': { 'link': keyspace, 'threaded': false },
+  'budget_index': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'sorted_set': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'partitions': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'values': { 'link': [keyspace_cluster, keyspace], 'threaded': false, 'needs': counts_allocations },
