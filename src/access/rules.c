@@ -14,6 +14,8 @@ bool user_may(const struct user *user, enum right right)
         return user != NULL;
     case RIGHT_READ_ALL:
         return user && user->has_all_names;
+    case RIGHT_SPEND:
+        return user && user->role >= ROLE_SPENDER;
     case RIGHT_WRITE:
         return user && user->role >= ROLE_WRITER;
     case RIGHT_ADMIN:

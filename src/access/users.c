@@ -33,6 +33,22 @@ struct users {
     struct account *revoked;
 };
 
+/* Nodes of different releases compare their fingerprints, so a role's number must never change. */
+static const struct {
+    const char *name;
+    uint64_t number;
+} roles[] = {
+    [ROLE_READER] = { "reader", 0 },
+    [ROLE_SPENDER] = { "spender", 3 },
+    [ROLE_WRITER] = { "writer", 1 },
+    [ROLE_ADMIN] = { "admin", 2 },
+};
+
+const char *role_name(enum role role)
+{
+    return roles[role].name;
+}
+
 /* Lines */
 
 /* Removes the next field, which is empty at the end of the line, and NUL-terminates it in place. */
@@ -87,13 +103,12 @@ static const char *read_name(const struct users *u, struct bytes field, struct u
 
 static const char *read_role(struct bytes field, struct user *user)
 {
-    static const char *const names[] = { [ROLE_READER] = "reader", [ROLE_WRITER] = "writer", [ROLE_ADMIN] = "admin" };
-    for (unsigned i = 0; i < sizeof names / sizeof names[0]; i++) {
-        if (!bytes_equal(field, bytes_of_text(names[i]))) continue;
-        user->role = (enum role)i;
+    for (enum role role = ROLE_READER; role <= ROLE_ADMIN; role++) {
+        if (!bytes_equal(field, bytes_of_text(role_name(role)))) continue;
+        user->role = role;
         return NULL;
     }
-    return "the role is not one of reader, writer, admin";
+    return "the role is not one of reader, spender, writer, admin";
 }
 
 static const char *check_prefix(struct bytes prefix)
@@ -286,7 +301,7 @@ uint64_t users_fingerprint(const struct users *u)
     spinlock_take(lock);
     for (uint32_t i = 0; i < u->count; i++) {
         const struct user *user = &u->list[i]->user;
-        uint64_t rights = 2 * (uint64_t)user->role + user->has_all_names;
+        uint64_t rights = 2 * roles[user->role].number + user->has_all_names;
         for (uint32_t k = 0; k < user->prefixes_count; k++)
             rights += XXH3_64bits(user->prefixes[k].ptr, user->prefixes[k].len);
         sum += XXH3_64bits_withSeed(user->name, strlen(user->name), rights);

@@ -7,7 +7,7 @@
  *
  *  - name: 1 to 64 printable ASCII characters without a colon, which HTTP cannot send. A login with only a password, as
  *    Redis clients may send, is for `default`.
- *  - role: reader, writer or admin; see rules.h.
+ *  - role: reader, spender, writer or admin; see rules.h.
  *  - names: the key prefixes that the user may access; other keys are invisible. A lone star means all keys, and admins
  *    must have it. A prefix has no blank, comma, star or control character. The list, or each prefix, may be quoted.
  *  - hash: the password's yescrypt hash, from `quipu hash-password` or `mkpasswd -m yescrypt`.
@@ -30,7 +30,8 @@
 #define USER_PREFIXES_MAX 64u /* bounded because they are compared under a stripe lock */
 
 /* Each role includes the rights of the previous ones. */
-enum role { ROLE_READER, ROLE_WRITER, ROLE_ADMIN };
+enum role { ROLE_READER, ROLE_SPENDER, ROLE_WRITER, ROLE_ADMIN };
+const char *role_name(enum role role);
 
 struct user {
     const char *name;

@@ -114,10 +114,13 @@ static void set_result(const struct limit_state *s, bool is_allowed)
 /* --- Counting --- */
 
 /* The TTL that the key needs, or 0 if its own is enough. It ends at a multiple of the window, so that it is written
- * once in each. */
+ * once in each. A key that has lost its TTL needs one for its longest window. */
 static uint64_t needed_ttl_ms(const struct limit_state *s)
 {
-    const int64_t ms = s->item->request.window_ms, expires_ms = (s->now_ms / ms + 2) * ms;
+    int64_t ms = s->item->request.window_ms;
+    for (uint32_t i = 0; s->hash.key.expires_ms == 0 && i < s->hash.windows_count; i++)
+        ms = s->hash.windows_ms[i] > ms ? s->hash.windows_ms[i] : ms;
+    const int64_t expires_ms = (s->now_ms / ms + 2) * ms;
     return s->hash.key.expires_ms < (uint64_t)expires_ms ? (uint64_t)(expires_ms - s->hash.clock_ms) : 0;
 }
 
@@ -158,6 +161,7 @@ static enum err add_cost(struct limit_state *s)
     const struct limit_buckets lapsed = limit_buckets_in(&s->hash.lapsed);
     buffer_bytes(&s->hash.live, bytes_of(&added, sizeof added)); /* for the reply */
     if (s->hash.live.failed) return ERR_NOMEM;
+    s->item->bucket_ms = added.start_ms;
     const struct member_write add = { .kind = CHANGE_ADD, .ttl_ms = needed_ttl_ms(s) };
     enum err err = write_bucket(s, &added, add);
     REQUIRE(added.start_ms <= s->now_ms && limit_bucket_end_ms(&added) > s->now_ms);
@@ -175,6 +179,7 @@ static enum err refund_cost(struct limit_state *s)
     int64_t rest = -s->item->request.cost;
     for (size_t i = live.count; err == ERR_OK && i-- > 0;) {
         struct limit_bucket change = live.items[i];
+        if (s->item->bucket_ms > 0 && change.start_ms != s->item->bucket_ms) continue;
         change.count = -clamp(change.count, rest);
         live.items[i].count += change.count;
         rest += change.count;
@@ -221,6 +226,21 @@ static bool is_tighter(const struct limit_item *a, const struct limit_item *b)
     return a->result.reset_ms > b->result.reset_ms;
 }
 
+static enum right right_of(const struct limit_item *item)
+{
+    if (item->request.cost == 0) return RIGHT_READ;
+    return item->request.cost > 0 || item->bucket_ms > 0 ? RIGHT_SPEND : RIGHT_WRITE;
+}
+
+const char *limit_denial(const struct command_context *c, const struct limit_batch *batch)
+{
+    for (uint32_t i = 0; i < batch->count && user_may(c->user, RIGHT_SPEND); i++) {
+        if (!user_may(c->user, right_of(&batch->items[i])))
+            return "a spender may not pass a negative cost, except to give back its estimate when it settles a hold";
+    }
+    return NULL;
+}
+
 /* Every answer depends on the time. But a transaction or script that has begun to write must run to its end. */
 static enum err check_batch(struct limit_state *s, struct limit_batch *batch)
 {
@@ -231,7 +251,7 @@ static enum err check_batch(struct limit_state *s, struct limit_batch *batch)
     batch->is_rejected = false;
     for (uint32_t i = 0; err == ERR_OK && i < batch->count; i++) {
         struct limit_item *item = &batch->items[batch->decisive = i];
-        err = command_check_key(s->context, item->request.cost != 0 ? RIGHT_WRITE : RIGHT_READ, item->key.name);
+        err = command_check_key(s->context, right_of(item), item->key.name);
         if (err == ERR_OK) err = read_state(s, item);
         if (err == ERR_OK) err = plan_item(s, batch->is_forced, &plan);
         batch->is_rejected |= !item->result.is_allowed;
@@ -243,7 +263,9 @@ static enum err check_batch(struct limit_state *s, struct limit_batch *batch)
 
 static enum err finish_batch(struct limit_state *s, struct limit_batch *batch)
 {
+    const bool was_spending = s->context->is_spending;
     enum err err = ERR_OK;
+    s->context->is_spending = true; /* check_batch has checked the right that each cost needs */
     for (uint32_t i = 0; err == ERR_OK && i < batch->count; i++) {
         struct limit_item *item = &batch->items[i];
         if (s->item != item) err = read_state(s, item); /* an earlier item may have written to the same key */
@@ -252,6 +274,7 @@ static enum err finish_batch(struct limit_state *s, struct limit_batch *batch)
         if (err == ERR_OK) set_result(s, item->result.is_allowed);
         if (i == 0 || err != ERR_OK || is_tighter(item, &batch->items[batch->decisive])) batch->decisive = i;
     }
+    s->context->is_spending = was_spending;
     if (err == ERR_OK && batch->is_rejected)
         command_record_rejection(s->context, batch->items[batch->decisive].key.name);
     return err;

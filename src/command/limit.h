@@ -37,6 +37,9 @@ struct limit_item {
     struct key key; /* command_limit sets its hash */
     struct limit_request request;
     struct limit_result result;
+    /* The start of the bucket that has counted a positive cost. If it is set for a negative cost, only that bucket
+     * gives anything back. */
+    int64_t bucket_ms;
 };
 
 struct limit_batch {
@@ -66,6 +69,9 @@ static inline enum consistency limit_level(const struct command_context *c, enum
 /* Sets the batch's results. Runs in the caller's atomic section, or else in its own. Fails like limit_hash_read,
  * command_members_write and command_atomic_begin, and with ERR_WINDOWS if a key has no room for another window. */
 MUST_USE enum err command_limit(struct command_context *c, struct limit_batch *batch);
+
+/* Why the user's role may use limits, but not with these costs; otherwise NULL. It explains an ERR_DENIED. */
+const char *limit_denial(const struct command_context *c, const struct limit_batch *batch);
 
 /* The parts of command_limit, for a caller whose section has further conditions and writes. */
 enum limit_pass {

@@ -354,8 +354,8 @@ const struct row settings_rows[ROW_COUNT] = {
     [ROW_INSECURE] = { "--insecure", "QUIPU_INSECURE", NULL, "0", "0, 1",
                        "allow a non-loopback bind address without authentication", CHOICE(insecure) },
     [ROW_USERS_FILE] = { "--users-file", "QUIPU_USERS_FILE", "PATH", NULL, PATH_ALLOWED,
-                         "require clients to log in; one user per line: name, role (reader, writer, admin), key "
-                         "prefixes or *, hash from `quipu hash-password`. Reloaded on SIGHUP",
+                         "require clients to log in; one user per line: name, role (reader, spender, writer, admin), "
+                         "key prefixes or *, hash from `quipu hash-password`. Reloaded on SIGHUP",
                          FILE_PATH(users_file) },
     [ROW_PEER_SECRET_FILE] = { "--peer-secret-file", "QUIPU_PEER_SECRET_FILE", "PATH", NULL, PATH_ALLOWED,
                                "shared secrets for peer authentication, one per line; outgoing connections use the "

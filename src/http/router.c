@@ -5,6 +5,8 @@
 #include "http/query.h"
 #include "http/routes/meters.h"
 
+#include <stdio.h>
+
 struct route {
     const char *path; /* {} is one segment that is not empty */
     enum style style;
@@ -40,12 +42,17 @@ static void probe_root(struct exchange *x)
 
 #define HEALTH_ROUTE .any_host = true, .read_right = RIGHT_OPEN
 #define READ_ROUTE .has_db = true, .needs_data = true, .read_right = RIGHT_READ
-#define UPDATE_ROUTE .has_db = true, .parses_first = true, .has_acks = true, .write_right = RIGHT_WRITE
+#define UPDATE_ROUTE_FOR(right) .has_db = true, .parses_first = true, .has_acks = true, .write_right = RIGHT_##right
+#define UPDATE_ROUTE UPDATE_ROUTE_FOR(WRITE)
+#define RECORD_ROUTE .only_counts = true, UPDATE_ROUTE_FOR(SPEND)
 #define KEY_ROUTE READ_ROUTE, .has_acks = true, .write_right = RIGHT_WRITE
 /* Each command checks the right that it needs. */
 #define REDIS_ROUTE .runs_commands = true, .has_db = true, .needs_body = true, .write_right = RIGHT_READ
-#define CONDITIONAL_ROUTE READ_ROUTE, .parses_first = true, .derives_keys = true, .write_right = RIGHT_WRITE
+#define CONDITIONAL_ROUTE_FOR(right)                                                                                   \
+    READ_ROUTE, .parses_first = true, .derives_keys = true, .write_right = RIGHT_##right
+#define CONDITIONAL_ROUTE CONDITIONAL_ROUTE_FOR(WRITE)
 #define BUDGET_STEP .needs_body = true, CONDITIONAL_ROUTE
+#define SPENDING_STEP .needs_body = true, CONDITIONAL_ROUTE_FOR(SPEND)
 #define LEDGER_ROUTE .needs_data = true, .has_own_level = true, .read_right = RIGHT_READ_ALL
 #define LIMIT_OPTIONS "force, sync, status, key_header, ipv6_prefix"
 
@@ -62,9 +69,9 @@ static const struct route routes[] = {
     { "/v1/redis/pipeline", STYLE_REDIS, .post = route_redis_pipeline, REDIS_ROUTE },
     { "/v1/redis/multi-exec", STYLE_REDIS, .post = route_redis_transaction, REDIS_ROUTE },
     { "/v1/limits/{}", STYLE_PROBLEM, .get = route_limit, .post = route_limit, .get_writes = true, .repeats = true,
-      .query = "limit, window, cost, " LIMIT_OPTIONS, CONDITIONAL_ROUTE },
+      .query = "limit, window, cost, " LIMIT_OPTIONS, CONDITIONAL_ROUTE_FOR(SPEND) },
     { "/v1/limits", STYLE_PROBLEM, .post = route_limits, .needs_body = true, .query = LIMIT_OPTIONS,
-      CONDITIONAL_ROUTE },
+      CONDITIONAL_ROUTE_FOR(SPEND) },
     { "/v1/counters/{}/drain", STYLE_PROBLEM, .post = route_drain, .is_node_local = true, .has_db = true,
       .needs_data = true, .has_acks = true, .write_right = RIGHT_WRITE },
     { "/v1/counters/{}/explain", STYLE_PROBLEM, .get = route_explain, .is_node_local = true, .is_observer = true,
@@ -84,20 +91,20 @@ static const struct route routes[] = {
     { "/v1/keys/{}", STYLE_PROBLEM, .get = route_key_get, .query = "limit, cursor, order", .put = route_key_set,
       .delete = route_key_delete, KEY_ROUTE },
     { "/v1/keys", STYLE_PROBLEM, .get = route_list_keys, .query = "prefix, types, limit, cursor", READ_ROUTE },
-    { "/v1/meters/{}/record", STYLE_PROBLEM, .post = route_record, .only_counts = true, UPDATE_ROUTE },
-    { "/v1/records", STYLE_PROBLEM, .post = route_records, .needs_body = true, .only_counts = true, UPDATE_ROUTE },
+    { "/v1/meters/{}/record", STYLE_PROBLEM, .post = route_record, RECORD_ROUTE },
+    { "/v1/records", STYLE_PROBLEM, .post = route_records, .needs_body = true, RECORD_ROUTE },
     { "/v1/meters/{}", STYLE_PROBLEM, .get = route_meter_get, .query = "from, to, step, tz, round",
       .delete = route_meter_delete, KEY_ROUTE },
     { "/v1/meters", STYLE_PROBLEM, .get = route_list_meters,
       .query = "match, prefix, from, to, step, tz, round, limit, cursor", READ_ROUTE },
-    { "/v1/budgets/{}/reserve", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
-    { "/v1/budgets/{}/settle", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
-    { "/v1/budgets/{}/renew", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
-    { "/v1/budgets/{}/release", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
+    { "/v1/budgets/{}/reserve", STYLE_PROBLEM, .post = route_budget, SPENDING_STEP },
+    { "/v1/budgets/{}/settle", STYLE_PROBLEM, .post = route_budget, SPENDING_STEP },
+    { "/v1/budgets/{}/renew", STYLE_PROBLEM, .post = route_budget, SPENDING_STEP },
+    { "/v1/budgets/{}/release", STYLE_PROBLEM, .post = route_budget, SPENDING_STEP },
     { "/v1/budgets/{}/topup", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
     { "/v1/budgets/{}/refund", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
     { "/v1/budgets/{}/revoke", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
-    { "/v1/budgets/{}/charge", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
+    { "/v1/budgets/{}/charge", STYLE_PROBLEM, .post = route_budget, SPENDING_STEP },
     { "/v1/budgets/{}/import", STYLE_PROBLEM, .post = route_budget, BUDGET_STEP },
     { "/v1/budgets/{}/history", STYLE_PROBLEM, .get = route_budget, .query = "limit, cursor", CONDITIONAL_ROUTE },
     { "/v1/budgets/{}", STYLE_PROBLEM, .get = route_budget, .put = route_budget, .delete = route_budget, .query = "cap",
@@ -310,6 +317,19 @@ static bool check_caller(struct exchange *x, const struct route *route)
     return is_host_allowed && caller->origin_is_known;
 }
 
+/* Returns false. */
+static bool refuse_user(struct exchange *x, const struct route *route, enum right right)
+{
+    const char *needed = right == RIGHT_READ_ALL ? "access to all keys"
+                         : right == RIGHT_SPEND  ? "a spender or a writer"
+                         : right == RIGHT_WRITE  ? "a writer"
+                                                 : "an admin";
+    char detail[256];
+    snprintf(detail, sizeof detail, "this %s may not use this method on %s, which needs %s",
+             role_name(x->context->user->role), route->path, needed);
+    return exchange_fail(x, FAULT_FORBIDDEN, detail);
+}
+
 /* False: answered. */
 static bool check_user(struct exchange *x, const struct route *route)
 {
@@ -319,8 +339,8 @@ static bool check_user(struct exchange *x, const struct route *route)
     x->is_admin = right == RIGHT_ADMIN;
     if (is_allowed) return true;
     if (route->style == STYLE_BASIC) x->answer->style = STYLE_PROBLEM; /* it has no such error */
-    const enum fault without_user = x->is_unchecked ? FAULT_LOGINS : FAULT_UNAUTHENTICATED;
-    return exchange_fail(x, x->context->user ? FAULT_FORBIDDEN : without_user, x->login_error);
+    if (x->context->user) return refuse_user(x, route, right);
+    return exchange_fail(x, x->is_unchecked ? FAULT_LOGINS : FAULT_UNAUTHENTICATED, x->login_error);
 }
 
 /* Answers OPTIONS, including CORS preflights. */

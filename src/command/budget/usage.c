@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/budget/usage.h"
 
+#include "command/budget/estimates.h"
 #include "command/meter/peer_ack.h"
 #include "command/shard_table.h"
 
@@ -41,7 +42,7 @@ static void check_name(struct budget_run *r, const struct command_context *c, st
     const struct shard_table *table = c->service->shard_table;
     struct key_route route = { 0 };
     if (!key_name_is_valid(name)) (void)run_refuse(r, REFUSAL_INVALID, "a name has 1 to %u bytes", NAME_BYTES_MAX);
-    if (r->err == ERR_OK && command_check_key(c, RIGHT_WRITE, name) != ERR_OK)
+    if (r->err == ERR_OK && command_check_key(c, RIGHT_SPEND, name) != ERR_OK)
         (void)run_refuse(r, REFUSAL_DENIED, "the name is outside the user's allowed prefixes");
     if (!table || r->err != ERR_OK) return;
     key_route_add(&route, table, r->call->budgets[0].name);
@@ -151,6 +152,7 @@ void usage_check(struct budget_run *r, enum usage_mode mode)
         /* Without a reservation, a negative cost would give back what other requests have used. */
         if (mode == USAGE_RESENT || (mode == USAGE_NEW && *cost < 0)) *cost = 0;
     }
+    if (mode == USAGE_GRANTED) estimates_bound_refunds(r);
     const enum err err = r->err == ERR_OK ? command_limit_pass(r->context, &call->batch, LIMIT_PASS_CHECK) : ERR_OK;
     if (err != ERR_OK) note_key_error(r, call->batch.decisive, err);
     for (uint32_t i = 0; mode != USAGE_RESENT && i < call->meters_count && r->err == ERR_OK; i++)
@@ -182,6 +184,7 @@ void usage_finish(struct budget_run *r, enum usage_mode mode, const struct step_
     /* The first attempt's events may be on no peer yet. */
     if (mode == USAGE_RESENT && call->meters_count > 0) command_await_peer(r->context);
     if (mode == USAGE_RESENT || call->batch.is_rejected) return;
+    if (budget_action_of(call->step) == BUDGET_RESERVE) estimates_store(r);
     for (uint32_t i = 0; i < call->meters_count && r->err == ERR_OK; i++) record_event(r, &call->meters[i], ids);
 }
 

@@ -83,10 +83,15 @@ const char *record_memory_detail(const struct command_context *c, enum err err)
            "delete keys, and send it again";
 }
 
+const char *event_denial(const struct command_context *c, const struct meter_event *event)
+{
+    return event->amount < 0 && !user_may(c->user, RIGHT_WRITE) ? "a spender may not record a negative amount" : NULL;
+}
+
 enum err command_record(struct command_context *c, struct key key, const struct meter_event *event,
                         struct record_result *ret_result)
 {
-    enum err err = command_check_key(c, RIGHT_WRITE, key.name);
+    enum err err = event_denial(c, event) ? ERR_DENIED : command_check_key(c, RIGHT_SPEND, key.name);
     if (err != ERR_OK) return err;
     const struct key_ref ref = command_key_ref(c, key);
     const struct meter_times retention = retention_of(c);

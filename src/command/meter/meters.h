@@ -20,6 +20,9 @@ static inline bool event_may_be_replay(const struct service *service, const stru
     return event->has_id && service->meter_id_retention_ms > 0;
 }
 
+/* Why a user who may record events may not record this one; otherwise NULL. It explains an ERR_DENIED. */
+const char *event_denial(const struct command_context *c, const struct meter_event *event);
+
 struct record_result {
     bool is_replay;
     char detail[METER_DETAIL_BYTES];

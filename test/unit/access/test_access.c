@@ -5,6 +5,9 @@
 #include "access/password.h"
 #include "test/unit/access/access_fixture.h"
 
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
 #include <stdio.h>
 #include <time.h>
 
@@ -22,6 +25,29 @@ static struct users *parse(struct bytes text)
 static const struct user *find(const struct users *users, const char *name)
 {
     return users_find(users, bytes_of_text(name));
+}
+
+/* Nodes compare it with that of release 0.9.0, which numbered reader, writer and admin from 0. */
+static void test_fingerprint_of_a_role_is_stable(void **state)
+{
+    (void)state;
+    static const char *const lines[] = { "ann reader * " ANNS_HASH, "ann writer * " ANNS_HASH, "ann admin * " ANNS_HASH,
+                                         "ann spender * " ANNS_HASH };
+    for (uint64_t number = 0; number < sizeof lines / sizeof *lines; number++) {
+        struct users *users = parse(bytes_of_text(lines[number]));
+        assert_int_equal(users_fingerprint(users), XXH3_64bits_withSeed("ann", 3, 2 * number + 1));
+        users_free(users);
+    }
+}
+
+static void test_a_spender_may_spend_but_not_write(void **state)
+{
+    (void)state;
+    struct users *users = parse(bytes_of_text("sam spender user: " ANNS_HASH));
+    const struct user *sam = find(users, "sam");
+    for (enum right right = RIGHT_UNDECIDED; right <= RIGHT_ADMIN; right++)
+        assert_int_equal(user_may(sam, right), right == RIGHT_OPEN || right == RIGHT_READ || right == RIGHT_SPEND);
+    users_free(users);
 }
 
 static void test_each_line_defines_a_user(void **state)
@@ -58,8 +84,8 @@ static const struct {
     { "ann writer * " ANNS_HASH " // shop", 1, "comments start with #" },
     { "ann writer \"\" " ANNS_HASH, 1, "empty" },
     { "a:b writer * " ANNS_HASH, 1, "without a colon" },
-    { "ann Writer * " ANNS_HASH, 1, "reader, writer, admin" },
-    { "ann root * " ANNS_HASH, 1, "reader, writer, admin" },
+    { "ann Writer * " ANNS_HASH, 1, "reader, spender, writer, admin" },
+    { "ann root * " ANNS_HASH, 1, "reader, spender, writer, admin" },
     { "ann writer user:* " ANNS_HASH, 1, "contains *" },
     { "ann writer a,* " ANNS_HASH, 1, "contains *" },
     { "ann writer a,,b " ANNS_HASH, 1, "empty" },
@@ -377,6 +403,8 @@ int main(void)
         cmocka_unit_test(test_hash_depends_on_password_and_salt),
         cmocka_unit_test(test_secrets_are_wiped),
         cmocka_unit_test(test_each_role_has_its_rights),
+        cmocka_unit_test(test_a_spender_may_spend_but_not_write),
+        cmocka_unit_test(test_fingerprint_of_a_role_is_stable),
         cmocka_unit_test(test_prefixes_restrict_keys),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

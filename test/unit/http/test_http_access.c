@@ -12,7 +12,9 @@
 #define NO_LOGIN UNAUTHENTICATED("A user name and password are required")
 #define WRONG UNAUTHENTICATED("The user name or password is wrong")
 #define NOT_BASIC UNAUTHENTICATED("Authorization must be Basic, with a user name and password, or Bearer")
-#define FORBIDDEN PROBLEM("forbidden", "Permission denied", "403", "Permission denied")
+#define FORBIDDEN(role, path, needed)                                                                                  \
+    PROBLEM("forbidden", "Permission denied", "403",                                                                   \
+            "this " role " may not use this method on " path ", which needs " needed)
 #define OUTSIDE_PREFIXES                                                                                               \
     PROBLEM("forbidden", "Permission denied", "403", "the key is outside the user's allowed prefixes")
 
@@ -62,7 +64,7 @@ static void test_password_is_verified_once_per_connection(void **state)
     ask_with(&w, "GET /v1/counters", "", NULL, NO_LOGIN);
     ask_with(&w, "GET /v1/counters", ANN, NULL, "200 {\"counters\":[]}\n");
     assert_int_equal(access_stub.asked, 2);
-    ask_with(&w, "POST /v1/cluster/leave", ANN, NULL, FORBIDDEN);
+    ask_with(&w, "POST /v1/cluster/leave", ANN, NULL, FORBIDDEN("writer", "/v1/cluster/leave", "an admin"));
     ask_with(&w, "GET /v1/counters", EVE, NULL, "200 {\"counters\":[]}\n");
     assert_int_equal(access_stub.asked, 3);
     end(&w);
@@ -140,7 +142,7 @@ static void test_unauthorized_body_is_not_read(void **state)
     end(&w);
     begin(&w);
     world_send_text(&w, "POST /v1/increments HTTP/1.1\r\n" HOST ROB "Transfer-Encoding: chunked\r\n\r\n");
-    world_expect(&w, FORBIDDEN "closed\n");
+    world_expect(&w, FORBIDDEN("reader", "/v1/increments", "a writer") "closed\n");
     end(&w);
 }
 
@@ -178,8 +180,8 @@ static void test_names_outside_the_prefixes_are_refused(void **state)
     ask_with(&w, "GET /v1/counters", ANN, NULL,
              "200 {\"counters\":[{\"name\":\"user:1\",\"value\":1,\"value_string\":\"1\"}]}\n");
     ask_with(&w, "GET /v1/counters?prefix=x", ANN, NULL, "200 {\"counters\":[]}\n");
-    ask_with(&w, "GET /v1/verify", ANN, NULL, FORBIDDEN);
-    ask_with(&w, "PUT /v1/counters/user:1", ROB, "{\"value\":1}", FORBIDDEN);
+    ask_with(&w, "GET /v1/verify", ANN, NULL, FORBIDDEN("writer", "/v1/verify", "access to all keys"));
+    ask_with(&w, "PUT /v1/counters/user:1", ROB, "{\"value\":1}", FORBIDDEN("reader", "/v1/counters/{}", "a writer"));
     end(&w);
 }
 

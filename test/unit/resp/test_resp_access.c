@@ -213,6 +213,11 @@ static void test_limits_are_independent_of_read_boundaries(void **state)
 static const char *const keyless[] = { "scan",   "keys",           "subscribe",        "psubscribe",
                                        "dbsize", "quipu.receipts", "quipu.budget|list" };
 
+/* The only writes that a spender may send. */
+static const char *const spending[] = { "quipu.budget|charge",  "quipu.budget|release", "quipu.budget|renew",
+                                        "quipu.budget|reserve", "quipu.budget|settle",  "quipu.limit",
+                                        "quipu.record" };
+
 static bool is_among(const char *name, const char *const *list, size_t count)
 {
     for (size_t i = 0; i < count; i++)
@@ -233,6 +238,8 @@ static void check_right(const struct command *c)
     if (has_names && !writes) is_right = c->right == RIGHT_READ;
     if (reads && !has_names)
         is_right = c->right == RIGHT_READ_ALL || is_among(name, keyless, sizeof keyless / sizeof *keyless);
+    if (c->right == RIGHT_SPEND) is_right = false;
+    if (is_among(name, spending, sizeof spending / sizeof *spending)) is_right = c->right == RIGHT_SPEND;
     if (!is_right) fail_msg("%s has the wrong right, or none", name);
 }
 
@@ -280,13 +287,18 @@ static void test_each_role_against_every_command(void **state)
     (void)state;
     static const struct {
         const char *name;
-        bool may[6];
+        bool may[RIGHT_ADMIN + 1];
     } users[] = {
         { "", { [RIGHT_OPEN] = true } },
         { "rob", { [RIGHT_OPEN] = true, [RIGHT_READ] = true } },
-        { "ann", { [RIGHT_OPEN] = true, [RIGHT_READ] = true, [RIGHT_WRITE] = true } },
-        { "default", { [RIGHT_OPEN] = true, [RIGHT_READ] = true, [RIGHT_READ_ALL] = true, [RIGHT_WRITE] = true } },
-        { "eve", { false, true, true, true, true, true } },
+        { "ann", { [RIGHT_OPEN] = true, [RIGHT_READ] = true, [RIGHT_SPEND] = true, [RIGHT_WRITE] = true } },
+        { "default",
+          { [RIGHT_OPEN] = true,
+            [RIGHT_READ] = true,
+            [RIGHT_READ_ALL] = true,
+            [RIGHT_SPEND] = true,
+            [RIGHT_WRITE] = true } },
+        { "eve", { false, true, true, true, true, true, true } },
     };
     for (size_t u = 0; u < sizeof users / sizeof users[0]; u++) {
         struct test_client *t = client_with_users(users[u].name);
