@@ -2,6 +2,7 @@
 """Mutants of forwarded budget steps (src/node/strict/origin.h, runner.h). mutant_list.py describes the fields."""
 from mutant_list import Mutant
 
+FORWARD_LOG = "src/command/budget/forward_log.c"
 ORIGIN = "src/node/strict/origin.c"
 RUNNER = "src/node/strict/runner.c"
 TRANSFER = "src/command/budget/transfer.c"
@@ -30,7 +31,7 @@ FAULTS = tuple(Mutant(*fields, scenario="SIM-90f") for fields in (
     ("recalled_step_fails_locally", "... nor an error that only its origin has", "src/command/budget/call.c",
      "return is_local_failure(call, err) ?", "return is_local_failure(call, err) && false ?"),
     ("recalled_step_is_replay", "a recalled step does not take its own copy for an earlier request",
-     "src/command/budget/call.c", "call->is_replayed &= c->forward.was_known;", "call->is_replayed &= true;"),
+     FORWARD_LOG, "call->is_replayed = !is_own_record;", "call->is_replayed = true;"),
     ("answer_precedes_writes", "the origin answers once it can read the step's writes", ORIGIN,
      "if (frontier_is_held(n, &o->steps[count].floor)) continue;", "if (o->count > 0) continue;"),
     ("copy_lacks_cap", "a copy has all arguments of its step", TRANSFER,
@@ -66,4 +67,11 @@ COSTS = tuple(Mutant(*fields, scenario="SIM-90e") for fields in (
      "    if (r->has_queue && staging_blocks(n)->count > 0) commit_hurry(n, true);\n", ""),
 ))
 
-FORWARDING_MUTANTS = FAULTS + AVAILABILITY + COSTS
+REPLAYS = tuple(Mutant(*fields, scenario="SIM-90p") for fields in (
+    ("recalled_resend_is_no_replay", "a recalled step that finds an earlier attempt is a replay", FORWARD_LOG,
+     "call->is_replayed = !is_own_record;", "call->is_replayed = false;"),
+    ("replayed_copy_is_logged", "... also if its copy has run and found that attempt", FORWARD_LOG,
+     "if (call->is_replayed || action", "if (action"),
+))
+
+FORWARDING_MUTANTS = FAULTS + REPLAYS + AVAILABILITY + COSTS

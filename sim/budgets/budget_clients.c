@@ -135,8 +135,9 @@ static uint32_t swap_link(struct command_context *context, uint32_t number)
 /* A node that runs a recalled step finds the record of its copy, but the client has not resent anything. */
 static void check_first_attempt(const struct budget_clients *c, uint32_t node, uint32_t attempt, const char *reply)
 {
-    const uint32_t request = c->attempts.items[attempt].sent.request;
-    if (request > 0 && c->requests[request].attempts == 1 && strstr(reply, REPLAYED_WORD))
+    const struct budget_step_sent *step = &c->attempts.items[attempt].sent;
+    if (step->request > 0 && !step->omits_replay && c->requests[step->request].attempts == 1 &&
+        strstr(reply, REPLAYED_WORD))
         oracle_fail(c->sim, node, "BUDGET", "attempt %u is the first of its request, but is called a replay", attempt);
 }
 
@@ -161,7 +162,6 @@ static uint32_t log_step(struct budget_clients *c, struct sim_session *session, 
     const struct attempt_run run = attempts_note_run(&c->attempts, attempt, session);
     c->steps = sim_grow(c->steps, &c->steps_cap, number, sizeof *c->steps);
     c->steps[number] = (struct logged_step){ *step, reply, now_ms, run, link, .is_linked = is_linked };
-    c->steps[number].sent.is_recalled = session->context.forward.state == FORWARD_UNKNOWN;
     if (c->consumer) c->steps[number].mode = ledger_call_read_mode(session);
     c->steps[number].sent.meets_full_ledger =
         c->steps[number].mode.may_refuse && bytes_starts_with(bytes_of_text(reply), LEDGER_FULL_WORD);
@@ -230,6 +230,27 @@ static void end_steps(struct budget_clients *c, struct budget_client *client, ui
 }
 
 /* --- Dispatching --- */
+
+/* Every second attempt is a spender's, if that role would get the same result. It has the name of the default user,
+ * which the ledger's rows show. */
+static void choose_user(struct command_context *context, const struct pending_step *pending)
+{
+    static const struct user spender = { .name = "default", .role = ROLE_SPENDER, .has_all_names = true, .hash = "" };
+    const struct budget_step_sent *step = &pending->sent;
+    bool is_spender = pending->attempt % 2 == 0 && budget_step_only_spends(&budget_steps[step->action]) &&
+                      !step->cap.is_given && !step->limit_flaw && !step->meter_flaw;
+    for (uint32_t i = 0; i < step->limits_count; i++) is_spender &= step->limit_costs[i] >= 0;
+    command_set_user(context, is_spender ? &spender : &user_default);
+}
+
+static enum step_outcome dispatch_as_user(struct budget_client *client, char **ret_reply)
+{
+    struct command_context *context = &client->session.context;
+    choose_user(context, current(client));
+    const enum step_outcome outcome = budget_step_dispatch(context, &current(client)->sent, ret_reply);
+    command_set_user(context, &user_default);
+    return outcome;
+}
 
 static void dispatch(struct budget_clients *c, struct budget_client *client)
 {
@@ -310,7 +331,7 @@ static enum step_outcome run_here(const struct budget_clients *c, struct budget_
     const enum err refusal = keyspace_writes_refused(k);
     if (context->forward.state == FORWARD_UNKNOWN && occurs(c->sim, c->habits.full_one_in))
         keyspace_refuse_writes(k, ERR_FULL);
-    const enum step_outcome outcome = budget_step_dispatch(context, &current(client)->sent, ret_reply);
+    const enum step_outcome outcome = dispatch_as_user(client, ret_reply);
     keyspace_refuse_writes(k, refusal);
     return outcome;
 }
@@ -379,7 +400,7 @@ static void forward(struct budget_clients *c, struct budget_client *client)
 {
     const struct pending_step *step = current(client);
     char *error = NULL;
-    if (budget_step_dispatch(&client->session.context, &step->sent, &error) == STEP_BLOCKED) {
+    if (dispatch_as_user(client, &error) == STEP_BLOCKED) {
         label_copy(c, client, step->attempt);
         forward_followers(c, client);
         await_dispatch(client);
@@ -515,9 +536,6 @@ static void await_admission(struct budget_clients *c, struct budget_client *clie
         forwarding->state == FORWARD_WANTED || (client->dispatched > 0 && client->session.verdict == ADMIT_RUN);
     const enum request_verdict verdict = is_in_feed ? ADMIT_RUN : sim_session_poll(&client->session);
     if (verdict == ADMIT_WAIT) return;
-    /* Forwarding reads the step's record in a section, for which a server's thread would wait out the merge. */
-    struct gate *gate = keyspace_merge_gate(client->session.service.keyspace);
-    if (forwarding->state == FORWARD_WANTED && gate_is_closed(gate)) return;
     if (current(client)->sent.level == CONSISTENCY_STRICT) client->is_cut_off = verdict != ADMIT_RUN;
     client->stage = CLIENT_RUNNING;
     client->due_ms = s->now_ms + (sim_random(s, 199) == 0 ? sim_random(s, c->beside->script_ms_max) : 0);
@@ -644,10 +662,27 @@ static bool has_changed_budgets(const struct budget_clients *c, const struct log
     return bytes_starts_with(bytes_of_text(step->reply), budget_state_name(BUDGET_IS_HELD));
 }
 
+/* Whether the step runs again after its own copy has written its record. Any other run that finds a record has to say
+ * that it is a replay. */
+static bool follows_own_record(const struct budget_clients *c, uint32_t number)
+{
+    const uint32_t copy = c->attempts.items[c->steps[number].run.attempt].copy;
+    if (copy == 0 || copy == number || !c->steps[copy].has_effect) return false;
+    const struct logged_step *first = &c->steps[copy];
+    const struct bytes reply = bytes_of_text(first->reply);
+    if (strstr(first->reply, REPLAYED_WORD)) return false;
+    if (first->sent.action == BUDGET_RESERVE) return bytes_starts_with(reply, budget_state_name(BUDGET_IS_HELD));
+    if (first->sent.action == BUDGET_RELEASE) return bytes_starts_with(reply, budget_state_name(BUDGET_IS_RELEASED));
+    return has_left_record(first->reply);
+}
+
 static void check_step(struct budget_clients *c, uint32_t number)
 {
     struct sim *s = c->sim;
-    const struct logged_step *step = &c->steps[number];
+    struct logged_step *step = &c->steps[number];
+    step->sent.is_recalled = follows_own_record(c, number);
+    if (step->sent.is_recalled && !step->sent.omits_replay && strstr(step->reply, REPLAYED_WORD))
+        oracle_fail(s, step->run.node, "BUDGET", "budget step %u is called a replay of its own copy", number);
     if (step->link != c->link)
         oracle_fail(s, step->run.node, "STRICT", "budget step %u follows step %u, and not %u", number, step->link,
                     c->link);

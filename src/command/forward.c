@@ -6,6 +6,11 @@ static struct forward_gate *gate_of(const struct command_context *c)
     return &c->service->waits->options.strict->forwarding;
 }
 
+struct forward_origin command_origin(const struct command_context *c)
+{
+    return gate_of(c)->origin;
+}
+
 bool command_has_runner(const struct command_context *c)
 {
     return c->service->waits && waits_now_ms(c) < atomic_load(&gate_of(c)->offer_until_ms);
@@ -101,7 +106,7 @@ void command_end_forward(struct command_context *c)
     struct client_forward *f = &c->forward;
     struct forwarded_step *follower = f->step ? f->step->follower : NULL;
     forwarded_step_drop(f->step);
-    *f = follower ? (struct client_forward){ FORWARD_OPEN, follower, f->last, f->count - 1, .was_known = false }
+    *f = follower ? (struct client_forward){ FORWARD_OPEN, follower, f->last, f->count - 1 }
                   : (struct client_forward){ 0 };
 }
 

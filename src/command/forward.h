@@ -17,6 +17,8 @@
 
 #define PIPELINE_STEPS_MAX 128u /* open at once. A longer pipeline gains more from a turn on its own node */
 
+/* This node, as the origin of its clients' steps. It must have a wait queue. */
+struct forward_origin command_origin(const struct command_context *c);
 /* Whether a peer is expected to take a step. */
 bool command_has_runner(const struct command_context *c);
 /* Whether a new request could be forwarded. */

@@ -13,8 +13,8 @@ from support.budget_steps import CHARGE, SETTLE, Counts, counts, prepare
 from support.budgets import (DAY, FLAGS, HOUR, PROTOCOLS, Clock, HttpBudgets, Resending, RespBudgets, each_memory_limit,
                              fails, fill_ids, meter, metered)
 from support.budgets import protocol  # noqa: F401 (fixture)
-from support.forwarding import (ALL_STEPS, RECALLED, SERVED, OtherRoute, by_name, forwarding, needs_route, start_three,
-                                start_voters, wait_blocked, wait_forwarding)
+from support.forwarding import (ALL_STEPS, RECALLED, SERVED, OtherRoute, by_name, forwarding, needs_route, offer,
+                                start_three, start_voters, wait_blocked, wait_forwarding)
 from support.full_disk import fill_until_refused
 from support.hosts import cut, cut_inbound, new_host, start_hosts  # noqa: F401 (fixture)
 from support.levels import PATIENT, connect, wait_strict
@@ -55,6 +55,24 @@ def test_open_steps_succeed_when_the_runner_is_killed(cluster):
         assert counts(node, Resending(RespBudgets(node)), step.name) == step.applied_to(PREPARED)
     runner.start()
     wait_digests(nodes, 30)
+
+
+@needs_route
+def test_recalled_steps_say_whether_they_were_resent(cluster):
+    runner, _, origin = start_three(cluster, *TIMELY)
+    cases = [(step, f"{step.name} {is_resent}", is_resent) for step in ALL_STEPS for is_resent in (False, True)]
+    apis = [prepare(HttpBudgets(origin), name) for _, name, _ in cases]
+    wait_forwarding(origin, runner)
+    for (step, name, is_resent), api in zip(cases, apis):
+        offer(runner)
+        assert not is_resent or step.send(api, name) == step.state
+    with forwarding(origin, 0, len(cases)), ThreadPoolExecutor(len(cases)) as pool:
+        runner.freeze()
+        states = pool.map(lambda case, api: case[0].send(api, case[1]), cases, apis)
+        assert list(states) == [step.state for step, _, _ in cases]
+    runner.thaw()
+    assert [api.reply.get("replayed", False) for api in apis] == [
+        is_resent and step.name != "renew" for step, _, is_resent in cases]
 
 
 @pytest.mark.parametrize("ending", ["stop", "kill"])

@@ -249,6 +249,11 @@ struct peer_link *origin_awaited_link(const struct node *n)
     return l && l->stage == LINK_ESTABLISHED ? l : NULL;
 }
 
+static void init(struct node *n, const struct node_options *options)
+{
+    gate_of(n)->origin = (struct forward_origin){ member_name_hash(options->name) | 1, options->incarnation_id };
+}
+
 static void release(struct node *n)
 {
     drop_steps(n->origin, n->origin->count);
@@ -268,4 +273,6 @@ static const char *check(const struct node *n)
     return NULL;
 }
 
-const struct node_part origin_part = { .size = sizeof(struct origin), .release = release, .check = check };
+const struct node_part origin_part = {
+    .size = sizeof(struct origin), .init = init, .release = release, .check = check
+};
