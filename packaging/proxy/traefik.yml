@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Traefik 3.7 or later admits 100 requests a minute for each X-Api-Key; see docs/guides/rate-limiting.md.
 # Copy this file to /etc/traefik/quipu.yml with mode 600, and edit the addresses, the limit, the CORS origin and TOKEN:
-#   quipu create-token USERS_FILE proxy writer api:
+#   quipu create-token USERS_FILE proxy spender api:
 # It is dynamic configuration, and needs two entry points. The second adds the token, so keep it on loopback:
 #   traefik --providers.file.filename=/etc/traefik/quipu.yml --entryPoints.web.address=:8088 \
 #     --entryPoints.quipu.address=127.0.0.1:8089 --entryPoints.quipu.forwardedHeaders.trustedIPs=127.0.0.1

@@ -41,7 +41,7 @@ struct budget_step_sent {
     bool has_bound;           /* of `list`: `amount` is its `below` */
     bool updates, is_dry_run; /* of `import`, which also has a plan. `amount` is its balance */
     decimal period_spent;     /* likewise */
-    bool is_recalled;         /* a peer may have run its copy, so the node may not know that it is a resend */
+    bool is_recalled;         /* its own copy has written its record, so it is no replay */
     bool meets_full_ledger;   /* its node refuses new charges and holds */
     uint32_t page_rows;       /* of `list` and `history` */
 

@@ -206,7 +206,8 @@ static const struct subcommand subcommands[] = {
       NULL, "  quipu hash-password < password.txt\n" },
     { "create-token", "USERS_FILE NAME ROLE [PREFIXES]", subcommand_create_token, 2, 4, TAKES_JSON | TAKES_REPLACE,
       "add a user to the users file and print its token",
-      "ROLE is reader, writer or admin. PREFIXES is a comma-separated list; the default is all keys. Copy the file "
+      "ROLE is reader, spender, writer or admin. A spender may spend from budgets and use limits and meters, but "
+      "cannot add credit or erase usage. PREFIXES is a comma-separated list; the default is all keys. Copy the file "
       "to every node and reload it.",
       "  quipu create-token users web writer page:,user: > web.token\n"
       "  quipu create-token --replace users web > new.token\n" },

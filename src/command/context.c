@@ -33,7 +33,7 @@ enum err command_log_in(struct command_context *c, const struct access *access, 
 
 bool command_authorize(const struct command_context *c, enum right right)
 {
-    return user_may(c->user, right);
+    return user_may(c->user, right == RIGHT_WRITE && c->is_spending ? RIGHT_SPEND : right);
 }
 
 bool command_authorize_key(const struct command_context *c, struct bytes name)

@@ -29,7 +29,6 @@ struct client_forward {
     struct forwarded_step *step; /* NULL until it is submitted. Its followers are those of the next requests */
     struct forwarded_step *last; /* of those, or `step` */
     uint32_t count;              /* from `step` to `last` */
-    bool was_known;              /* this node had the step's record before it forwarded the step */
 };
 
 struct command_context {
@@ -38,6 +37,7 @@ struct command_context {
     const struct user *user;        /* NULL: not authenticated. Set with command_set_user */
     const struct user *claimed;     /* the user named by the last login attempt; NULL: an unknown name */
     bool is_unrestricted;           /* the user may read and write every key */
+    bool is_spending;               /* a spending step or a limit is writing, for which RIGHT_SPEND is enough */
     bool is_atomic;                 /* inside an atomic section (atomic.h) that is not suspended */
     bool has_atomic_writes;         /* an atomic section with writes has begun and must run to its end */
     bool has_replay;                /* an increment of this connection was a replay */

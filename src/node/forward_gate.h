@@ -43,8 +43,15 @@ static inline void forwarded_step_drop(struct forwarded_step *step)
     mem_free(step);
 }
 
+/* Together with a step's number, it identifies the step in the whole cluster. */
+struct forward_origin {
+    uint64_t node;    /* the hash of its name, which is never 0 */
+    uint64_t process; /* random, since the numbers begin again at each start */
+};
+
 struct forward_gate {
-    struct spinlock lock; /* guards the list, and writes to `submitted` */
+    struct forward_origin origin; /* this node; it does not change */
+    struct spinlock lock;         /* guards the list, and writes to `submitted` */
     struct forwarded_step *first, *last;
     atomic_uint_fast64_t submitted, ended;
     atomic_uint_fast64_t offer_until_ms; /* before this time, a peer is expected to take steps */

@@ -32,9 +32,10 @@ def test_steps_are_forwarded_between_the_releases(cluster, clock, old_at):  # no
                 prepare(reference, name)
             step.send(reference, f"{step.name} here")
         wait_forwarding(origin, runner)
+        is_returned = old_at == 0 and kind is HttpBudgets  # release 0.9.0 keeps no log of the steps that it has run
         for step in ALL_STEPS * 2:
             offer(runner)
-            with forwarding(origin, 1):
+            with forwarding(origin, not is_returned, is_returned):
                 assert step.send(api, step.name) == step.state
         for step in ALL_STEPS:
             assert api.balance(step.name) == reference.balance(step.name) == reference.balance(f"{step.name} here")

@@ -194,7 +194,8 @@ static bool has_blank(const char *word)
 int subcommand_create_token(const struct options *o, struct output *out)
 {
     struct request r = { o->words[0], o->words[1], o->words[2], o->words_count > 3 ? o->words[3] : NULL, "" };
-    if (!r.role && !o->replace) return output_usage_error(out, "missing argument ROLE; allowed: reader, writer, admin");
+    if (!r.role && !o->replace)
+        return output_usage_error(out, "missing argument ROLE; allowed: reader, spender, writer, admin");
     if (r.name[0] == '\0' || r.name[strspn(r.name, NAME_CHARACTERS)] != '\0')
         return output_usage_error(out, "NAME must consist of letters, digits, dashes, dots and underscores");
     if (has_blank(r.role) || has_blank(r.prefixes))

@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "base/random.h"
 #include "command/admission.h"
+#include "command/budget/forward_log.h"
 #include "command/budget/marks.h"
 #include "command/budget/plan_steps.h"
 #include "command/budget/report.h"
@@ -175,7 +176,7 @@ static enum err run_here(struct command_context *c, struct budget_call *call)
 static enum err forward_call(struct command_context *c, struct budget_call *call)
 {
     struct buffer request = { 0 };
-    c->forward.was_known = call->reports_replay && call->step->writes && spending_is_known(c, call);
+    if (call->reports_replay && call->step->writes) call->origin = command_origin(c);
     transfer_write_step(c, call, &request);
     const enum err err = command_forward(c, &request, call->step->writes);
     return err == ERR_OK ? ERR_LOCKED : err;
@@ -212,7 +213,7 @@ enum err budget_call_run(struct command_context *c, struct budget_call *call)
     }
     const enum err err = run_here(c, call);
     if (c->forward.state != FORWARD_UNKNOWN) return err;
-    call->is_replayed &= c->forward.was_known; /* the record may be that of this request's own copy */
+    if (err == ERR_OK && !forward_log_correct_replay(c, call)) return refuse_unconfirmed(c, call);
     return is_local_failure(call, err) ? refuse_unconfirmed(c, call) : err;
 }
 
@@ -228,6 +229,7 @@ bool budget_transfer_run(const struct service *service, struct bytes step, struc
     command_set_user(&c, &user.user);
     command_seed_tickets(&c);
     const bool has_run = may_run && budget_call_check(&c, &call) == ERR_OK && run_here(&c, &call) == ERR_OK;
+    if (has_run) result->failed |= forward_log_add(&c, &call) != ERR_OK;
     REQUIRE(command_context_is_idle(&c));
     if (has_run) marks_add(&c, &call);
     if (has_run) transfer_write_result(&call, result);

@@ -84,8 +84,9 @@ struct budget_call {
     struct named_meter meters[STEP_METERS_MAX];
     uint32_t count, limits_count, meters_count;
     bool fails_if_present, fails_if_absent; /* the preconditions of `set` and `delete` */
-    bool reports_replay;      /* the client is told is_replayed, so it is worth a lookup before the step is forwarded */
-    struct step_marks *marks; /* NULL unless a peer has forwarded the step (marks.h) */
+    bool reports_replay;                    /* the client is told is_replayed */
+    struct forward_origin origin;           /* of a forwarded step that needs forward_log.h; otherwise zeroes */
+    struct step_marks *marks;               /* NULL unless a peer has forwarded the step (marks.h) */
 
     /* Set by budget_call_check. */
     decimal amount; /* or the allowance, or `below` */

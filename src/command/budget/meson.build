@@ -2,6 +2,7 @@
 command_sources += files(
   'balance.c',
   'call.c',
+  'caps.c',
   'carried.c',
   'carried_holds.c',
   'carried_list.c',
@@ -9,6 +10,8 @@ command_sources += files(
   'credits.c',
   'due.c',
   'ended_step.c',
+  'estimates.c',
+  'forward_log.c',
   'marks.c',
   'ownership.c',
   'plan.c',

@@ -141,6 +141,7 @@ void run_begin(struct budget_run *r, lock_set locks, bool writes)
     REQUIRE(command_atomic_begin(c, r->has_all_locks ? LOCKS_ALL : locks, NULL, NULL) == ERR_OK);
     r->now_ms = (int64_t)keyspace_clock_ms(c->service->keyspace);
     r->writes = writes;
+    c->is_spending = writes && budget_step_only_spends(r->call->step);
     if (writes && r->call->level == CONSISTENCY_STRICT) r->ledger = ledger_settings_read(c);
     const bool may_wait = !r->call->survey && key_claims_exist(c->service);
     const enum err waited = may_wait ? command_await_keys(c, list_keys, r->call) : ERR_OK;
@@ -156,6 +157,7 @@ bool run_require_all_locks(struct budget_run *r)
 
 enum err run_end(struct budget_run *r)
 {
+    r->context->is_spending = false;
     command_atomic_end(r->context);
     buffer_release(&r->text);
     return r->err;

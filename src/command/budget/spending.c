@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/budget/spending.h"
 
-#include "command/atomic.h"
+#include "command/budget/caps.h"
 #include "command/budget/chain.h"
 #include "command/budget/marks.h"
 #include "command/budget/record.h"
@@ -106,8 +106,8 @@ static bool check_available(struct spending *s)
         struct named_budget *named = &call->budgets[i];
         /* A resend is not checked, so its cap must not take away the credit of later holds. */
         const bool is_outdated = b->terms.exist && named->cap_amount < b->cap && is_held_in(s, b);
-        if (named->cap.ptr && !is_outdated) balance_set_cap(b, named->cap_amount);
-        named->available = balance_available(b, named->cap.ptr || call->amount == 0 ? b->cap : 0);
+        if (named->cap.ptr && !is_outdated) caps_apply(b, named, is_held_in(s, b));
+        named->available = balance_available(b, named->cap.ptr || call->amount == 0 ? caps_in_effect(b, named) : 0);
         if (named->available >= call->amount || is_held_in(s, b)) continue;
         call->refused_by = i;
         return false;
@@ -382,7 +382,7 @@ static void run_step(struct spending *s)
     FOR_EACH_BALANCE (s, b) {
         const ptrdiff_t index = b - s->balances;
         balance_divide(b);
-        call->budgets[index].available = balance_available(b, b->cap);
+        call->budgets[index].available = balance_available(b, caps_in_effect(b, &call->budgets[index]));
         if (s->affected >> index & 1) add_row(s, &s->chains[index]);
     }
 }
@@ -406,22 +406,6 @@ static lock_set budget_locks(const struct budget_run *r, const struct record *re
     for (uint32_t i = 1; i < r->call->count; i++)
         locks |= parts_locks(r->context, r->call->budgets[i].name, PART_ENDED);
     return locks;
-}
-
-/* No reply shows what it reads, so it waits for neither a claim nor a commit. */
-bool spending_is_known(struct command_context *c, struct budget_call *call)
-{
-    struct budget_run r = { .context = c, .call = call };
-    struct record record;
-    const uint64_t wait_commit = c->wait_commit;
-    record_init(&record, &r);
-    REQUIRE(command_atomic_begin(c, budget_locks(&r, &record), NULL, NULL) == ERR_OK);
-    r.now_ms = (int64_t)keyspace_clock_ms(c->service->keyspace);
-    record_load(&record);
-    const bool is_known = is_replay(&r, &record);
-    record_close(&record);
-    c->wait_commit = wait_commit;
-    return run_end(&r) == ERR_OK && is_known;
 }
 
 /* A section locks its keys at the start, so it starts again once the record has named more. */
@@ -460,6 +444,7 @@ enum err spending_run(struct budget_run *r)
         chain_close(&s.chains[i]);
         balance_close(&s.balances[i]);
     }
+    caps_store_limits(r);
     call->count = named;
     record_close(&s.record);
     buffer_release(&names);

@@ -6,8 +6,6 @@
 #include "command/budget/run.h"
 
 MUST_USE enum err spending_run(struct budget_run *r);
-/* Whether this node has the record of the step already, without a strict turn. */
-bool spending_is_known(struct command_context *c, struct budget_call *call);
 /* For a step that stores an allowance or an expiring top-up, or depends on them. Fails unless that is safe. */
 void spending_require_terms(struct budget_run *r);
 

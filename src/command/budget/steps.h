@@ -100,6 +100,14 @@ static inline bool budget_step_may_forward(const struct budget_step *step)
     return budget_step_has_id(step) || budget_action_of(step) == BUDGET_GET;
 }
 
+/* Whether RIGHT_SPEND is enough for the step's writes. */
+static inline bool budget_step_only_spends(const struct budget_step *step)
+{
+    const enum budget_action action = budget_action_of(step);
+    return action == BUDGET_RESERVE || action == BUDGET_RENEW || action == BUDGET_RELEASE || action == BUDGET_SETTLE ||
+           action == BUDGET_CHARGE;
+}
+
 /* Whether the step continues a reservation. It may then name only the first budget. */
 static inline bool budget_step_follows_hold(const struct budget_step *step)
 {

@@ -20,7 +20,7 @@ static bool needs_extension(const struct command_context *c, const struct budget
     const struct bytes *arguments = call->arguments;
     const bool has_optional_amount = arguments[ARGUMENT_AMOUNT].ptr && call->step->optional & ARGUMENT_BIT(AMOUNT);
     return has_optional_amount || arguments[ARGUMENT_EXPIRES_AT].ptr || arguments[ARGUMENT_REVOKE_ID].ptr ||
-           (call->step->writes && c->user->role < ROLE_WRITER);
+           call->origin.node != 0 || (call->step->writes && c->user->role < ROLE_WRITER);
 }
 
 /* Lists the call's texts in the order in which they are sent, and returns their number. */
@@ -59,7 +59,11 @@ void transfer_write_step(const struct command_context *c, struct budget_call *ca
     char name[16];
     snprintf(name, sizeof name, "%s%s", is_extended ? EXTENDED_MARK : "", call->step->name);
     buffer_string(out, bytes_of_text(name));
-    if (is_extended) buffer_u8(out, (uint8_t)c->user->role);
+    if (is_extended) {
+        buffer_u8(out, (uint8_t)c->user->role);
+        buffer_u64(out, call->origin.node);
+        buffer_u64(out, call->origin.process);
+    }
     buffer_u8(out, (uint8_t)c->db);
     buffer_u8(out, (uint8_t)call->count);
     buffer_u8(out, (uint8_t)call->limits_count);
@@ -107,6 +111,8 @@ bool transfer_read_step(struct bytes step, struct command_context *c, struct for
     const uint8_t role = is_extended ? reader_u8(&r) : ROLE_WRITER;
     if (role > ROLE_ADMIN) return false;
     user->user.role = role;
+    call->origin.node = is_extended ? reader_u64(&r) : 0;
+    call->origin.process = is_extended ? reader_u64(&r) : 0;
     call->step = budget_step_find(name);
     c->db = reader_u8(&r);
     call->count = reader_u8(&r);

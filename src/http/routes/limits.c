@@ -185,6 +185,8 @@ static bool admit_call(struct exchange *x, const struct limit_call *call)
  * only new clients. */
 static void run_call(struct exchange *x, struct limit_call *call)
 {
+    const char *denial = limit_denial(x->context, &call->batch);
+    if (denial && !exchange_fail(x, FAULT_FORBIDDEN, denial)) return;
     if (!check_idempotency_key(x, call) || !exchange_owns_keys(x) || !admit_call(x, call)) return;
     const enum err err = command_limit(x->context, &call->batch);
     if (call->serves_proxy && err == ERR_FULL)

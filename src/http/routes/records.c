@@ -124,7 +124,13 @@ static enum fault record(struct exchange *x, struct item *item, struct record_re
     return FAULT_NONE;
 }
 
-/* These two return false if they have answered the exchange. */
+/* These three return false if they have answered the exchange. */
+static bool permits_event(struct exchange *x, const struct item *item)
+{
+    const char *denial = event_denial(x->context, &item->event);
+    return !denial || exchange_fail(x, FAULT_FORBIDDEN, denial);
+}
+
 static bool read_body(struct exchange *x, struct item *item)
 {
     struct json_object object = { 0 };
@@ -155,7 +161,7 @@ void route_record(struct exchange *x)
     struct record_result result;
     const char *detail;
     REQUIRE(name_set(&item.name, x->path_key) == ERR_OK);
-    if (!read_body(x, &item) || !exchange_check_key(x)) return;
+    if (!read_body(x, &item) || !permits_event(x, &item) || !exchange_check_key(x)) return;
     if (uses_header_id(x, &item)) take_header_id(&item, x->request->key.id);
     x->may_be_replay = event_may_be_replay(x->service, &item.event);
     if (!exchange_admit(x, x->may_be_replay) || !meets_precondition(x, &item)) return;
@@ -173,6 +179,7 @@ static bool check_batch(struct http_batch *batch)
         struct item item;
         const char *error = read_tree_item(json_array_get(batch->items, at), true, &item);
         if (error) return http_batch_refuse_item(batch, at, error);
+        if (!permits_event(x, &item)) return false;
         if (!http_batch_accept_item(batch, at, name_view(&item.name), uses_header_id(x, &item))) return false;
         item.event.has_id |= uses_header_id(x, &item);
         x->may_be_replay |= event_may_be_replay(x->service, &item.event);

@@ -65,6 +65,8 @@ static bool batch_read(struct resp_session *s, const struct request *q, struct l
         reply_errorf(&s->reply, "ERR limit number %u: %s", batch->count + 1, error);
     else if (error)
         reply_errorf(&s->reply, "ERR %s", error);
+    else if ((error = limit_denial(&s->context, batch)))
+        reply_errorf(&s->reply, "NOPERM %s", error);
     return !error;
 }
 

@@ -73,6 +73,11 @@ void quipu_record(struct resp_session *s, const struct request *q)
         reply_error(&s->reply, error);
         return;
     }
+    const char *denial = event_denial(&s->context, &event);
+    if (denial) {
+        reply_errorf(&s->reply, "NOPERM %s", denial);
+        return;
+    }
     event.has_id = id.ptr != NULL;
     if (event.has_id) event.id = request_id_of(id);
     struct record_result result;

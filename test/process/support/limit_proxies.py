@@ -165,7 +165,7 @@ class Site:
     def start_nodes(self, *flags):
         """The first can have disk faults."""
         users = self.cluster.folder / "users"
-        self.token = run_quipu("create-token", users, "proxy", "writer", "api:").stdout.strip()
+        self.token = run_quipu("create-token", users, "proxy", "spender", "api:").stdout.strip()
         self.faults, self.nodes = self.cluster.folder / "faults", []
         self.faults.mkdir()
         for _ in range(3):

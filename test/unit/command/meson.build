@@ -7,6 +7,7 @@ unit_tests = {
     'needs': declare_dependency(sources: files('../../../sim/budgets/credit_model.c',
                                                '../../../sim/budgets/plan_model.c')) },
   'feed': { 'link': command, 'threaded': true },
+  'forward_log': { 'link': resp, 'threaded': false },
   'limit': { 'link': resp, 'threaded': false },
   'unsynced_reads': { 'link': resp, 'threaded': false },
 }
