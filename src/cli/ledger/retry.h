@@ -4,8 +4,7 @@
 #define QUIPU_CLI_LEDGER_RETRY_H
 
 #include "cli/output.h"
-
-#define RETRY_REASON_BYTES 1024
+#include "cli/quiet_request.h"
 
 /* Zero-initialized, the task is due. Times are those of clock_ms. */
 struct retry {

@@ -10,6 +10,7 @@
 #include "cli/ledger/database.h"
 #include "cli/ledger/retry.h"
 #include "cli/options.h"
+#include "cli/quiet_request.h"
 
 /* Stands for members whose region no reachable node knows. Nothing can be read from it, so no period becomes final. */
 #define REGION_UNKNOWN "(unknown)"
@@ -86,19 +87,7 @@ struct source_task {
 };
 struct source_task source_task(const struct source *s, const char *action);
 
-struct request {
-    const char *path;
-    const char *body;    /* JSON to POST, or NULL */
-    uint32_t timeout_ms; /* 0: CLIENT_TIMEOUT_MS */
-    /* Results of a failure */
-    unsigned status; /* 0: there was no response */
-    char reason[RETRY_REASON_BYTES];
-};
-
-/* Both return the body of a 200, or NULL. They print nothing. */
-json_t *request_send(struct request *r, const struct caller *caller, const struct endpoint *node);
+/* As request_send. */
 json_t *source_request(const struct source *s, uint32_t address, const struct caller *caller, struct request *r);
-/* Sets the reason for a response that is malformed. Always false. */
-bool request_fail_unexpected(struct request *r, const struct endpoint *node);
 
 #endif
