@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/ledger/heads.h"
 
-#include "command/ledger/reserved.h"
+#include "command/reserved.h"
 
 #define HEAD_KEY_PREFIX RESERVED_PREFIX "head "
 #define HEAD_KEY_BYTES (sizeof HEAD_KEY_PREFIX - 1 + 13u) /* with the hash and the database */

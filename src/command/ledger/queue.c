@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/ledger/queue.h"
 
-#include "command/ledger/reserved.h"
+#include "command/reserved.h"
 #include "command/write_group.h"
 
 #include <stdlib.h>
 
-#define ROWS_KEY LEDGER_KEY("rows")
-#define LONG_ROWS_KEY LEDGER_KEY("long rows")
+#define ROWS_KEY RESERVED_KEY("rows")
+#define LONG_ROWS_KEY RESERVED_KEY("long rows")
 #define SHORT_ROW_BYTES_MAX 400u
 #define LONG_ROW_WEIGHT 4u                                      /* a long row counts as this many more */
 #define REFERENCE_BYTES (ROW_POSITION_BYTES + sizeof(uint64_t)) /* less than any row has */

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/ledger/settings.h"
 
-#include "command/ledger/reserved.h"
+#include "command/reserved.h"
 
-#define SETTINGS_KEY LEDGER_KEY("settings")
+#define SETTINGS_KEY RESERVED_KEY("settings")
 #define CONSUMER_FIELD "consumer"
 #define CONSUMER_MARK '='
 

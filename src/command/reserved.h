@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* reserved: access to the ledger's keys, which the functions of src/command refuse. Private to this folder.
+/* reserved: access to the keys that Quipu keeps for itself, which the other functions of src/command refuse.
  *
  * Each call makes the client's reply wait for the commit of what it has read or written. */
-#ifndef QUIPU_COMMAND_LEDGER_RESERVED_H
-#define QUIPU_COMMAND_LEDGER_RESERVED_H
+#ifndef QUIPU_COMMAND_RESERVED_H
+#define QUIPU_COMMAND_RESERVED_H
 
 #include "command/counter.h"
 
-#define LEDGER_KEY(text) bytes_of(RESERVED_PREFIX text, sizeof RESERVED_PREFIX text - 1)
+#define RESERVED_KEY(text) bytes_of(RESERVED_PREFIX text, sizeof RESERVED_PREFIX text - 1)
 
 /* They are all in database 0, whichever database the budget is in. */
 static inline struct key_ref reserved_key(const struct command_context *c, struct bytes name)
