@@ -2,6 +2,7 @@
 #include "sim/world/session.h"
 
 #include "command/connection.h"
+#include "node/region_table.h"
 #include "sim/world/world.h"
 
 /* --- The service. Its server and its worker are the session. --- */
@@ -104,6 +105,7 @@ void sim_session_open(struct sim_session *x, struct sim *s, uint32_t node)
                      .worker = x,
                      .keyspace = node_keyspace(m->node),
                      .is_loading = node_loading_flag(m->node),
+                     .regions = node_region_table(m->node),
                      .waits = &x->waits,
                      .stats = &m->stats,
                      .machine_bytes = s->machine_bytes,

@@ -87,7 +87,7 @@ static const struct subcommand subcommands[] = {
       "role.",
       "  quipu accept-usage\n" },
     { "budget", "get NAME | STEP NAME... [AMOUNT]", subcommand_budget, 1, INT_MAX, ON_KEYS | TAKES_ID | TAKES_TTL,
-      "read, list, set, import or delete budgets; top up and spend",
+      "read, list, set, import, move or delete budgets; top up and spend",
       "Get prints the amounts that are spent, held and available, and the cap, then any allowance and expiring credit. "
       "A terminal and --json name them, and add any scheduled plan, purchased credit and carried credit. STEP is "
       "topup, revoke, reserve, renew, release, settle, charge or refund. Each step needs --id, and applies to all the "
@@ -96,7 +96,8 @@ static const struct subcommand subcommands[] = {
       "top-up with that id. Set gives a budget an allowance per hour, day, week, month, quarter or year; the current "
       "plan runs until a future --start. List takes a prefix or pattern. Import creates budgets from a CSV, TSV or "
       "JSON Lines file, or - for standard input, with the columns name, allowance, period, tz, start, period_spent and "
-      "balance. It writes nothing if a row is invalid, and is safe to repeat.",
+      "balance. It writes nothing if a row is invalid, and is safe to repeat. Take-over makes the region of --node the "
+      "home of the budgets of another region, and needs the admin role.",
       "  quipu budget topup acme 100 --id payment-1\n"
       "  quipu budget reserve acme acme:2026-12 3.50 --cap 0,50 --id job-1 --ttl 60s\n"
       "  quipu budget settle acme 2.75 --id job-1\n"
@@ -110,6 +111,7 @@ static const struct subcommand subcommands[] = {
       "  quipu budget list --below 10\n"
       "  quipu budget import customers.csv --dry-run\n"
       "  quipu budget history acme\n"
+      "  quipu budget take-over --from east --node west-1\n"
       "  quipu budget delete acme\n"
       "  quipu budget delete --match 'acme:*' --dry-run\n" },
     { "ledger", "ACTION [DATABASE] [BUDGET]", subcommand_ledger, 1, INT_MAX, ON_KEYS | TAKES_CHECK,

@@ -34,7 +34,7 @@ struct option_flags {
     bool dry_run, growing, replace, complete, set, single_shard;
     /* budget */
     const char *cap, *consistency, *start, *max_holds, *as_of, *below, *expires_at, *revoke_id;
-    bool restart, update;
+    bool restart, update, force;
     const char *limits[OPTION_REPEATS_MAX + 1], *meters[OPTION_REPEATS_MAX + 1];
     /* ledger */
     const char *when_full, *max_age;

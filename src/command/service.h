@@ -125,6 +125,7 @@ struct service_ops {
 struct dispatcher;
 struct key_claims;
 struct key_locks;
+struct region_table;
 struct resp_shared;
 struct response_counts;
 struct sample;
@@ -147,6 +148,7 @@ struct service {
     void *server, *worker;
     struct keyspace *keyspace;
     const atomic_bool *is_loading;       /* node_loading_flag; NULL: never */
+    struct region_table *regions;        /* node_region_table; NULL: a single node without a region */
     struct dispatcher *values, *events;  /* notify of the latest value of each key, and of every change */
     struct resp_shared *resp;            /* state shared by RESP sessions; resp/shared.h */
     const struct site *site;             /* the hosts and origins that HTTP serves; http/site.h */

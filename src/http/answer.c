@@ -185,6 +185,7 @@ const struct http_status http_statuses[HTTP_STATUSES] = {
     { 414, "URI Too Long" },
     { 415, "Unsupported Media Type" },
     { 417, "Expectation Failed" },
+    { 421, "Misdirected Request" },
     { 422, "Unprocessable Content" },
     { 424, "Failed Dependency" },
     { 429, "Too Many Requests" },

@@ -44,7 +44,7 @@ void answer_fail_with(struct answer *a, enum fault fault, struct bytes text);
 void answer_redirect(struct answer *a, bool uses_tls, const char *node, struct bytes path, struct bytes query);
 
 /* The statuses that the node sends. The last entry, with code 0, is for any other. */
-#define HTTP_STATUSES 27
+#define HTTP_STATUSES 28
 extern const struct http_status {
     unsigned code;
     const char *reason;

@@ -33,6 +33,7 @@
     X(TARGET_LONG, 414, "target-too-long", "The request target is too long")                                           \
     X(MEDIA, 415, "unsupported-media-type", "Unsupported media type")                                                  \
     X(EXPECTATION, 417, "expectation-failed", "The expectation cannot be met")                                         \
+    X(WRONG_REGION, 421, "wrong-region", "The home of the budget is another region")                                   \
     X(ID_REUSED, 422, "id-reused", "This id was used with another amount")                                             \
     X(UNCONFIRMED, 424, "unconfirmed", "No majority of the region confirmed the request in time")                      \
     X(LIMITED, 429, "rate-limited", "The rate limit is reached")                                                       \

@@ -111,6 +111,8 @@ static const struct route routes[] = {
       CONDITIONAL_ROUTE },
     { "/v1/budgets", STYLE_PROBLEM, .get = route_budget, .query = "match, prefix, below, limit, cursor",
       CONDITIONAL_ROUTE },
+    { "/v1/budget-take-over", STYLE_PROBLEM, .post = route_budget, .needs_body = true, READ_ROUTE, .parses_first = true,
+      .derives_keys = true, .write_right = RIGHT_ADMIN },
     { "/v1/ledger", STYLE_PROBLEM, .get = ledger_get, .put = ledger_put, .delete = ledger_delete, .query = "limit",
       LEDGER_ROUTE, .write_right = RIGHT_ADMIN },
     { "/v1/ledger/ack", STYLE_PROBLEM, .post = ledger_post_ack, .needs_body = true, LEDGER_ROUTE,

@@ -40,7 +40,7 @@
     X(bulk) X(bulk_pacing) /* bulk work */ \
     X(acceptor) X(recovered_vote) X(voter) X(proposer) X(turns) X(strict_status) /* the level strict */ \
     X(electorate) X(founding) X(announcer) X(reconfiguration) /* ... and its voters */ \
-    X(origin) X(runner) /* ... and forwarded budget steps */ \
+    X(origin) X(runner) X(region_table) /* ... and budgets: forwarded steps, and home regions */ \
     X(corrector) X(step_round) X(step_sync) X(handover_round) X(confirmations) X(sweeper) /* ids and meters */ \
     X(lost_members) /* ... and the events that a member may have taken with it */
 /* clang-format on */

@@ -14,6 +14,7 @@ node_sources = files(
   'journal_pause.c',
   'node.c',
   'records.c',
+  'region_table.c',
   'rotation.c',
   'routing.c',
   'snapshots.c',

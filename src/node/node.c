@@ -31,6 +31,7 @@
 #include "node/peers/removal.h"
 #include "node/peers/roster.h"
 #include "node/peers/timekeeper.h"
+#include "node/region_table.h"
 #include "node/replication/divergence.h"
 #include "node/replication/early_release.h"
 #include "node/replication/finalize.h"
@@ -396,6 +397,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     if (commit_is_hurried(n) && n->commits.awaits_writers) lock_step(n); /* lock.h, (8) */
     if (n->commits.published < n->commits.written && FORCE(RELEASE_EARLY)) (void)early_release_publish(n);
     strict_status_step(n, timed);
+    region_table_step(n);
     pump_links(n, event);
     tunnels_flush(n);
     admin_finish_stop(n);

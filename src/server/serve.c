@@ -17,6 +17,7 @@
 #include "command/shard_table.h"
 #include "net/discovery.h"
 #include "net/listener.h"
+#include "node/region_table.h"
 #include "os/address_space.h"
 #include "os/clock.h"
 #include "os/entropy.h"
@@ -443,6 +444,7 @@ static enum err make_node_thread_and_writer(struct serve *s)
     struct server *server = &s->server;
     server->keyspace = node_keyspace(s->boot.node);
     server->is_loading = node_loading_flag(s->boot.node);
+    server->regions = node_region_table(s->boot.node);
     server->admission = node_admission(s->boot.node);
     server->strict_gate = node_strict_gate(s->boot.node);
     server_run_steps(server, s->boot.node, entropy_u64());

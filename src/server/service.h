@@ -23,6 +23,7 @@ struct server {
     const struct settings *settings;
     struct keyspace *keyspace;
     const atomic_bool *is_loading;
+    struct region_table *regions;
     struct admission admission;
     struct strict_gate *strict_gate;
     struct node_thread *node_thread;
@@ -66,6 +67,7 @@ static inline struct service server_service(struct server *s)
         .server = s,
         .keyspace = s->keyspace,
         .is_loading = s->is_loading,
+        .regions = s->regions,
         .resp = s->resp,
         .sample = &s->sample,
         .claims = &s->claims,

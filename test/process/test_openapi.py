@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import jsonschema
 import pytest
 
-from cluster import Cluster, Node, wait_mesh
+from cluster import Cluster, Node, wait_digests, wait_mesh
 from contract import DOCUMENT, Contract, resolve
 from http_client import Http
 from npm_clients import run_node_js
@@ -15,6 +15,7 @@ from power import PoweredNode
 from raw_http import ask_slowly
 from support.budgets import fill_keys
 from support.levels import wait_strict
+from support.voters import start_regions
 from waiting import eventually
 
 MAX = 2 ** 63 - 1
@@ -377,6 +378,17 @@ def ask_without_memory(cluster: Cluster, contract: Contract) -> None:
     assert http("PUT", "/v1/budgets/b", ALLOWANCE).status == ask_to_import(http, "") == 507
 
 
+def ask_another_region(cluster: Cluster, contract: Contract) -> None:
+    nodes = [region[0] for region in start_regions(cluster, 1, 1)]
+    east, west = (Http(node.host, node.port, 30, contract) for node in nodes)
+    assert east.post("/v1/budgets/b/topup", BUDGET_STEPS["topup"]).status == 200
+    wait_digests(nodes)
+    assert ask_budget_steps(west, "") + [ask_to_revoke(west, ""), ask_to_import(west, "")] == [421] * 9
+    assert west("PUT", "/v1/budgets/b", ALLOWANCE).status == west("DELETE", "/v1/budgets/b").status == 421
+    for http, fields, status in (west, {}, 421), (east, {"to": "up"}, 400), (west, {"checkpoint": 1}, 503), (east, {}, 200):
+        assert http.post("/v1/budget-take-over", {"from": "east", "to": "west", **fields}).status == status
+
+
 def test_every_promise_is_kept(cluster, contract):
     """Each route is asked until it has given each answer that the document names."""
     node = cluster.new().start()
@@ -387,6 +399,7 @@ def test_every_promise_is_kept(cluster, contract):
     ask_while_leaving(node, http, other)
     ask_without_room(cluster, contract)
     ask_without_memory(cluster, contract)
+    ask_another_region(cluster, contract)
     leaver = cluster.start(2, *Cluster.QUICK)[1]
     leaver.may_be_dead = True
     assert Http(leaver.host, leaver.port, 30, contract).post("/v1/cluster/leave").status == 204

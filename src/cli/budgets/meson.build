@@ -6,5 +6,6 @@ cli_sources += files(
   'budget_reader.c',
   'budget_sender.c',
   'budget_table.c',
+  'budget_take_over.c',
   'import_pass.c',
 )

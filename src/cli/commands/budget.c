@@ -4,6 +4,7 @@
 #include "cli/ask.h"
 #include "cli/budgets/budget_deletion.h"
 #include "cli/budgets/budget_import.h"
+#include "cli/budgets/budget_take_over.h"
 #include "cli/commands/budget_rows.h"
 #include "cli/dispatch.h"
 #include "cli/fan_out.h"
@@ -14,7 +15,8 @@
 #include "config/spelling.h"
 
 #define STEP_NAMES                                                                                                     \
-    "get, topup, revoke, reserve, renew, release, settle, charge, refund, set, delete, list, history or import"
+    "get, topup, revoke, reserve, renew, release, settle, charge, refund, set, delete, list, history, import or "      \
+    "take-over"
 #define STRAY_PUNCTUATION "-+$%*=.:;'\""
 
 /* A required argument that has no option is an operand after the names. */
@@ -99,7 +101,9 @@ static bool read_options(const struct options *o, const struct output *out, stru
             return false;
     }
     if (o->flags.amount) order->arguments[ARGUMENT_AMOUNT] = o->flags.amount;
-    if (!check_option(out, step, "--amount", o->flags.amount, step->optional & ARGUMENT_BIT(AMOUNT), false) ||
+    if (!check_option(out, step, "--from", o->flags.from, false, false) ||
+        !check_option(out, step, "--force", o->flags.force ? "" : NULL, false, false) ||
+        !check_option(out, step, "--amount", o->flags.amount, step->optional & ARGUMENT_BIT(AMOUNT), false) ||
         !check_option(out, step, "--cap", caps, step->has_caps, false) ||
         !check_option(out, step, "--max-holds", holds, step->has_max_holds, false) ||
         !check_option(out, step, "--limit", o->flags.limits[0], step->has_limits, false) ||
@@ -338,6 +342,7 @@ int subcommand_budget(const struct options *o, struct output *out)
     if (order.step == &budget_steps[BUDGET_DELETE] && o->flags.match) return budget_delete_matching(o, out);
     if (order.step == &budget_steps[BUDGET_DELETE] && o->flags.dry_run)
         return output_usage_error(out, "--dry-run does not apply to delete without --match");
+    if (order.step == &budget_steps[BUDGET_TAKE_OVER]) return budget_take_over(o, out);
     if (!order.step) (void)output_refuse(out, "STEP", o->words[0], STEP_NAMES);
     if (!order.step || !read_operands(o, out, &order) || !read_options(o, out, &order)) return EXIT_USAGE;
     if (order.step->writes) warn_of_oddities(out, &order);

@@ -9,19 +9,19 @@
 #include <ctype.h>
 #include <stdlib.h>
 
-#define COLUMNS_MAX 19u
+#define COLUMNS_MAX 20u
 /* Sets of budget_columns, as bits. */
 #define BALANCE_COLUMNS 0x1eu /* spent to cap */
 #define SCRIPT_COLUMNS 0x7ffu /* name to expires_at */
 #define PURCHASED_COLUMN 0x800u
-#define LIST_CSV_COLUMNS 0x7efffu /* all but carried */
+#define LIST_CSV_COLUMNS 0x7efffu /* all but carried and home */
 #define CSV_ONLY_COLUMNS 0x26000u /* tz, start and next_tz */
 
 static const char *const budget_columns[COLUMNS_MAX] = { "name",        "spent",     "held",       "available",
                                                          "cap",         "allowance", "period",     "period_spent",
                                                          "period_end",  "expiring",  "expires_at", "purchased",
                                                          "carried",     "tz",        "start",      "next_allowance",
-                                                         "next_period", "next_tz",   "next_start" };
+                                                         "next_period", "next_tz",   "next_start", "home" };
 static const char *const history_columns[COLUMNS_MAX] = { "type",  "id",  "amount",    "at",   "expires_at",
                                                           "start", "end", "allowance", "spent" };
 

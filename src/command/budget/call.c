@@ -5,11 +5,13 @@
 #include "base/random.h"
 #include "command/admission.h"
 #include "command/budget/forward_log.h"
+#include "command/budget/home.h"
 #include "command/budget/marks.h"
 #include "command/budget/plan_steps.h"
 #include "command/budget/report.h"
 #include "command/budget/spending.h"
 #include "command/budget/survey.h"
+#include "command/budget/take_over.h"
 #include "command/budget/transfer.h"
 #include "command/budget/usage.h"
 #include "command/meter/usage_range.h"
@@ -113,11 +115,12 @@ enum err budget_call_check(const struct command_context *c, struct budget_call *
         run_read_amount(&r, b->cap, "cap", false, &b->cap_amount);
         read_integer(&r, b->max_holds, "value of max_holds must be a whole number", HOLDS_MAX, &b->max_holds_count);
     }
-    if (arguments[ARGUMENT_TO].ptr && !bytes_equal_folded(arguments[ARGUMENT_TO], "topups"))
+    if (action == BUDGET_REFUND && arguments[ARGUMENT_TO].ptr && !bytes_equal_folded(arguments[ARGUMENT_TO], "topups"))
         (void)run_refuse(&r, REFUSAL_INVALID, "\"to\" must be topups, not \"%.*s\"", SHOWN(arguments[ARGUMENT_TO], 40));
     run_read_amount(&r, arguments[ARGUMENT_BELOW], "value of below", true, &call->amount);
     usage_read(&r, c);
     read_integer(&r, arguments[ARGUMENT_TTL], "TTL must be a whole number of milliseconds", TTL_MS_MAX, &call->ttl_ms);
+    read_integer(&r, arguments[ARGUMENT_CHECKPOINT], "checkpoint must be a whole number", INT64_MAX, &call->checkpoint);
     call->limit = PAGE_ROWS_DEFAULT;
     read_integer(&r, arguments[ARGUMENT_LIMIT], "limit must be a whole number", PAGE_ROWS_MAX, &call->limit);
     if (arguments[ARGUMENT_MATCH].len > NAME_BYTES_MAX)
@@ -138,6 +141,7 @@ static enum err run_on_one(struct budget_run *r)
     }
     struct balance b;
     struct chain chain;
+    const bool lacks_home = r->writes && home_require(r, named->name);
     balance_open(&b, r, named->name);
     chain_open(&chain, &b);
     if (action == BUDGET_SET) plan_steps_set(&b, &chain);
@@ -145,6 +149,7 @@ static enum err run_on_one(struct budget_run *r)
     if (r->call->step->result == RESULT_ROW) report_budget(&b, named->cap.ptr ? named->cap_amount : b.cap);
     chain_close(&chain);
     balance_close(&b);
+    if (lacks_home) home_claim(r, named->name);
     return run_end(r);
 }
 
@@ -153,6 +158,7 @@ static enum err run_action(struct budget_run *r)
     const enum budget_action action = budget_action_of(r->call->step);
     return action == BUDGET_LIST                   ? survey_list(r)
            : action == BUDGET_DELETE               ? survey_delete(r)
+           : action == BUDGET_TAKE_OVER            ? take_over_run(r)
            : r->call->step->names == NAMES_SEVERAL ? spending_run(r)
                                                    : run_on_one(r);
 }
@@ -193,7 +199,9 @@ enum err budget_call_forward_ahead(struct command_context *c, struct budget_call
 /* Whether the error is due to this node's state, so that a peer may have run the step without it. */
 static bool is_local_failure(const struct budget_call *call, enum err err)
 {
-    if (err == ERR_INVALID) return call->refusal == REFUSAL_NO_ZONE;
+    if (err == ERR_INVALID)
+        return call->refusal == REFUSAL_NO_ZONE || call->refusal == REFUSAL_WRONG_REGION ||
+               call->refusal == REFUSAL_ARRIVING;
     return err != ERR_OK && err != ERR_LOCKED && err != ERR_DENIED && err != ERR_WRONG_TYPE && err != ERR_RANGE;
 }
 

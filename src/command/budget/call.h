@@ -51,6 +51,8 @@ enum budget_refusal {
     REFUSAL_RANGE,
     REFUSAL_PRECONDITION,
     REFUSAL_LEDGER_FULL,
+    REFUSAL_WRONG_REGION,
+    REFUSAL_ARRIVING,    /* the budget is moving to this region */
     REFUSAL_UNCONFIRMED, /* it has failed here, but may have run on a peer */
 };
 
@@ -104,6 +106,9 @@ struct budget_call {
     struct buffer cursor;        /* of the next page; empty after the last */
     enum budget_refusal refusal; /* these two explain ERR_INVALID */
     char detail[BUDGET_DETAIL_BYTES];
+    char home[REGION_BYTES]; /* with REFUSAL_WRONG_REGION */
+    uint32_t moved;          /* by a take-over */
+    int64_t checkpoint;      /* its argument, or else its result; 0: there is none */
 
     struct survey *survey; /* private to survey.c */
 };
@@ -125,7 +130,7 @@ bool budget_transfer_run(const struct service *service, struct bytes step, struc
                          struct buffer *result);
 
 #define BUDGET_ROW_FIELDS_MIN 5u /* of a budget */
-#define BUDGET_ROW_FIELDS_MAX 23u
+#define BUDGET_ROW_FIELDS_MAX 24u
 
 /* A budget, or an item of its history. That of a budget starts with its name, spent, held, available and cap. */
 struct budget_row {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/budget/report.h"
 
+#include "command/budget/home.h"
 #include "command/budget/plan_order.h"
 #include "command/meter/calendar.h"
 
@@ -83,6 +84,13 @@ static void add_next_allowance(struct budget_call *call, const struct plan *plan
         add_field(call, "next_start", bytes_of_text(a->start));
 }
 
+static void add_home(const struct balance *b)
+{
+    if (!region_table_has_others(b->run->context->service->regions)) return;
+    const struct home home = home_read(b->run, b->name);
+    if (home.region.state >= REGION_OTHER) add_field(b->run->call, "home", bytes_of_text(home.region.name));
+}
+
 void report_budget(const struct balance *b, decimal cap)
 {
     struct budget_call *call = b->run->call;
@@ -108,6 +116,7 @@ void report_budget(const struct balance *b, decimal cap)
     decimal since;
     if (balance_spent_since_topup(b, &since)) add_amount(call, "spent_since_topup", since);
     if (credits_current_period(t)) add_time(call, "as_of", (double)plan_order_load(&b->terms).as_of_ms);
+    add_home(b);
     end_row(call);
 }
 

@@ -3,6 +3,7 @@
 
 #include "command/budget/caps.h"
 #include "command/budget/chain.h"
+#include "command/budget/home.h"
 #include "command/budget/marks.h"
 #include "command/budget/record.h"
 #include "command/budget/reversal.h"
@@ -432,6 +433,8 @@ enum err spending_run(struct budget_run *r)
     s.credit = (struct credit){ 0 };
     s.affected = 0;
     begin(&s, &names);
+    bool lacks_home[BUDGETS_MAX];
+    for (uint32_t i = 0; i < call->count; i++) lacks_home[i] = home_require(r, call->budgets[i].name);
     if (action != BUDGET_CHARGE && action != BUDGET_RESERVE) check_marks(&s); /* those two do it in `decide` */
     if (action != BUDGET_REFUND && action != BUDGET_REVOKE) check_record(&s);
     for (uint32_t i = 0; i < call->count; i++) {
@@ -443,6 +446,7 @@ enum err spending_run(struct budget_run *r)
     for (uint32_t i = 0; i < call->count; i++) {
         chain_close(&s.chains[i]);
         balance_close(&s.balances[i]);
+        if (lacks_home[i]) home_claim(r, call->budgets[i].name);
     }
     caps_store_limits(r);
     call->count = named;

@@ -22,11 +22,14 @@
     X(START, "start")                                                                                                  \
     X(RESTART, "restart")                                                                                              \
     X(AS_OF, "as_of")                                                                                                  \
+    X(FROM, "from")                                                                                                    \
     X(TO, "to")                                                                                                        \
     X(PERIOD_SPENT, "period_spent")                                                                                    \
     X(BALANCE, "balance")                                                                                              \
     X(UPDATE, "update")                                                                                                \
     X(DRY_RUN, "dry_run")                                                                                              \
+    X(FORCE, "force")                                                                                                  \
+    X(CHECKPOINT, "checkpoint")                                                                                        \
     X(BELOW, "below")                                                                                                  \
     X(MATCH, "match")                                                                                                  \
     X(PREFIX, "prefix")                                                                                                \
@@ -42,7 +45,8 @@ extern const char *const budget_argument_names[ARGUMENT_COUNT];
 /* A flag is a boolean in HTTP, and has no value in RESP. It is true if the call has the argument, with any text. */
 static inline bool budget_argument_is_flag(enum budget_argument argument)
 {
-    return argument == ARGUMENT_RESTART || argument == ARGUMENT_UPDATE || argument == ARGUMENT_DRY_RUN;
+    return argument == ARGUMENT_RESTART || argument == ARGUMENT_UPDATE || argument == ARGUMENT_DRY_RUN ||
+           argument == ARGUMENT_FORCE;
 }
 
 enum budget_action {
@@ -60,6 +64,7 @@ enum budget_action {
     BUDGET_LIST,
     BUDGET_HISTORY,
     BUDGET_IMPORT,
+    BUDGET_TAKE_OVER,
     BUDGET_ACTIONS
 };
 

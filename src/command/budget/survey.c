@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "command/budget/chain.h"
+#include "command/budget/home.h"
 #include "command/budget/ownership.h"
 #include "command/budget/record.h"
 #include "command/budget/report.h"
@@ -145,6 +146,7 @@ static bool delete_parts(struct survey *s, struct budget_run *r)
     const struct bytes name = budget_name_view(&s->name);
     bool is_large[PARTS] = { false }, is_whole = true;
     run_begin(r, parts_locks(r->context, name, PARTS), true);
+    (void)home_require(r, name);
     for (enum budget_part part = 0; part < PARTS && r->err == ERR_OK; part++) {
         struct read_result key;
         if (!run_note(r, command_stat(r->context, run_key(r, name, part), &key)) || !key.exists) continue;

@@ -106,6 +106,15 @@ static void answer_rows(struct exchange *x, const struct budget_call *call)
     if (call->cursor.len > 0) extend_body(x, "cursor", buffer_view(&call->cursor));
 }
 
+static void answer_take_over(struct exchange *x, const struct budget_call *call)
+{
+    struct buffer *body = &x->answer->body;
+    buffer_printf(body, "{\"moved\":%u", call->moved);
+    if (call->checkpoint > 0) buffer_printf(body, ",\"checkpoint\":%lld", (long long)call->checkpoint);
+    buffer_u8(body, '}');
+    if (call->cursor.len > 0) extend_body(x, "cursor", buffer_view(&call->cursor));
+}
+
 static void answer_call(struct exchange *x, const struct budget_call *call, enum err err)
 {
     static const enum fault faults[] = {
@@ -118,6 +127,8 @@ static void answer_call(struct exchange *x, const struct budget_call *call, enum
         [REFUSAL_RANGE] = FAULT_RANGE,
         [REFUSAL_PRECONDITION] = FAULT_PRECONDITION,
         [REFUSAL_LEDGER_FULL] = FAULT_LEDGER_FULL,
+        [REFUSAL_WRONG_REGION] = FAULT_WRONG_REGION,
+        [REFUSAL_ARRIVING] = FAULT_UNAVAILABLE,
         [REFUSAL_UNCONFIRMED] = FAULT_UNCONFIRMED,
     };
     if (err == ERR_INVALID)
@@ -128,6 +139,8 @@ static void answer_call(struct exchange *x, const struct budget_call *call, enum
         answer_fail(x->answer, FAULT_FORBIDDEN, "a budget is outside the user's allowed prefixes");
     else if (err != ERR_OK)
         (void)exchange_succeeded(x, err);
+    else if (budget_action_of(call->step) == BUDGET_TAKE_OVER)
+        answer_take_over(x, call);
     else if (call->step->result != RESULT_STATE)
         answer_rows(x, call);
     else if (call->state == BUDGET_IS_REFUSED)
@@ -141,6 +154,7 @@ static void answer_call(struct exchange *x, const struct budget_call *call, enum
                     call->step->names == NAMES_ONE ? "there is no such budget" : "there is no such top-up");
     else
         answer_state(x, call);
+    if (err == ERR_INVALID && call->refusal == REFUSAL_WRONG_REGION) extend_body(x, "home", bytes_of_text(call->home));
 }
 
 /* --- Running --- */
@@ -329,7 +343,7 @@ static void rewrite_integers(struct budget_call *call, struct integer_rooms *roo
 static const struct budget_step *step_of(const struct exchange *x)
 {
     const struct bytes path = x->request->path;
-    if (x->segment.len == 0) return &budget_steps[BUDGET_LIST];
+    if (x->segment.len == 0) return &budget_steps[x->request->method == METHOD_POST ? BUDGET_TAKE_OVER : BUDGET_LIST];
     const size_t name_end = (size_t)(x->segment.ptr - path.ptr) + x->segment.len;
     if (name_end < path.len) return budget_step_find(bytes_after(path, name_end + 1));
     const enum method method = x->request->method;

@@ -6,6 +6,7 @@
 #include "node/peers/bootstrap.h"
 #include "node/peers/initial_sync.h"
 #include "node/peers/region.h"
+#include "node/region_table.h"
 #include "node/replication/catch_up.h"
 #include "node/replication/divergence.h"
 #include "node/replication/early_release.h"
@@ -275,6 +276,7 @@ static void run_commands(struct node *n, bool is_proposal)
     const struct vote_id number = proposer_open(n);
     const struct strict_writer writer = { electorate_configuration(n, 0)->region, electorate_id(n) };
     keyspace_set_strict_writer(n->keyspace, writer);
+    region_table_begin_turn(n);
     if (is_proposal) commit_begin_proposal(n);
     runner_run(n, number);
     n->turns->stage = TURN_RUNNING;

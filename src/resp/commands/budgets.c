@@ -152,10 +152,18 @@ static void reply_state(struct reply *reply, const struct budget_call *call)
 static void reply_call(struct resp_session *s, const struct budget_call *call, enum err err, bool is_balance)
 {
     static const char *const codes[] = {
-        [REFUSAL_INVALID] = "ERR",        [REFUSAL_ID_REUSED] = "IDREUSED", [REFUSAL_CROSS_SLOT] = "CROSSSLOT",
-        [REFUSAL_NO_ZONE] = "NOREPLICAS", [REFUSAL_DENIED] = "NOPERM",      [REFUSAL_WRONG_TYPE] = "WRONGTYPE",
-        [REFUSAL_RANGE] = "ERR",          [REFUSAL_PRECONDITION] = "ERR",   [REFUSAL_UNCONFIRMED] = "UNCONFIRMED",
+        [REFUSAL_INVALID] = "ERR",
+        [REFUSAL_ID_REUSED] = "IDREUSED",
+        [REFUSAL_CROSS_SLOT] = "CROSSSLOT",
+        [REFUSAL_NO_ZONE] = "NOREPLICAS",
+        [REFUSAL_DENIED] = "NOPERM",
+        [REFUSAL_WRONG_TYPE] = "WRONGTYPE",
+        [REFUSAL_RANGE] = "ERR",
+        [REFUSAL_PRECONDITION] = "ERR",
+        [REFUSAL_UNCONFIRMED] = "UNCONFIRMED",
         [REFUSAL_LEDGER_FULL] = "OOM",
+        [REFUSAL_WRONG_REGION] = "WRONGREGION",
+        [REFUSAL_ARRIVING] = "NOREPLICAS",
     };
     if (err == ERR_INVALID) reply_errorf(&s->reply, "%s %s", codes[call->refusal], call->detail);
     if (err == ERR_INVALID || !succeeded(s, err)) return;

@@ -83,7 +83,8 @@ class RespBudgets(Budgets):
 
 
 class HttpBudgets(Budgets):
-    CODES = {400: "ERR", 403: "NOPERM", 409: "ERR", 422: "IDREUSED", 424: "UNCONFIRMED", 503: "NOREPLICAS", 507: "OOM"}
+    CODES = {400: "ERR", 403: "NOPERM", 409: "ERR", 421: "WRONGREGION", 422: "IDREUSED", 424: "UNCONFIRMED",
+             503: "NOREPLICAS", 507: "OOM"}
 
     def __init__(self, node, login=None, db=0):
         self.http, self.query = node.new_http(30), {"db": db} if db else {}
