@@ -2,6 +2,7 @@
 """Mutants of budgets (docs/reference/budgets.md). mutant_list.py describes the fields."""
 from mutant_list import Mutant
 from mutant_list_forwarding import FORWARDING_MUTANTS
+from mutant_list_homes import HOME_MUTANTS
 from mutant_list_resends import RESEND_MUTANTS
 
 CARRIED = "src/command/budget/carried.c"
@@ -140,4 +141,4 @@ LONG_OUTAGE = tuple(Mutant(*fields, scenario="SIM-90m") for fields in (
 )
 
 BUDGET_MUTANTS = (ORDERED + MINORITY + PERIOD_ENDS + REVERSALS + LEAKS + LONG_OUTAGE + FORWARDING_MUTANTS
-                  + RESEND_MUTANTS)
+                  + RESEND_MUTANTS + HOME_MUTANTS)

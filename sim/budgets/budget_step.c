@@ -102,6 +102,8 @@ static void add_error(struct buffer *reply, const struct budget_call *call)
         buffer_printf(reply, "%.*s ", (int)strcspn(call->detail, " "), call->detail);
     else if (call->refusal == REFUSAL_LEDGER_FULL)
         buffer_text(reply, LEDGER_FULL_WORD);
+    else if (call->refusal == REFUSAL_WRONG_REGION)
+        buffer_text(reply, WRONG_REGION_WORD);
     else
         buffer_text(reply, call->refusal == REFUSAL_ID_REUSED ? "IDREUSED " : "ERR ");
 }

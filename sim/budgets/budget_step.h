@@ -16,6 +16,7 @@
 #define REQUEST_ID_FORMAT "r%u"
 #define REPLAYED_WORD "replayed "
 #define LEDGER_FULL_WORD "ledger_full "
+#define WRONG_REGION_WORD "WRONGREGION "
 #define STEP_LIMITS 2u
 #define REQUESTS_PER_LIMIT 16u /* with consecutive numbers */
 

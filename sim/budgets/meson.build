@@ -8,6 +8,7 @@ sim_sources += files(
   'customer.c',
   'footprint.c',
   'forwarding.c',
+  'homes.c',
   'leaks.c',
   'long_outage.c',
   'minority.c',

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/budgets/resend_client.h"
 
+#include "sim/budgets/homes.h"
 #include "sim/ledger/step_counts.h"
 #include "sim/scenarios/scenario_common.h"
 #include "sim/world/lifecycle.h"
@@ -29,6 +30,7 @@ struct step_run {
     bool is_replay;
 };
 
+/* If the home is the other region, the operator takes the budgets over by force, so that both regions run steps. */
 static struct step_run begin_step(struct sim_session *session, struct sim *s, uint32_t node,
                                   struct budget_step_sent step)
 {
@@ -38,6 +40,13 @@ static struct step_run begin_step(struct sim_session *session, struct sim *s, ui
     while (sim_session_poll(session) != ADMIT_RUN || gate_is_closed(keyspace_merge_gate(session->service.keyspace)))
         wait_for_node(s, sent_ms);
     char *reply = budget_step_run(&session->context, &step);
+    if (reply && strstr(reply, WRONG_REGION_WORD)) {
+        free(reply);
+        sim_session_end_feed(session);
+        sim_session_close(session);
+        for (uint32_t i = 0; i < step.count; i++) homes_take_by_force(s, node, step.budgets[i]);
+        return begin_step(session, s, node, step);
+    }
     scenario_expect(s, reply && strstr(reply, step.action == BUDGET_DELETE ? "deleted" : "settled"), "a step succeeds");
     const bool is_replay = strstr(reply, REPLAYED_WORD) != NULL;
     free(reply);

@@ -125,19 +125,23 @@ static bool run_call(struct retrying_client *c, struct sim_session *session, str
 {
     char name[CALL_TEXT_BYTES];
     snprintf(name, sizeof name, BUDGET_NAME_FORMAT, sent->budget);
-    struct budget_call call = { .step = &budget_steps[sent->action], .level = CONSISTENCY_STRICT, .count = 1 };
-    call.budgets[0].name = bytes_of_text(name);
+    struct budget_call call = { .step = &budget_steps[sent->action], .level = CONSISTENCY_STRICT };
+    if (call.step->names != NAMES_NONE) call.budgets[call.count++].name = bytes_of_text(name);
     for (enum budget_argument i = 0; i < ARGUMENT_COUNT; i++) {
         if (sent->arguments[i][0]) call.arguments[i] = bytes_of_text(sent->arguments[i]);
     }
     enum err err = budget_call_check(&session->context, &call);
     if (err == ERR_OK) err = budget_call_run(&session->context, &call);
-    if (err == ERR_INVALID) oracle_fail(c->sim, session->node, "CALL_FAILS", "%s: %s", call.step->name, call.detail);
+    sent->is_misdirected = err == ERR_INVALID && call.refusal == REFUSAL_WRONG_REGION;
+    if (err == ERR_INVALID && !sent->is_misdirected && call.refusal != REFUSAL_ARRIVING)
+        oracle_fail(c->sim, session->node, "CALL_FAILS", "%s: %s", call.step->name, call.detail);
     sim_trace(c->sim, session->node, call.step->name, sent->budget, err);
     if (err == ERR_OK && c->sim->tally->prints_trace) print_call(c, sent, &call);
     if (err == ERR_OK && reading) read_budget(&call, reading);
     if (reading) reading->ran_ms = (int64_t)keyspace_clock_ms(session->service.keyspace);
     sent->state = call.state;
+    sent->available = (int64_t)(call.budgets[0].available / DECIMAL_ONE);
+    sent->is_replayed = call.is_replayed;
     budget_call_release(&call);
     return err == ERR_OK;
 }
@@ -175,18 +179,32 @@ static bool attempt(struct retrying_client *c, struct sim_session *session, stru
     return verdict == REPLIES_LEAVE;
 }
 
+static bool attempt_on(struct retrying_client *c, uint32_t node, struct text_call *calls, uint32_t count,
+                       struct budget_reading *reading)
+{
+    struct sim_session session = { 0 };
+    budget_session_open(&session, c->sim, node);
+    const bool is_acknowledged = attempt(c, &session, calls, count, reading);
+    sim_session_close(&session);
+    return is_acknowledged;
+}
+
+enum call_outcome retrying_client_try(struct retrying_client *c, uint32_t node, struct text_call *call,
+                                      struct budget_reading *reading)
+{
+    call->is_misdirected = false;
+    if (sim_is_up(c->sim, node) && attempt_on(c, node, call, 1, reading)) return CALL_ACCEPTED;
+    return call->is_misdirected ? CALL_MISDIRECTED : CALL_FAILED;
+}
+
 static void send_until_acknowledged(struct retrying_client *c, struct text_call *calls, uint32_t count,
                                     struct budget_reading *reading)
 {
     const uint64_t sent_ms = c->sim->now_ms;
     if (c->has_fault && sim_random(c->sim, REPAIR_ONE_IN - 1) == 0) retrying_client_repair(c);
     for (uint32_t node = sim_random(c->sim, NODES - 1);; node = (node + 1) % NODES) {
-        struct sim_session session = { 0 };
         if (!sim_is_up(c->sim, node)) continue;
-        budget_session_open(&session, c->sim, node);
-        const bool is_acknowledged = attempt(c, &session, calls, count, reading);
-        sim_session_close(&session);
-        if (is_acknowledged) return;
+        if (attempt_on(c, node, calls, count, reading)) return;
         scenario_expect(c->sim, c->sim->now_ms < sent_ms + CALL_MS_MAX, "the majority answers a call");
         sim_run_ms(c->sim, 100);
     }

@@ -23,7 +23,11 @@ struct text_call {
     enum budget_action action;
     uint32_t budget;
     char arguments[ARGUMENT_COUNT][CALL_TEXT_BYTES]; /* empty if missing */
-    enum budget_state state;                         /* the result */
+
+    /* The results. */
+    enum budget_state state;
+    int64_t available;
+    bool is_replayed, is_misdirected;
 };
 
 /* Some fields of a read. A missing number is -1. */
@@ -42,5 +46,15 @@ void retrying_client_wait_until(struct retrying_client *c, int64_t ms);
 /* The calls share a pipeline. An error reply fails the run. */
 void retrying_client_send(struct retrying_client *c, struct text_call *calls, uint32_t count);
 struct budget_reading retrying_client_read(struct retrying_client *c, uint32_t budget);
+
+enum call_outcome {
+    CALL_ACCEPTED,
+    CALL_MISDIRECTED, /* the budget's home is another region */
+    CALL_FAILED,      /* it is safe to resend */
+};
+/* One attempt on a node of any cluster. Set has_fault to prevent the client's own faults. `reading` is NULL unless the
+ * call reads a budget. */
+enum call_outcome retrying_client_try(struct retrying_client *c, uint32_t node, struct text_call *call,
+                                      struct budget_reading *reading);
 
 #endif

@@ -10,6 +10,7 @@
 #include "sim/application/stuck_disks.h"
 #include "sim/application/transfers.h"
 #include "sim/budgets/forwarding.h"
+#include "sim/budgets/homes.h"
 #include "sim/budgets/leaks.h"
 #include "sim/budgets/long_outage.h"
 #include "sim/budgets/period_ends.h"
@@ -359,6 +360,7 @@ static const struct scenario scenarios[] = {
     { "SIM-90s", "... also with two regions", scenario_resends_in_two_regions },
     { "SIM-90z", "... and when the member was forgotten meanwhile", scenario_resends_of_forgotten_members },
     { "SIM-90y", "... and when it reaches a region that is catching up", scenario_resends_during_catch_up },
+    { "SIM-90w", "only its home region runs a budget's steps, and a handover loses none", scenario_budget_homes },
     { "SIM-91", "rate limits admit and count what an application expects, at every level", scenario_limits },
     { "SIM-91b", "... and wait for a stuck disk, however seldom a client calls", scenario_limits_with_pauses },
     { "SIM-91c", "forced costs keep a rate limit's key small", scenario_limits_with_forced_costs },
