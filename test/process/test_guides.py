@@ -6,7 +6,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from cluster import ROOT, wait_counts
+from cluster import ROOT, wait_counts, wait_digests
 from programs import needs, needs_module
 from support.guides import PAID_API, run_examples, shell
 from support.voters import available, wait_probes, wait_state, wait_voters
@@ -57,7 +57,8 @@ def test_two_regions_survive_the_loss_of_one(cluster, returns):
     follow("Give each budget a home")
     wait_voters(east)
     wait_voters(west)
-    eventually(lambda: available(west[0]) == 100)
+    follow("Move budgets")
+    wait_digests(east + west)
     for node in east:
         node.kill()
     wait_state(west, east, "down")
