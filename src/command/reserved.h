@@ -9,18 +9,24 @@
 
 #define RESERVED_KEY(text) bytes_of(RESERVED_PREFIX text, sizeof RESERVED_PREFIX text - 1)
 
-/* They are all in database 0, whichever database the budget is in. */
-static inline struct key_ref reserved_key(const struct command_context *c, struct bytes name)
+/* The ledger's keys are all in database 0, whichever database the budget is in. They are discarded together. */
+static inline struct key_ref ledger_key(const struct command_context *c, struct bytes name)
 {
     REQUIRE(key_is_reserved(name));
     return key_in_db(name, command_hash(c, name), 0);
 }
 
+/* Any other. */
+static inline struct key_ref unflushed_key(const struct command_context *c, struct bytes name)
+{
+    REQUIRE(key_is_reserved(name));
+    return key_in_db(name, command_hash(c, name), UNFLUSHED_DB);
+}
+
 /* *ret_value is a view of *room, and is empty if the field is missing. ERR_NOMEM. */
-MUST_USE static inline enum err reserved_read_field(struct command_context *c, struct bytes name, struct bytes field,
+MUST_USE static inline enum err reserved_read_field(struct command_context *c, struct key_ref key, struct bytes field,
                                                     struct buffer *room, struct bytes *ret_value)
 {
-    const struct key_ref key = reserved_key(c, name);
     struct member_value member = { .name = field };
     struct read_result hash = { 0 };
     buffer_clear(room);
@@ -30,10 +36,9 @@ MUST_USE static inline enum err reserved_read_field(struct command_context *c, s
     return err;
 }
 
-MUST_USE static inline enum err reserved_write(struct command_context *c, struct bytes name, enum key_type type,
+MUST_USE static inline enum err reserved_write(struct command_context *c, struct key_ref key, enum key_type type,
                                                struct member_write write, struct member_value *members, uint32_t count)
 {
-    const struct key_ref key = reserved_key(c, name);
     struct read_result reading = { 0 };
     const enum err err = keyspace_members_write(c->service->keyspace, &key, type, &write, members, count, &reading);
     command_depend_on(c, reading.commit);
@@ -41,13 +46,13 @@ MUST_USE static inline enum err reserved_write(struct command_context *c, struct
 }
 
 /* The value must not be the text of a number. A ttl_ms of 0 leaves the key's TTL as it is. */
-MUST_USE static inline enum err reserved_write_field(struct command_context *c, struct bytes name, struct bytes field,
+MUST_USE static inline enum err reserved_write_field(struct command_context *c, struct key_ref key, struct bytes field,
                                                      struct bytes value, uint64_t ttl_ms)
 {
     struct member_value member = { .name = field };
     member_value_set(&member, value);
     REQUIRE(member.form == VALUE_TEXT);
-    return reserved_write(c, name, KEY_HASH, (struct member_write){ CHANGE_SET, .ttl_ms = ttl_ms }, &member, 1);
+    return reserved_write(c, key, KEY_HASH, (struct member_write){ CHANGE_SET, .ttl_ms = ttl_ms }, &member, 1);
 }
 
 #endif

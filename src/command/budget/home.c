@@ -6,14 +6,17 @@
 
 #include <stdio.h>
 
-#define CHECKPOINTS_KEY RESERVED_KEY("checkpoints")
-
 static struct region_table *regions_of(const struct budget_run *r)
 {
     return r->context->service->regions;
 }
 
 /* --- Checkpoints. The field is the region's ID, and the value is the number, a space and the vector. --- */
+
+static struct key_ref checkpoints_key(const struct budget_run *r)
+{
+    return unflushed_key(r->context, RESERVED_KEY("checkpoints"));
+}
 
 /* *ret_vector is a view of *room. */
 static int64_t read_checkpoint(struct budget_run *r, uint64_t region, struct buffer *room, struct bytes *ret_vector)
@@ -24,7 +27,7 @@ static int64_t read_checkpoint(struct budget_run *r, uint64_t region, struct buf
     *ret_vector = bytes_of(NULL, 0);
     if (r->err == ERR_OK)
         (void)run_note(
-            r, reserved_read_field(r->context, CHECKPOINTS_KEY, bytes_of(field, sizeof field), room, ret_vector));
+            r, reserved_read_field(r->context, checkpoints_key(r), bytes_of(field, sizeof field), room, ret_vector));
     return word_take_integer(ret_vector, &number) ? number : 0;
 }
 
@@ -46,7 +49,7 @@ void checkpoint_advance(struct budget_run *r)
     buffer_u8(&value, ' ');
     region_table_write_vector(regions_of(r), earlier, &value);
     if (run_note(r, buffer_end(&value)))
-        (void)run_note(r, reserved_write_field(r->context, CHECKPOINTS_KEY, bytes_of(field, sizeof field),
+        (void)run_note(r, reserved_write_field(r->context, checkpoints_key(r), bytes_of(field, sizeof field),
                                                buffer_view(&value), 0));
     buffer_release(&value);
 }

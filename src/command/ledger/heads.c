@@ -115,7 +115,7 @@ enum err heads_read(struct command_context *c, struct bytes budget, struct heads
 {
     struct keyspace *k = c->service->keyspace;
     uint8_t room[HEAD_KEY_BYTES];
-    const struct key_ref key = reserved_key(c, name_key(c, budget, room));
+    const struct key_ref key = ledger_key(c, name_key(c, budget, room));
     struct member_page page = { 0 };
     struct read_result hash = { 0 };
     const enum err err = keyspace_scan_members(k, &key, KEY_HASH, UINT16_MAX, &page, &hash);
@@ -130,7 +130,7 @@ static enum err remove_ttl(struct command_context *c, struct bytes name)
 {
     static const struct change persist = { CHANGE_TTL, .ttl = TTL_CHANGE_PERSIST, .any_type = true };
     struct changed changed = { 0 };
-    const enum err err = keyspace_change(c->service->keyspace, reserved_key(c, name).hash, name, &persist, &changed);
+    const enum err err = keyspace_change(c->service->keyspace, ledger_key(c, name).hash, name, &persist, &changed);
     command_depend_on(c, changed.after.commit);
     return err;
 }
@@ -147,7 +147,7 @@ enum err heads_write(struct command_context *c, struct bytes budget, const struc
     enum err err = buffer_end(&value);
     if (err == ERR_OK && heads->has_ttl && !is_deleted) err = remove_ttl(c, name);
     if (err == ERR_OK)
-        err = reserved_write_field(c, name, bytes_of(region, sizeof region), buffer_view(&value),
+        err = reserved_write_field(c, ledger_key(c, name), bytes_of(region, sizeof region), buffer_view(&value),
                                    is_deleted ? DELETED_HEAD_TTL_MS : 0);
     buffer_release(&value);
     return err;

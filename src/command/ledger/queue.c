@@ -20,7 +20,7 @@ static uint64_t hash_of(struct bytes bytes)
 static uint64_t count_members(struct command_context *c, struct bytes name)
 {
     struct read_result reading;
-    keyspace_get(c->service->keyspace, reserved_key(c, name).hash, name, &reading);
+    keyspace_get(c->service->keyspace, ledger_key(c, name).hash, name, &reading);
     command_depend_on(c, reading.commit);
     return reading.exists ? (uint64_t)reading.value : 0;
 }
@@ -44,7 +44,7 @@ struct queue_size queue_read_size(struct command_context *c)
 
 static enum err read_range(struct command_context *c, const struct sorted_range *range, struct scored_page *page)
 {
-    const struct key_ref key = reserved_key(c, ROWS_KEY);
+    const struct key_ref key = ledger_key(c, ROWS_KEY);
     struct read_result set = { 0 };
     const enum err err = keyspace_range_read(c->service->keyspace, &key, range, page, &set);
     command_depend_on(c, set.commit);
@@ -81,10 +81,11 @@ enum err queue_add(struct command_context *c, struct bytes encoded_row, int64_t 
         memcpy(reference, encoded_row.ptr, ROW_POSITION_BYTES);
         little_endian_store(reference + ROW_POSITION_BYTES, hash_of(encoded_row), sizeof(uint64_t));
         member.name = bytes_of(reference, sizeof reference);
-        const enum err err = reserved_write_field(c, LONG_ROWS_KEY, member.name, encoded_row, 0);
+        const enum err err = reserved_write_field(c, ledger_key(c, LONG_ROWS_KEY), member.name, encoded_row, 0);
         if (err != ERR_OK) return err;
     }
-    return reserved_write(c, ROWS_KEY, KEY_SORTED_SET, (struct member_write){ .kind = CHANGE_SET }, &member, 1);
+    return reserved_write(c, ledger_key(c, ROWS_KEY), KEY_SORTED_SET, (struct member_write){ .kind = CHANGE_SET },
+                          &member, 1);
 }
 
 /* A node that is catching up may have a reference without its row, which it then leaves out. */
@@ -98,7 +99,8 @@ enum err queue_visit(struct command_context *c, uint32_t limit, ledger_visitor *
         const struct row_key key = { (int64_t)member.score, hash_of(member.name) };
         struct bytes encoded = member.name;
         struct ledger_row row;
-        if (encoded.len == REFERENCE_BYTES) err = reserved_read_field(c, LONG_ROWS_KEY, member.name, &room, &encoded);
+        if (encoded.len == REFERENCE_BYTES)
+            err = reserved_read_field(c, ledger_key(c, LONG_ROWS_KEY), member.name, &room, &encoded);
         if (encoded.len > 0 && ledger_row_decode(encoded, &row) && !visit(context, key, &row)) break;
     }
     buffer_release(&room);
@@ -117,9 +119,11 @@ static enum err remove_row(struct command_context *c, struct bytes name)
 {
     const struct member_write deletion = { .kind = CHANGE_DELETE };
     write_group_begin(c);
-    enum err err = reserved_write(c, ROWS_KEY, KEY_SORTED_SET, deletion, &(struct member_value){ .name = name }, 1);
+    enum err err =
+        reserved_write(c, ledger_key(c, ROWS_KEY), KEY_SORTED_SET, deletion, &(struct member_value){ .name = name }, 1);
     if (err == ERR_OK && name.len == REFERENCE_BYTES)
-        err = reserved_write(c, LONG_ROWS_KEY, KEY_HASH, deletion, &(struct member_value){ .name = name }, 1);
+        err = reserved_write(c, ledger_key(c, LONG_ROWS_KEY), KEY_HASH, deletion,
+                             &(struct member_value){ .name = name }, 1);
     write_group_end(c);
     return err;
 }

@@ -19,7 +19,7 @@ static void name_fields(struct member_value fields[FIELDS])
 
 struct ledger_settings ledger_settings_read(struct command_context *c)
 {
-    const struct key_ref key = reserved_key(c, SETTINGS_KEY);
+    const struct key_ref key = ledger_key(c, SETTINGS_KEY);
     struct member_value fields[FIELDS] = { 0 };
     struct read_result hash = { 0 };
     name_fields(fields);
@@ -33,7 +33,7 @@ struct ledger_settings ledger_settings_read(struct command_context *c)
 
 lock_set ledger_settings_lock(const struct command_context *c)
 {
-    return command_lock_of(c, reserved_key(c, SETTINGS_KEY).hash);
+    return command_lock_of(c, ledger_key(c, SETTINGS_KEY).hash);
 }
 
 enum err ledger_settings_write(struct command_context *c, const struct ledger_settings *settings)
@@ -43,7 +43,8 @@ enum err ledger_settings_write(struct command_context *c, const struct ledger_se
                                            [SINCE] = { .value = settings->since_ms },
                                            [ENABLED_AT] = { .value = settings->enabled_ms } };
     name_fields(fields);
-    return reserved_write(c, SETTINGS_KEY, KEY_HASH, (struct member_write){ .kind = CHANGE_SET }, fields, FIELDS);
+    return reserved_write(c, ledger_key(c, SETTINGS_KEY), KEY_HASH, (struct member_write){ .kind = CHANGE_SET }, fields,
+                          FIELDS);
 }
 
 struct ledger_consumer ledger_consumer_read(struct command_context *c)
@@ -51,7 +52,7 @@ struct ledger_consumer ledger_consumer_read(struct command_context *c)
     struct ledger_consumer consumer = { 0 };
     struct buffer room = { 0 };
     struct bytes name;
-    if (reserved_read_field(c, SETTINGS_KEY, bytes_of_text(CONSUMER_FIELD), &room, &name) != ERR_OK)
+    if (reserved_read_field(c, ledger_key(c, SETTINGS_KEY), bytes_of_text(CONSUMER_FIELD), &room, &name) != ERR_OK)
         name = bytes_of_text("=\xff"); /* JSON has no such text */
     if (bytes_take_byte(&name, CONSUMER_MARK)) consumer.len = lesser(name.len, CONSUMER_BYTES_MAX);
     if (consumer.len > 0) memcpy(consumer.name, name.ptr, consumer.len);
@@ -64,5 +65,6 @@ enum err ledger_consumer_write(struct command_context *c, struct bytes name)
 {
     uint8_t value[1 + CONSUMER_BYTES_MAX] = { CONSUMER_MARK };
     memcpy(value + 1, name.ptr, name.len);
-    return reserved_write_field(c, SETTINGS_KEY, bytes_of_text(CONSUMER_FIELD), bytes_of(value, 1 + name.len), 0);
+    return reserved_write_field(c, ledger_key(c, SETTINGS_KEY), bytes_of_text(CONSUMER_FIELD),
+                                bytes_of(value, 1 + name.len), 0);
 }
