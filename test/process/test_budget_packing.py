@@ -6,7 +6,7 @@ from decimal import Decimal
 import pytest
 
 from cluster import Cluster, wait_digests, wait_mesh
-from support.budgets import FLAGS, HOUR, Failure, Resending, RespBudgets, fails, meter, run_many, start
+from support.budgets import FLAGS, HOUR, Failure, Resending, RespBudgets, fails, meter, run_many, start, take_by_force
 from support.budgets import protocol  # noqa: F401 (fixture)
 from support.cli import output_at, run_quipu
 from support.ended_requests import (SPENT, check_requests, check_shared_requests, end_requests, end_shared_requests,
@@ -18,6 +18,7 @@ from waiting import eventually
 ALL = "--types", "all"
 ENDED = "a:entries:ended:0"
 BULK = 100  # requests, which fill several blocks
+REGIONS = "east", "west", "north"
 TAGS = [f"{when} {number}" for when in ("apart", "together") for number in range(3)]
 
 
@@ -28,7 +29,7 @@ def start_one(cluster):
 def start_three_regions(cluster):
     """Of one node each, so that no step is forwarded, and a node serves without the others."""
     flags = *FLAGS, "--retire-deleted-after-ms", 1
-    nodes = list_each_other([cluster.new(*flags, "--region", region) for region in ("east", "west", "north")])
+    nodes = list_each_other([cluster.new(*flags, "--region", region) for region in REGIONS])
     wait_mesh(start_together(nodes))
     return [wait_voters([node])[0] for node in nodes]
 
@@ -49,7 +50,7 @@ def settle_many(node, name, tag):
 
 
 def write(node, tag, name="a"):
-    api = Resending(RespBudgets(node))
+    api = Resending(RespBudgets(take_by_force(node, REGIONS)))
     api.topup(name, f"{tag} bulk", BULK)
     end_requests(api, name, tag)
     end_shared_requests(api, name, tag)
@@ -57,7 +58,7 @@ def write(node, tag, name="a"):
 
 
 def check(node, tags=TAGS, name="a"):
-    api = Resending(RespBudgets(node))
+    api = Resending(RespBudgets(take_by_force(node, REGIONS)))
     for tag in tags:
         check_requests(api, name, tag)
         if name == "a":  # the others are renamed, and a shared request names its budgets
@@ -152,7 +153,7 @@ def test_an_import_replaces_all_copies(cluster):
     rows = output_at(nodes[0], "export", *ALL, "--match", "a:*")
     write(nodes[1], "later")
     wait_digests(nodes)
-    output_at(nodes[2], "import", *ALL, stdin=rows)
+    output_at(take_by_force(nodes[2], REGIONS), "import", *ALL, stdin=rows)
     wait_digests(nodes)
     check_and_continue(nodes[1])
 
@@ -169,7 +170,7 @@ def test_requests_outlast_the_nodes_that_ended_them(cluster):
 def test_nodes_agree_about_a_request_that_ended_with_several_amounts(cluster):
     def resend(node, id):
         with pytest.raises(Failure, match="^IDREUSED") as refusal:
-            Resending(RespBudgets(node)).settle("a", id, 9)
+            Resending(RespBudgets(take_by_force(node, REGIONS))).settle("a", id, 9)
         return str(refusal.value)
 
     nodes = start_packing(cluster)

@@ -4,7 +4,7 @@ import pytest
 
 from cluster import wait_digests, wait_mesh
 from support.budgets import (DAY, FLAGS, HOUR, HttpBudgets, Resending, RespBudgets, fails, limit, meter, metered, start,
-                             used, wait_equal)
+                             take_by_force, used, wait_equal)
 from support.budgets import clock, protocol  # noqa: F401 (fixtures)
 from support.hosts import isolated, partitioned, start_hosts  # noqa: F401 (fixture)
 from support.levels import wait_strict
@@ -113,7 +113,7 @@ def test_a_charge_in_both_regions_counts_once_if_it_is_corrected_in_the_next_per
     wait_digests(east)
     for node in east:
         node.kill()
-    api = Resending(HttpBudgets(west.start()))
+    api = Resending(HttpBudgets(take_by_force(west.start())))
     assert api.available("a") == 200 and charge("resent", 80) == "charged"
     if start_together(east[:early]):
         wait_equal(lambda: west.redis().exists("after the charge"), 1)
@@ -141,6 +141,7 @@ def test_two_regions_that_change_a_budget_lose_no_credit(start_hosts):  # noqa: 
     wait_balance(apis, "shared", (0, 0, 1))
     wait_digests([east, west])
     with partitioned([east], [west]):
+        take_by_force(west)
         first.revoke("revoked", "pack")
         first.revoke("revoked", "bought")
         second.charge("revoked", "fee", 17)
@@ -161,7 +162,8 @@ def test_two_regions_that_change_a_budget_lose_no_credit(start_hosts):  # noqa: 
     heal([east, west])
     expected = {"new": (3, 0, 22), "changed": (3, 0, 22), "shared": (4, 6, 2121), "later": (0, 0, 20),
                 "team": (0, 0, 10), "revoked": (17, 0, 0)}
-    for writer in apis:  # a write stores what reads have restored
+    for node, writer in zip((east, west), apis):  # a write stores what reads have restored
+        take_by_force(node)
         for name, balance in expected.items():
             wait_balance(apis, name, balance)
             assert writer.topup(name, f"nothing {apis.index(writer)}", 0) == "credited"

@@ -6,7 +6,8 @@ import time
 import pytest
 
 from cluster import wait_digests, wait_mesh
-from support.budgets import DAY, FLAGS, HOUR, MINUTE, Resending, RespBudgets, meter, metered, run_many, wait_equal
+from support.budgets import (DAY, FLAGS, HOUR, MINUTE, Resending, RespBudgets, meter, metered, run_many, take_by_force,
+                             wait_equal)
 from support.budgets import clock  # noqa: F401 (fixture)
 from support.hosts import isolated, start_hosts  # noqa: F401 (fixture)
 from support.levels import wait_strict
@@ -25,7 +26,7 @@ def id_bytes(node):
 
 
 def charge_others(node, count):
-    run_many(node, [("CHARGE", "other", id, 1, "CAP", 10 ** 9, "METER", "x", 1, "METER", "y", 1)
+    run_many(node, [("CHARGE", f"other {node.port}", id, 1, "CAP", 10 ** 9, "METER", "x", 1, "METER", "y", 1)
                     for id in itertools.islice(numbers, count)])
 
 
@@ -67,7 +68,7 @@ def test_the_ids_of_strict_steps_are_dropped_long_before_the_window_ends(cluster
                 shrunk.add(node)
     wait_equal(lambda: [id_bytes(node) for node in nodes], [0] * len(nodes))
     for node, level in itertools.product(nodes, ["local", "strict"]):
-        settle(node, "job", 5, consistency=level)
+        settle(take_by_force(node) if WEST in regions else node, "job", 5, consistency=level)
     wait_counted(nodes, 5, 1)
 
 
@@ -114,7 +115,7 @@ def test_a_resend_at_failover_counts_once_although_the_ids_fill_their_memory(clu
     west.stop()
     settle(east, "resent", 2)
     east.kill()
-    settle(west.start(), "resent", 2)
+    settle(take_by_force(west.start()), "resent", 2)
     clock.advance(11 * MINUTE)  # no later step can be a resend of one that only the failed region has
     batches, batch = 8, MIB // 4 // STEP_BYTES
     for _ in range(batches):
@@ -150,7 +151,7 @@ def test_a_flood_of_new_ids_does_not_displace_those_of_a_failover(cluster, flood
     west.stop()
     settle(east, "resent", 2)
     east.kill()
-    settle(west.start(), "resent", 2)
+    settle(take_by_force(west.start()), "resent", 2)
     charge_others(west, 100)  # these complete the chunk that holds its ids
     pass_time(6)  # younger ids are never abandoned
     flood(west, 2 * MIB // STEP_BYTES)

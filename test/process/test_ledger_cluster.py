@@ -8,7 +8,7 @@ import redis
 
 from cluster import wait_digests, wait_mesh
 from support.budget_stories import crash
-from support.budgets import FLAGS, HttpBudgets, Resending, RespBudgets, fails, run_many, start
+from support.budgets import FLAGS, HttpBudgets, Resending, RespBudgets, fails, run_many, start, take_by_force
 from support.cli import output_at, run_quipu
 from support.forwarding import by_name, forwarding, needs_route, start_three, start_voters, wait_forwarding
 from support.ledger_consumer import Consumer, acknowledge, brief, due, enable, read
@@ -82,7 +82,7 @@ def test_a_failover_forks_the_chain_and_the_return_merges_it(cluster):
     client(east).charge("a", "unreplicated", 5)
     topup, unreplicated = consumer.drain(east)
     east.kill()
-    client(west.start()).charge("a", "west", 1)
+    client(take_by_force(west.start())).charge("a", "west", 1)
     [fork] = consumer.drain(west)
     assert (fork["parent_chain"], fork["seq"], fork["balance"]) == (topup["chain"], 2, "99")
     east.start()

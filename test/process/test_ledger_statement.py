@@ -17,7 +17,7 @@ from decimal import Decimal
 import pytest
 
 from cluster import QUIPU, ROOT, clean_environment, wait_digests, wait_mesh
-from support.budgets import DAY, FLAGS, HOUR, MINUTE, HttpBudgets, Resending, meter, start, wait_equal
+from support.budgets import DAY, FLAGS, HOUR, MINUTE, HttpBudgets, Resending, meter, start, take_by_force, wait_equal
 from support.budgets import clock  # noqa: F401 (fixture)
 from support.cli import output_at, run_quipu
 from support.ledger import COLUMNS
@@ -570,7 +570,7 @@ def test_a_failover_and_the_return_of_the_region(cluster, clock, ledger):  # noq
     api.charge("acme", "both", 2)
     east.stop()
     clock.advance(MINUTE)
-    api = Resending(HttpBudgets(west.start()))
+    api = Resending(HttpBudgets(take_by_force(west.start())))
     api.charge("acme", "both", 2)
     api.charge("acme", "west", 4)
     east.start()
@@ -582,6 +582,7 @@ def test_a_failover_and_the_return_of_the_region(cluster, clock, ledger):  # noq
     assert brief(ledger.statement()) == [*merged, "unlisted 0 provisional adjusted"]
     api.charge("acme", "after", 8)
     wait_digests(nodes)
+    output_at(east, "budget", "take-over", "--from", "west")
     Resending(HttpBudgets(east)).charge("acme", "back", 16)
     wait_digests(nodes)
     export(east, ledger)

@@ -5,7 +5,7 @@ import time
 from datetime import datetime
 
 from cluster import wait_digests, wait_mesh
-from support.budgets import FLAGS, Clock, wait_equal
+from support.budgets import FLAGS, Clock, take_by_force, wait_equal
 from support.cli import output_at, run_at
 from support.hosts import partitioned, start_hosts  # noqa: F401 (fixture)
 from support.levels import wait_strict
@@ -40,6 +40,7 @@ def test_usage_is_incomplete_until_an_operator_accepts_it(start_hosts, tmp_path)
 
     began, charges = time.time(), 0
     with partitioned([east], [west]):
+        take_by_force(west)
         while time.time() < began + 8 or charges < 20_000:
             for node in nodes:
                 send_all(node, (charge("acme", "tokens", "calls") for _ in range(500)))

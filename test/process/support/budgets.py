@@ -191,6 +191,20 @@ def run_many(node, steps):
     assert all(reply.startswith(b"*1\r\n") for reply in replies), replies
 
 
+def take_by_force(node, sources=("east", "west")):
+    """Makes the node's region the home of all budgets that it has, without asking the other regions."""
+    region = node.members()[node.id].get("region")
+
+    def take(source):
+        answer = node.http.post("/v1/budget-take-over", {"from": source, "to": region, "force": True})
+        assert answer.status == 200 and "cursor" not in answer.json, answer
+        return True
+    for source in sources if region else ():
+        if source != region:
+            eventually(lambda source=source: take(source), 30)
+    return node
+
+
 def fails(pattern):
     return pytest.raises(Failure, match=pattern)
 
