@@ -2,8 +2,8 @@
 #include "command/budget/forward_log.h"
 
 #include "command/atomic.h"
-#include "command/counter.h"
 #include "command/forward.h"
+#include "command/reserved.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -25,12 +25,10 @@ struct log_name {
     char text[sizeof KEY_PREFIX + 16];
 };
 
-/* Discarding the ledger deletes the reserved keys of the other databases. */
 static struct key_ref log_key(const struct command_context *c, struct forward_origin origin, struct log_name *room)
 {
     snprintf(room->text, sizeof room->text, KEY_PREFIX "%016" PRIx64, origin.node);
-    const struct key key = command_key(c, bytes_of_text(room->text));
-    return key_in_db(key.name, key.hash, UNFLUSHED_DB);
+    return unflushed_key(c, bytes_of_text(room->text));
 }
 
 static bool log_covers(const struct origin_log *log, uint64_t number)
