@@ -44,6 +44,7 @@ struct command_context {
     bool has_peer_writes;           /* a peer may have run one of its steps (forward.h) */
     bool has_replaced_meter;        /* the replies have yet to wait for the peers (admission.h) */
     bool has_chosen_level;          /* the client has replaced the node's default consistency level */
+    bool writes_budget_keys;        /* a budget call is running, so they are not refused (budget/ownership.h) */
     uint32_t db;                    /* the selected database */
     uint32_t tickets[SAMPLE_KINDS]; /* the latest ticket of each kind (sample.h) */
     uint32_t merge_ticket;          /* of the atomic section (keyspace/gate.h) */
