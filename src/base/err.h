@@ -30,6 +30,7 @@
     X(VALUE_TOO_LONG, "string exceeds maximum allowed size (512 KiB)")                                                 \
     X(READ_TOO_LONG, "reply exceeds the limit of 64 MiB; ask for fewer values")                                        \
     X(ID_REUSED, "this id was used with another amount")                                                               \
+    X(BUDGET_KEY, "the key belongs to a budget")                                                                       \
     X(IDS_FULL, "no room for more ids")                                                                                \
     X(CURSOR_LOST, "invalid cursor: the node that began this scan has restarted or is unreachable; start again")       \
     X(CURSOR_FOREIGN, "the cursor is from another node; use it outside this transaction, or before the script writes") \

@@ -3,6 +3,7 @@
  * functions of src/command with a context, and format the result. Those functions guarantee:
  *
  *  (1) A key is validated, and checked against the user's role and prefixes, before it is read or written.
+ *      Only budget calls write the keys of a budget.
  *  (2) wait_commit covers every value that they returned, and every absence. The session passes it to the connection in
  *      session_result, and the connection holds the reply until that commit is durable. A client can waive
  *      this for a rate limit (command_skip_sync).
@@ -13,6 +14,7 @@
 #include "access/access.h"
 #include "access/rules.h"
 #include "command/blocked.h"
+#include "command/budget_guard.h"
 #include "command/key_claims.h"
 #include "command/sample.h"
 #include "command/service.h"
@@ -44,7 +46,7 @@ struct command_context {
     bool has_peer_writes;           /* a peer may have run one of its steps (forward.h) */
     bool has_replaced_meter;        /* the replies have yet to wait for the peers (admission.h) */
     bool has_chosen_level;          /* the client has replaced the node's default consistency level */
-    bool writes_budget_keys;        /* a budget call is running, so they are not refused (budget/ownership.h) */
+    bool writes_budget_keys;        /* a budget call is running, so they are not refused (budget_guard.h) */
     uint32_t db;                    /* the selected database */
     uint32_t tickets[SAMPLE_KINDS]; /* the latest ticket of each kind (sample.h) */
     uint32_t merge_ticket;          /* of the atomic section (keyspace/gate.h) */
@@ -78,11 +80,19 @@ static inline bool key_name_is_valid(struct bytes name)
 bool command_authorize(const struct command_context *c, enum right right);
 bool command_authorize_key(const struct command_context *c, struct bytes name);
 
-/* Rule (1). ERR_DENIED, or ERR_INVALID for a name that is empty or too long. */
-MUST_USE static inline enum err command_check_key(const struct command_context *c, enum right right, struct bytes name)
+/* The part of rule (1) that reads no data. ERR_DENIED, or ERR_INVALID for a name that is empty or too long. */
+MUST_USE static inline enum err command_check_name(const struct command_context *c, enum right right, struct bytes name)
 {
     if (!c->is_unrestricted && !(command_authorize(c, right) && command_authorize_key(c, name))) return ERR_DENIED;
     return !key_name_is_valid(name) ? ERR_INVALID : key_is_reserved(name) ? ERR_DENIED : ERR_OK;
+}
+
+/* Rule (1). Fails like command_check_name, or for a write with ERR_BUDGET_KEY. */
+MUST_USE static inline enum err command_check_key(const struct command_context *c, enum right right, struct bytes name)
+{
+    const enum err err = command_check_name(c, right, name);
+    if (err != ERR_OK || right == RIGHT_READ || c->writes_budget_keys) return err;
+    return budget_guard_key(c->service, c->db, name);
 }
 
 /* Gives a new connection tickets that are unrelated to those of the others. */

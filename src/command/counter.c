@@ -187,6 +187,17 @@ bool command_copy_has_meter(const struct command_context *c, const struct copy_r
     return command_is_meter(c, request->from, c->db) || command_is_meter(c, request->to, request->to_db);
 }
 
+/* The destination may be in another database, and COPY only reads its source. */
+static enum err check_copy(const struct command_context *c, const struct key_copy *copy)
+{
+    enum err err = command_check_name(c, RIGHT_WRITE, copy->from.name);
+    if (err == ERR_OK) err = command_check_name(c, RIGHT_WRITE, copy->to.name);
+    if (err != ERR_OK || c->writes_budget_keys) return err;
+    if (copy->moves) err = budget_guard_key(c->service, copy->from.db, copy->from.name);
+    if (err == ERR_OK) err = budget_guard_key(c->service, copy->to.db, copy->to.name);
+    return err == ERR_OK ? budget_guard_copy(c->service, &copy->from, copy->to.name) : err;
+}
+
 enum err command_copy(struct command_context *c, const struct copy_request *request)
 {
     const struct key_copy copy = { .from = command_key_ref(c, request->from),
@@ -195,8 +206,7 @@ enum err command_copy(struct command_context *c, const struct copy_request *requ
                                    .moves = request->moves,
                                    .may_lack_writes = command_may_lack_writes(c) };
     uint64_t commit = 0;
-    enum err err = command_check_key(c, RIGHT_WRITE, copy.from.name);
-    if (err == ERR_OK) err = command_check_key(c, RIGHT_WRITE, copy.to.name);
+    enum err err = check_copy(c, &copy);
     struct key_job *job = NULL;
     const bool is_other = request->to_db != c->db || !bytes_equal(copy.from.name, copy.to.name);
     const bool from_meter = is_other && command_is_meter(c, request->from, c->db);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "http/answer.h"
 
+#include "command/budget_guard.h"
 #include "http/json.h"
 #include "http/routes/pages.h"
 
@@ -47,6 +48,8 @@ enum fault fault_of_err(enum err err)
         return FAULT_VALUE_LARGE;
     case ERR_ID_REUSED:
         return FAULT_ID_REUSED;
+    case ERR_BUDGET_KEY:
+        return FAULT_BUDGET_KEY;
     case ERR_IDS_FULL:
         return FAULT_IDS_FULL;
     case ERR_SKEWED:
@@ -59,6 +62,11 @@ enum fault fault_of_err(enum err err)
 const char *fault_title(enum fault fault)
 {
     return faults[fault].title;
+}
+
+const char *fault_detail(enum fault fault)
+{
+    return fault == FAULT_BUDGET_KEY ? budget_guard_refusal() : fault_title(fault);
 }
 
 void answer_begin(struct answer *a, enum style style)
@@ -80,7 +88,7 @@ void answer_release(struct answer *a)
 
 void answer_fail(struct answer *a, enum fault fault, const char *detail)
 {
-    answer_fail_with(a, fault, bytes_of_text(detail ? detail : faults[fault].title));
+    answer_fail_with(a, fault, bytes_of_text(detail ? detail : fault_detail(fault)));
 }
 
 void answer_fail_with(struct answer *a, enum fault fault, struct bytes text)

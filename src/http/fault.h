@@ -25,6 +25,7 @@
     X(NOT_NUMBER, 409, "wrong-type", "The value is not a number, or the result would not be")                          \
     X(VALUE_LARGE, 413, "body-too-large", "A value has at most 512 KiB")                                               \
     X(CONFLICT, 409, "conflict", "The request conflicts with the state of the cluster")                                \
+    X(BUDGET_KEY, 409, "budget-key", "Only budget calls can write the keys of a budget")                               \
     X(NOT_HELD, 409, "not-held", "The hold has ended")                                                                 \
     X(NO_DATA, 409, "no-data-directory", "The node has no data directory")                                             \
     X(LENGTH, 411, "length-required", "A body is required")                                                            \
@@ -63,5 +64,7 @@ enum fault { FAULT_NONE, FAULT_LIST(X) FAULT_COUNT };
 /* The fault for a command's error, which must not be ERR_OK. */
 enum fault fault_of_err(enum err err);
 const char *fault_title(enum fault fault);
+/* The default message for a fault that this thread has just met: its title, unless there is more to say. */
+const char *fault_detail(enum fault fault);
 
 #endif

@@ -11,13 +11,21 @@ static enum fault fault_of_error(struct bytes error)
         const char *start;
         enum fault fault;
     } faults[] = {
-        { "NOPERM ", FAULT_FORBIDDEN },         { "The user executing the script can't", FAULT_FORBIDDEN },
-        { "CROSSSLOT ", FAULT_CROSS_SHARD },    { "IDREUSED ", FAULT_ID_REUSED },
-        { "UNCONFIRMED ", FAULT_UNCONFIRMED },  { "LOADING ", FAULT_LOADING },
-        { "CLUSTERDOWN ", FAULT_LOADING },      { "NOREPLICAS ", FAULT_NO_REPLICAS },
-        { "request discarded", FAULT_CLOSING }, { "Server is shutting down", FAULT_CLOSING },
-        { err_text(ERR_FENCED), FAULT_FENCED }, { err_text(ERR_SKEWED), FAULT_SKEWED },
-        { "MISCONF ", FAULT_DISK_FULL },        { "OOM ", FAULT_MEMORY },
+        { "NOPERM ", FAULT_FORBIDDEN },
+        { "The user executing the script can't", FAULT_FORBIDDEN },
+        { "CROSSSLOT ", FAULT_CROSS_SHARD },
+        { "IDREUSED ", FAULT_ID_REUSED },
+        { "UNCONFIRMED ", FAULT_UNCONFIRMED },
+        { "LOADING ", FAULT_LOADING },
+        { "CLUSTERDOWN ", FAULT_LOADING },
+        { "NOREPLICAS ", FAULT_NO_REPLICAS },
+        { "request discarded", FAULT_CLOSING },
+        { "Server is shutting down", FAULT_CLOSING },
+        { err_text(ERR_FENCED), FAULT_FENCED },
+        { err_text(ERR_SKEWED), FAULT_SKEWED },
+        { "MISCONF ", FAULT_DISK_FULL },
+        { "OOM ", FAULT_MEMORY },
+        { BUDGET_KEY_CODE " ", FAULT_BUDGET_KEY },
     };
     if (!bytes_take_prefix(&error, "ERR "))
         (void)bytes_take_prefix(&error, "EXECABORT Transaction discarded because of: ");

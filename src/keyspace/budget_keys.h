@@ -25,6 +25,15 @@ extern const char *const part_suffixes[PARTS];
 
 enum key_type budget_part_type(enum budget_part part);
 
+struct budget_key_room {
+    uint8_t bytes[BUDGET_NAME_BYTES_MAX + sizeof ":entries:history"];
+};
+/* The key of a part before PARTS, as a view of *room. */
+struct bytes budget_part_key(struct bytes name, enum budget_part part, struct budget_key_room *room);
+
+/* A fast test for every write. If it is false, budget_key_next finds nothing. */
+bool budget_key_is_possible(struct bytes key);
+
 struct budget_key {
     struct bytes name; /* of the budget, as a view of the key */
     enum budget_part part;

@@ -130,7 +130,7 @@ void incremental_release(struct resp_session *s)
 {
     struct incremental *c = &s->incremental;
     incremental_suspend(s);
-    command_flush_end(&s->context, &c->flush);
+    command_flush_end(&s->context, &c->flush.cells);
     command_release_jobs(&s->context);
     if (s->context.claim.state == CLAIM_HELD) command_release_keys(&s->context);
     if (c->state) c->free_state(c->state);

@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/consistency.h"
+#include "command/flush.h"
 #include "command/listing.h"
 #include "resp/glob_filter.h"
 
@@ -23,7 +24,7 @@ struct incremental {
     incremental_slice *slice; /* NULL: no incremental command is running */
     void *task;               /* scheduler handle, from the second slice on, except while the client is blocked */
     bool has_yielded;         /* a slice has run */
-    struct flush flush;
+    struct database_flush flush;
     struct walk walk;   /* cursor over keys */
     struct cursor next; /* for the client */
     uint32_t bucket;    /* cursor over channels */

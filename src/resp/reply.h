@@ -13,6 +13,7 @@
 /* Error codes: the first word of an error reply. */
 #define REPLY_ERRORS(X)                                                                                                \
     X(ERR)                                                                                                             \
+    X(BUDGETKEY)                                                                                                       \
     X(EXECABORT)                                                                                                       \
     X(IDREUSED)                                                                                                        \
     X(INVALIDOBJ)                                                                                                      \

@@ -60,7 +60,7 @@ struct resp_session *resp_session_new(const struct service *service, const struc
 
 bool resp_session_must_finish(const struct resp_session *s)
 {
-    return s->context.has_atomic_writes || s->context.jobs || s->incremental.flush.is_under_way ||
+    return s->context.has_atomic_writes || s->context.jobs || s->incremental.flush.cells.is_under_way ||
            s->incremental.must_finish;
 }
 
@@ -446,7 +446,7 @@ static size_t pipeline_run(struct resp_session *s, struct bytes input, size_t ou
 /* True if the command has ended. One that is to be dispatched again has no reply yet. */
 static bool run_slice(struct resp_session *s)
 {
-    const bool writes = s->context.jobs || s->incremental.flush.is_under_way;
+    const bool writes = s->context.jobs || s->incremental.flush.cells.is_under_way;
     const enum consistency level = s->incremental.own_level ? *s->incremental.own_level : transaction_level(s);
     const enum request_verdict verdict = command_admit_slice(&s->context, level, writes);
     if (verdict == ADMIT_WAIT) {

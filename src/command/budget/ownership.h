@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ownership: which of the stored keys belong to a budget. */
+/* ownership: the budgets that a user may know of, and their keys. budget_guard.h has the rules. */
 #ifndef QUIPU_COMMAND_BUDGET_OWNERSHIP_H
 #define QUIPU_COMMAND_BUDGET_OWNERSHIP_H
 

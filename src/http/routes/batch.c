@@ -38,6 +38,15 @@ bool http_batch_refuse_item(const struct http_batch *batch, size_t at, const cha
     return exchange_refuse(batch->exchange, "item %zu: %s; nothing was applied", at, error);
 }
 
+bool http_batch_check_keys(const struct http_batch *batch)
+{
+    struct exchange *x = batch->exchange;
+    enum err err = ERR_OK;
+    for (struct reader r = reader_of(buffer_view(x->names)); err == ERR_OK && reader_left(&r) > 0;)
+        err = budget_guard_key(x->service, x->context->db, reader_string(&r, NAME_BYTES_MAX));
+    return exchange_succeeded(x, err);
+}
+
 void http_batch_apply(const struct http_batch *batch, void (*apply_item)(const struct http_batch *batch, size_t at))
 {
     struct buffer *body = &batch->exchange->answer->body;

@@ -22,6 +22,8 @@ void http_batch_release(struct http_batch *batch);
 /* Call one of these for each item, in order. The first authorizes its key, and the second returns false. */
 bool http_batch_accept_item(struct http_batch *batch, size_t at, struct bytes name, bool derives_id);
 bool http_batch_refuse_item(const struct http_batch *batch, size_t at, const char *error);
+/* Call after the request is admitted. It refuses the whole batch if one of its keys is a budget's. */
+bool http_batch_check_keys(const struct http_batch *batch);
 /* Writes the response. apply_item writes one item's result, or calls http_batch_write_error. */
 void http_batch_apply(const struct http_batch *batch, void (*apply_item)(const struct http_batch *batch, size_t at));
 void http_batch_write_error(const struct http_batch *batch, struct bytes name, const char *error);

@@ -196,7 +196,7 @@ static bool batch_check(struct http_batch *batch)
         if (!http_batch_accept_item(batch, at, name_view(&args.name), derives_id(x, &args))) return false;
         uses_values |= has_condition(&args);
     }
-    return exchange_owns_keys(x) && exchange_admit(x, uses_values) &&
+    return exchange_owns_keys(x) && exchange_admit(x, uses_values) && http_batch_check_keys(batch) &&
            exchange_succeeded(x, keyspace_writes_refused(x->service->keyspace));
 }
 
@@ -207,7 +207,7 @@ static void apply_item(const struct http_batch *batch, size_t at)
     batch_read_item(batch, at, &args);
     const struct bytes name = name_view(&args.name);
     enum fault fault = increment(x, &args, name);
-    if (fault != FAULT_NONE) http_batch_write_error(batch, name, fault_title(fault));
+    if (fault != FAULT_NONE) http_batch_write_error(batch, name, fault_detail(fault));
 }
 
 static enum err batch_preflight(void *context, struct write_limits limits)

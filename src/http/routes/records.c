@@ -184,7 +184,7 @@ static bool check_batch(struct http_batch *batch)
         item.event.has_id |= uses_header_id(x, &item);
         x->may_be_replay |= event_may_be_replay(x->service, &item.event);
     }
-    if (!exchange_owns_keys(x) || !exchange_admit(x, x->may_be_replay)) return false;
+    if (!exchange_owns_keys(x) || !exchange_admit(x, x->may_be_replay) || !http_batch_check_keys(batch)) return false;
     if (!request_is_conditional(x->request))
         return exchange_succeeded(x, keyspace_writes_refused(x->service->keyspace));
     return exchange_fail(x, FAULT_PRECONDITION, "a batch of events takes neither If-Match nor If-None-Match");
@@ -200,7 +200,8 @@ static void apply_item(const struct http_batch *batch, size_t at)
     if (uses_header_id(x, &item)) /* such ids are stored, so their derivation must not change */
         take_header_id(&item, request_id_derive(x->request->key.id, batch->occurrences[at]));
     const enum fault fault = record(x, &item, &result, &detail);
-    if (fault != FAULT_NONE) http_batch_write_error(batch, name_view(&item.name), detail ? detail : fault_title(fault));
+    if (fault != FAULT_NONE)
+        http_batch_write_error(batch, name_view(&item.name), detail ? detail : fault_detail(fault));
 }
 
 void route_records(struct exchange *x)

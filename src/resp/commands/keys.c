@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Commands on keys of any type: deleting, inspecting, copying and flushing. */
 #include "base/alloc.h"
-#include "command/admin.h"
+#include "command/flush.h"
 #include "command/jobs.h"
 #include "command/write_group.h"
 #include "resp/commands/counter.h"
@@ -76,9 +76,11 @@ static enum err delete_later(struct resp_session *s, const struct request *q, ui
 
 void keys_del(struct resp_session *s, const struct request *q)
 {
-    if (!check_key_names(s, q, 1, 1)) return;
     struct deletion d = { 0 };
     enum err err = ERR_OK;
+    for (uint32_t i = 1; i < q->argc && err == ERR_OK; i++)
+        err = command_check_key(&s->context, RIGHT_WRITE, request_arg(q, i));
+    if (!succeeded(s, err)) return;
     uint32_t i = 1;
     const bool has_several_keys = q->argc > 2;
     if (has_several_keys) write_group_begin(&s->context);
@@ -200,9 +202,9 @@ void keys_copy(struct resp_session *s, const struct request *q)
 
 static bool flush_slice(struct resp_session *s)
 {
-    struct flush *flush = &s->incremental.flush;
-    enum err err = command_flush_step(&s->context, flush);
-    if (err == ERR_OK && !flush->has_ended) return false;
+    struct database_flush *flush = &s->incremental.flush;
+    enum err err = database_flush_step(&s->context, flush);
+    if (err == ERR_OK && !flush->cells.has_ended) return false;
     if (succeeded(s, err)) reply_ok(&s->reply);
     return true;
 }
@@ -214,8 +216,8 @@ static void flush_except(struct resp_session *s, const struct request *q, uint32
         reply_syntax_error(s);
         return;
     }
-    s->incremental.flush.spared_dbs = spared_dbs;
-    if (succeeded(s, command_flush_begin(&s->context, &s->incremental.flush))) incremental_begin(s, flush_slice);
+    s->incremental.flush.cells.spared_dbs = spared_dbs;
+    if (succeeded(s, database_flush_begin(&s->context, &s->incremental.flush))) incremental_begin(s, flush_slice);
 }
 
 void keys_flush(struct resp_session *s, const struct request *q)

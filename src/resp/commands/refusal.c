@@ -50,6 +50,8 @@ void reply_refused(struct resp_session *s, enum err err)
     if (err == ERR_FENCED && consistency_retries_fenced(s)) return;
     if (err == ERR_INVALID)
         reply_error(&s->reply, "ERR key must be 1 to " TEXT(NAME_BYTES_MAX) " bytes long");
+    else if (err == ERR_BUDGET_KEY)
+        reply_errorf(&s->reply, BUDGET_KEY_CODE " %s", budget_guard_refusal());
     else if (err == ERR_NOMEM)
         reply_error(&s->reply, memory_report_refusal(s->service, refusal_text(err)));
     else
