@@ -8,7 +8,7 @@
 #define KEY_SHOWN_BYTES_MAX 255u
 #define FIELDS_MAX 4u
 
-static const char *const marks[] = { "version", "cap", NULL };
+static const char *const marks[] = { BUDGET_MARK_VERSION, BUDGET_MARK_CAP, NULL };
 static const char *const request_fields[] = { "reserve", "settle", "release", "topup", NULL };
 
 static _Thread_local char refusal[KEY_SHOWN_BYTES_MAX + BUDGET_NAME_BYTES_MAX + 160];
@@ -101,27 +101,16 @@ static enum err refuse_mark(struct bytes key, struct bytes name)
     return ERR_BUDGET_KEY;
 }
 
-/* Out of line, so that an ordinary key does not pay for its stack frame. */
-__attribute__((noinline)) static enum err refuse_if_owned(const struct service *service, uint32_t db, struct bytes key)
+enum err budget_guard_possible_key(const struct service *service, uint32_t db, struct bytes key)
 {
     const struct bytes name = budget_owner_of(service, db, key);
     return name.len > 0 ? refuse_key(key, name) : ERR_OK;
 }
 
-enum err budget_guard_key(const struct service *service, uint32_t db, struct bytes key)
+enum err budget_guard_mark(const struct service *service, struct bytes key)
 {
-    if (!keyspace_has_collections(service->keyspace) || !budget_key_is_possible(key)) return ERR_OK;
-    return refuse_if_owned(service, db, key);
-}
-
-enum err budget_guard_field(const struct service *service, struct bytes key, struct bytes field)
-{
-    for (const char *const *mark = marks; *mark; mark++) {
-        if (!bytes_equal(field, bytes_of_text(*mark))) continue;
-        const struct bytes name = budget_name_of_sums(key);
-        if (name.len > 0 && is_routable(service, name)) return refuse_mark(key, name);
-    }
-    return ERR_OK;
+    const struct bytes name = budget_name_of_sums(key);
+    return name.len > 0 && is_routable(service, name) ? refuse_mark(key, name) : ERR_OK;
 }
 
 enum err budget_guard_copy(const struct service *service, const struct key_ref *from, struct bytes to)

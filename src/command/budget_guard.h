@@ -18,6 +18,14 @@
 
 #define BUDGET_KEY_CODE "BUDGETKEY" /* of the error reply in RESP */
 
+#define BUDGET_MARK_VERSION "version"
+#define BUDGET_MARK_CAP "cap"
+
+static inline bool budget_is_mark(struct bytes field)
+{
+    return bytes_equal(field, bytes_of_text(BUDGET_MARK_VERSION)) || bytes_equal(field, bytes_of_text(BUDGET_MARK_CAP));
+}
+
 /* Rule (1). The name has 1 to BUDGET_NAME_BYTES_MAX bytes. *ret_commit, unless it is NULL, covers the answer. */
 bool budget_is_marked(const struct service *service, uint32_t db, struct bytes name, uint64_t *ret_commit);
 /* The name of the budget that owns the key, as a view of the key. Empty if there is none. */
@@ -25,9 +33,16 @@ struct bytes budget_owner_of(const struct service *service, uint32_t db, struct 
 
 /* The checks take valid key names, and fail with ERR_BUDGET_KEY. */
 
-MUST_USE enum err budget_guard_key(const struct service *service, uint32_t db, struct bytes key);
-/* In addition to that, before a field of a hash is set or incremented. */
-MUST_USE enum err budget_guard_field(const struct service *service, struct bytes key, struct bytes field);
+MUST_USE __attribute__((cold, noinline)) enum err budget_guard_possible_key(const struct service *service, uint32_t db,
+                                                                            struct bytes key);
+/* Before any write. It reads stored data only for a name that a budget could own. */
+MUST_USE static inline enum err budget_guard_key(const struct service *service, uint32_t db, struct bytes key)
+{
+    const bool may_be_owned = keyspace_has_collections(service->keyspace) && budget_key_is_possible(key);
+    return may_be_owned ? budget_guard_possible_key(service, db, key) : ERR_OK;
+}
+/* In addition to that, before a field for which budget_is_mark is set or incremented. */
+MUST_USE __attribute__((cold, noinline)) enum err budget_guard_mark(const struct service *service, struct bytes key);
 /* In addition to that, before the key `from` is copied or renamed to `to`. */
 MUST_USE enum err budget_guard_copy(const struct service *service, const struct key_ref *from, struct bytes to);
 /* For a step, whose key NAME:request:ID may be another budget's: the id "b:sums" of `a` names a key of "a:request:b".

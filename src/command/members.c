@@ -14,14 +14,10 @@ static enum err check(const struct command_context *c, enum right right, struct 
     return err;
 }
 
-/* For the fields that a write would set or increment. */
-static enum err check_marks(const struct command_context *c, struct key key, const struct member_value *fields,
-                            uint32_t count)
+/* For a field that a write would set or increment. */
+static inline enum err check_mark(const struct command_context *c, struct key key, struct bytes field)
 {
-    enum err err = ERR_OK;
-    for (uint32_t i = 0; i < count && err == ERR_OK && !c->writes_budget_keys; i++)
-        err = budget_guard_field(c->service, key.name, fields[i].name);
-    return err;
+    return budget_is_mark(field) && !c->writes_budget_keys ? budget_guard_mark(c->service, key.name) : ERR_OK;
 }
 
 enum err command_members_read(struct command_context *c, struct key key, enum key_type type,
@@ -53,7 +49,8 @@ enum err command_members_write(struct command_context *c, struct key key, enum k
     /* SADD reports a wrong type before a long name, so it leaves both checks to the keyspace. */
     const bool checks_names = type == KEY_HASH || (type == KEY_SORTED_SET && write->kind != CHANGE_DELETE);
     enum err err = check(c, RIGHT_WRITE, key, members, checks_names ? count : 0);
-    if (err == ERR_OK && type == KEY_HASH && write->kind != CHANGE_DELETE) err = check_marks(c, key, members, count);
+    for (uint32_t i = 0; i < count && err == ERR_OK && type == KEY_HASH && write->kind != CHANGE_DELETE; i++)
+        err = check_mark(c, key, members[i].name);
     if (err != ERR_OK) return err;
     err = keyspace_members_write(c->service->keyspace, &ref, type, write, members, count, ret_key);
     return record_write(c, err, ret_key, write->kind == CHANGE_ADD ? count : 0);
@@ -103,9 +100,8 @@ enum err command_field_add(struct command_context *c, struct key key, struct byt
 {
     const struct key_ref ref = command_key_ref(c, key);
     struct read_result reading;
-    const struct member_value member = { .name = field };
-    enum err err = check(c, RIGHT_WRITE, key, &member, 1);
-    if (err == ERR_OK) err = check_marks(c, key, &member, 1);
+    enum err err = command_check_key(c, RIGHT_WRITE, key.name);
+    if (err == ERR_OK) err = field.len > NAME_BYTES_MAX ? ERR_TOO_LONG : check_mark(c, key, field);
     if (err != ERR_OK) return err;
     err = keyspace_field_add(c->service->keyspace, &ref, field, delta, &reading);
     if (err == ERR_OK) *ret_value = reading.value;

@@ -21,24 +21,41 @@ struct bytes budget_part_key(struct bytes name, enum budget_part part, struct bu
     return bytes_of(room->bytes, name.len + suffix.len);
 }
 
-/* Looks for the infix's rarest letter. */
-static bool has_request_infix(struct bytes key)
+#define WINDOW_BYTES 11u /* that has_infix_end reads; also the length of the shortest key of a request */
+
+typedef uint8_t eight_bytes __attribute__((vector_size(8)));
+
+static inline eight_bytes load_eight(const uint8_t *at)
 {
-    const size_t len = sizeof REQUEST_INFIX - 1, before = sizeof ":re" - 1;
-    if (key.len <= len) return false;
-    const uint8_t *const end = key.ptr + key.len - len + before + 1;
-    for (const uint8_t *q = key.ptr + 1 + before; (q = memchr(q, 'q', (size_t)(end - q))) != NULL; q++) {
-        if (memcmp(q - before, REQUEST_INFIX, len) == 0) return true;
-    }
-    return false;
+    eight_bytes bytes;
+    memcpy(&bytes, at, sizeof bytes);
+    return bytes;
+}
+
+/* Whether "es?:", the end of REQUEST_INFIX, starts in one of the next eight bytes. */
+static inline bool has_infix_end(const uint8_t *at)
+{
+    return (uint64_t)((load_eight(at) == 'e') & (load_eight(at + 1) == 's') & (load_eight(at + 3) == ':')) != 0;
+}
+
+/* Out of line, so that its caller needs no stack frame. */
+__attribute__((noinline)) static bool has_infix(struct bytes key)
+{
+    return bytes_find(key, REQUEST_INFIX) < key.len;
 }
 
 bool budget_key_is_possible(struct bytes key)
 {
-    if (key.len <= sizeof ":sums" - 1) return false;
-    const uint8_t *const last = key.ptr + key.len - 4;
-    return memcmp(last, "pent", 4) == 0 || memcmp(last, "ries", 4) == 0 || memcmp(last, "sums", 4) == 0 ||
-           memcmp(last, "tory", 4) == 0 || memcmp(last - 1, "ded:", 4) == 0 || has_request_infix(key);
+    if (key.len < sizeof "n:sums" - 1) return false;
+    const uint8_t *const end = key.ptr + key.len;
+    if (memcmp(end - 4, "pent", 4) == 0 || memcmp(end - 4, "ries", 4) == 0 || memcmp(end - 4, "sums", 4) == 0 ||
+        memcmp(end - 4, "tory", 4) == 0 || memcmp(end - 5, "ded:", 4) == 0)
+        return true;
+    if (key.len < WINDOW_BYTES) return false;
+    for (size_t at = key.len - WINDOW_BYTES;; at -= lesser(at, 8)) {
+        if (has_infix_end(key.ptr + at)) return has_infix(key);
+        if (at <= sizeof "n:requ" - 1) return false;
+    }
 }
 
 bool budget_key_next(struct bytes key, struct budget_key *split)
@@ -48,7 +65,8 @@ bool budget_key_next(struct bytes key, struct budget_key *split)
         const struct bytes rest = bytes_after(key, len);
         enum budget_part part = 0;
         while (part < PARTS && !bytes_equal(rest, bytes_of_text(part_suffixes[part]))) part++;
-        if (part == PART_REQUEST && !bytes_starts_with(rest, REQUEST_INFIX)) continue;
+        const bool is_request = rest.len >= sizeof REQUEST_INFIX && bytes_starts_with(rest, REQUEST_INFIX);
+        if (part == PART_REQUEST && !is_request) continue;
         *split = (struct budget_key){ bytes_of(key.ptr, len), part };
         return true;
     }
