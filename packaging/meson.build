@@ -7,7 +7,6 @@ install_data('completions/quipu.fish', install_dir: share / 'fish/vendor_complet
 # monitoring/alerts.yml is a link to this file, because a chart must hold its own files.
 install_data('helm/quipu/files/alerts.yml', 'monitoring/grafana-dashboard.json',
   install_dir: share / 'quipu/monitoring')
-install_data('scripts/holds.lua', install_dir: share / 'quipu/scripts')
 emulator = meson.get_external_property('emulator', []) # from a cross file
 custom_target('man', output: 'quipu.1', command: [find_program('python3'), files('../tools/man.py'), emulator, quipu],
   capture: true, install: true, install_dir: get_option('mandir') / 'man1')

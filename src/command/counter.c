@@ -102,8 +102,7 @@ enum err command_apply_once(struct command_context *c, struct key key, const str
     ret_changed->job = NULL;
     if (ret_changed->done && change->kind == CHANGE_ADD)
         stats_add(c->service->stats, ret_changed->is_replay ? STAT_replays : STAT_increments, 1);
-    const bool is_probe = change->amount == 0 && change->fraction == 0; /* it only asks, as budgets do about an id */
-    if (err == ERR_OK && ret_changed->is_rejected && !is_probe) command_record_rejection(c, name);
+    if (err == ERR_OK && ret_changed->is_rejected) command_record_rejection(c, name);
     c->has_replay |= ret_changed->is_replay;
     if (ret_changed->done && ret_changed->before.type == KEY_METER && ret_changed->before.exists)
         note_meter_change(c, name, change->kind, ret_changed);

@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from holds import Holds
+from holds import Holds, start_unguarded, upgrade
 from support.budget_stories import STATES, run_story
 from support.budgets import DAY, HOUR, MINUTE, RespBudgets, fails, keyspace, run_many, start
 from support.budgets import clock, protocol  # noqa: F401 (fixtures)
@@ -302,14 +302,15 @@ def test_thousands_of_holds_keep_their_credit_and_leave_nothing_behind(node, clo
 
 
 def end_hold(node, way, step, id, *cost):
-    if way == "script":
-        return Holds(node, "strict").step(f"a:request:{id}", ["a"], step, *cost)
     return RespBudgets(node).call(step, "a", id, *cost, consistency=way)
 
 
 @pytest.mark.parametrize("is_stored", [False, True], ids=["first step of the period", "later step"])
 @pytest.mark.parametrize("way", ["script", "local"])
-def test_holds_that_end_outside_a_strict_step_make_no_debt(node, clock, way, is_stored):  # noqa: F811
+def test_holds_that_end_outside_a_strict_step_make_no_debt(cluster, clock, way, is_stored):  # noqa: F811
+    """The script runs before an upgrade."""
+    options = {"environment": clock.environment}
+    node = start_unguarded(cluster, **options) if way == "script" else start(cluster, 1, **options)[0]
     api = RespBudgets(node)
     api.topup("a", "trial", 100, ttl_ms=HOUR)
     for id in "xyz":
@@ -317,12 +318,18 @@ def test_holds_that_end_outside_a_strict_step_make_no_debt(node, clock, way, is_
     clock.advance(2 * HOUR)
     if is_stored:
         api.charge("a", "nothing", 0)
-    assert end_hold(node, way, "release", "x") == "released" and api.fields("a", "available", "carried") == (0, 60)
-    assert end_hold(node, way, "settle", "y", 25) == "settled" and api.fields("a", "available", "carried") == (0, 30)
+    if way == "script":
+        assert Holds(node).step("a:request:x", ["a"], "release") == "released"
+        assert Holds(node).step("a:request:y", ["a"], "settle", 25) == "settled"
+        api = RespBudgets(upgrade(node))
+    else:
+        assert end_hold(node, way, "release", "x") == "released" and api.fields("a", "available", "carried") == (0, 60)
+        assert end_hold(node, way, "settle", "y", 25) == "settled"
+    assert api.fields("a", "available", "carried") == (0, 30)
     assert api.settle("a", "z", 30) == "settled" and api.balance("a") == (55, 0, 0)
 
 
-@pytest.mark.parametrize("way", ["strict", "script", "local"])
+@pytest.mark.parametrize("way", ["strict", "local"])
 def test_carried_credit_pays_only_the_costs_of_its_own_holds(node, clock, way):  # noqa: F811
     api = RespBudgets(node)
     api.set("a", 100, "hour")
@@ -338,7 +345,7 @@ def test_carried_credit_pays_only_the_costs_of_its_own_holds(node, clock, way): 
     assert api.charge("a", "fee", 4) == "charged" and api.balance("a") == (65, 0, 60)
 
 
-@pytest.mark.parametrize("way", ["strict", "local", "script", "expiry"])
+@pytest.mark.parametrize("way", ["strict", "local", "expiry"])
 def test_ended_holds_leave_no_fields(node, clock, way):  # noqa: F811
     """The holds overlap, so that some are granted while credit is carried over."""
     api, fields = RespBudgets(node), []
@@ -356,7 +363,7 @@ def test_ended_holds_leave_no_fields(node, clock, way):  # noqa: F811
     assert fields == fields[:1] * 3
 
 
-@pytest.mark.parametrize("way", ["strict", "local", "script"])
+@pytest.mark.parametrize("way", ["strict", "local"])
 def test_costs_within_their_holds_never_make_a_debt(node, clock, way):  # noqa: F811
     api, holds, ends_s, topups, available = RespBudgets(node), {}, {}, [], 0
     for id in map(str, range(600)):
@@ -448,9 +455,10 @@ def test_deletion_forgets_the_pending_plan_the_carried_credit_and_the_revocation
 
 
 def test_a_malformed_expired_hold_does_not_fail_a_step_after_its_writes(cluster):
-    api = RespBudgets(start(cluster, 1)[0])
+    api = RespBudgets(node := start_unguarded(cluster))
     api.topup("a", "pack", 10, ttl_ms=DAY)
     api.reserve("a", "x", 10, HOUR)
     api.revoke("a", "pack")
     api.send("ZADD", "a:entries", 1, "junk")
+    api = RespBudgets(upgrade(node))
     assert api.settle("a", "x", 10) == "settled" and api.balance("a") == (10, 0, 0)

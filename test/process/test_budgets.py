@@ -11,7 +11,6 @@ import pytest
 import redis
 
 from cluster import Cluster
-from holds import SOURCE, Holds, keys_of, released_source
 from http_client import NoAnswer
 from sharding import slot_of, start_shards
 from support.budgets import MINUTE, fails, protocol  # noqa: F401 (fixture)
@@ -99,18 +98,6 @@ def test_calls_are_strict_and_leave_the_connection_at_its_level(cluster):
             b":3\r\n", REFUSED, b":4\r\n", REFUSED, replies[4][:12]]
 
 
-def test_built_in_budget_is_shared_with_the_released_script(node, client):
-    released = Holds(node, "strict", source=released_source())
-    released.step("pay", ["a"], "topup", 10)
-    assert released.step("a:request:old", ["a"], "reserve", 6, MINUTE, 0) == "held"
-    assert budget(client, "RESERVE", "a", "new", 5, MINUTE) == ["refused", 1, "4"]
-    assert budget(client, "TOPUP", "a", "pay", 1) == ["credited"]
-    assert budget(client, "RESERVE", "a", "new", 5, MINUTE) == ["held"]
-    assert released.step("more", ["a"], "reserve", 1, MINUTE, 0) == ["refused", 1, "0"]
-    assert budget(client, "SETTLE", "a", "old", 2) == [released.step("a:request:new", ["a"], "settle", 3)]
-    assert released.status("a") == (5, 0, 6) and budget(client, "GET", "a") == list("5060")
-
-
 def test_roles_and_prefixes_apply(cluster):
     users = cluster.folder / "users"
     roles = "reader", "writer"
@@ -124,7 +111,6 @@ def test_roles_and_prefixes_apply(cluster):
     for request in range(2):
         budget(writer, "SETTLE", "acme:a", request, 1)
     assert budget(reader, "GET", "acme:a") == list("2260")
-    assert reader.eval(SOURCE, 3, *keys_of(["acme:a"]), "status", 0) == [list("226")]
     for client, words in [(reader, ("RELEASE", "acme:a", 2)), (reader, ("GET", "other")),
                           (writer, ("TOPUP", "acme:a", "more", 1, "BUDGET", "other"))]:
         with pytest.raises(redis.exceptions.NoPermissionError):

@@ -69,7 +69,8 @@ def test_scripts_on_an_existing_key_stop_at_the_end_of_the_reserve(node, client,
     assert client.ask("EVAL", CLEANUP, 2, "log", "missing") == b":1\r\n"
 
 
-@pytest.mark.parametrize("removal", ["'DEL', KEYS[1]", "'HDEL', KEYS[1], 'f'", "'RENAME', KEYS[1], KEYS[2]"])
+@pytest.mark.parametrize("removal", ["'DEL', KEYS[1]", "'PEXPIRE', KEYS[1], 1", "'HDEL', KEYS[1], 'f'",
+                                     "'RENAME', KEYS[1], KEYS[2]"])
 def test_a_refused_script_has_removed_nothing(client, removal):
     client.ask("HSET", "old", "f", 1)
     reach_limit(client)

@@ -4,8 +4,8 @@ import pytest
 import redis
 
 from cluster import Cluster, wait_digests, wait_mesh
-from holds import connect
 from support.hosts import isolated, start_hosts  # noqa: F401 (fixture)
+from support.levels import connect_at
 from test_partition import network  # noqa: F401 (fixture)
 from waiting import eventually
 
@@ -54,7 +54,7 @@ def test_commands_on_a_partitioned_node(start_hosts, level, expected):  # noqa: 
     nodes = start_hosts(3, *Cluster.QUICK)
     for node in nodes:
         node.wait_ready()
-    a, _, c = [connect(node, level) for node in nodes]
+    a, _, c = [connect_at(node, level) for node in nodes]
     for command in BEFORE:
         send_until_accepted([a], command)
     assert a.wait(2, 30_000) == 2
@@ -67,4 +67,4 @@ def test_commands_on_a_partitioned_node(start_hosts, level, expected):  # noqa: 
     wait_mesh(nodes)
     wait_digests(nodes)
     for node in nodes:
-        eventually(lambda: results(connect(node, "local")) == expected, 15, f"{node.id} has {expected}")
+        eventually(lambda: results(connect_at(node, "local")) == expected, 15, f"{node.id} has {expected}")

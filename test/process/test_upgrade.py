@@ -119,7 +119,7 @@ def test_a_cluster_upgrades_under_load(cluster, plan):
     levels = [level for level in LEVELS if plan.uses_strict or level != "strict"]
     counters = [Counter(region, level) for region in regions for level in levels]
     counters += [Counter(balancer, "local") for balancer in across_regions]
-    spenders = {region: Spender(region, PREVIOUS) for region in regions if plan.uses_strict}
+    spenders = {region: Spender(region) for region in regions if plan.uses_strict}
     payers = {region: Payer(region) for region in spenders}
     limiters = [Limiter(region, level) for region in regions for level in levels]
     workloads = [*counters, *limiters, *spenders.values(), *payers.values()]

@@ -18,13 +18,11 @@ bool write_has_no_effect(const struct resp_session *s, const struct request *wri
     return true;
 }
 
-/* A script that begins by renewing a TTL continues work on an existing key, such as ending a hold. Only rule (2)
- * applies to it. */
 bool script_would_create(struct resp_session *s, const struct request *script, enum script_growth growth,
                          const struct request *write)
 {
     if (write->command->flags & COMMAND_DENYOOM) return request_would_create(s, write);
-    return growth != GROWTH_NONE && !(write->command->traits & TRAIT_CHANGES_TTL) && request_would_create(s, script);
+    return growth != GROWTH_NONE && request_would_create(s, script);
 }
 
 static bool exceeds_reserve(const struct resp_session *s, enum script_growth growth)

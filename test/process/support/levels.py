@@ -36,6 +36,15 @@ def connect(node):
     return Raw(node.host, node.port)
 
 
+def connect_at(node, level, **options):
+    """A client of redis-py, every connection of which has this consistency level."""
+    def on_connect(connection):
+        connection.on_connect()
+        connection.send_command("QUIPU.CONSISTENCY", level)
+        connection.read_response()
+    return node.redis(redis_connect_func=on_connect, decode_responses=True, **options)
+
+
 def ask(node, *command):
     with contextlib.closing(connect(node)) as client:
         return client.ask(*command)

@@ -10,9 +10,9 @@ from typing import NamedTuple
 
 import redis
 
-from holds import SOURCE, connect, keys_of, released_source
-from releases import listed_commits
+from holds import keys_of, released_source
 from support.budgets import DAY
+from support.levels import connect_at
 from waiting import eventually
 
 LEVELS = "local", "fresh", "exact", "strict"
@@ -32,7 +32,8 @@ class Balancer:
 
     def __init__(self, shard, nodes):
         self.nodes, self.serving, self.tag = nodes, list(nodes), f"{{{shard.key(f'app{next(self.tags)}-')}}}"
-        self.clients = {(node, level): connect(node, level, socket_timeout=30) for node in nodes for level in LEVELS}
+        self.clients = {(node, level): connect_at(node, level, socket_timeout=30)
+                        for node in nodes for level in LEVELS}
 
     def remove(self, node):
         self.serving = [other for other in self.serving if other is not node]
@@ -218,34 +219,35 @@ def at_once(function, items):
 
 class Hold(NamedTuple):
     id: int
-    script: str  # its source; empty for the built-in calls
     ending: tuple
 
 
 class Spender:
-    """Shares a budget between the built-in calls and the scripts of release 0.5.0, the previous release and this one.
+    """Spends a budget on which the scripts of releases 0.5.0 and 0.9.0 have stored holds before the upgrade.
 
-    Beside its short requests, it keeps holds open across the restarts, for each way to call and to end them."""
+    Beside its short requests, it keeps holds open across the restarts, for each way to begin and to end them."""
 
-    def __init__(self, balancer, version):
+    def __init__(self, balancer):
         self.balancer, self.name = balancer, f"{balancer.tag}:budget"
-        self.scripts = "", released_source(), released_source(listed_commits()[version]), SOURCE
+        self.scripts = "", released_source("0.5.0"), released_source("0.9.0")
         self.numbers, self.done, self.ended = itertools.count(), [], []
-        self.payment = Hold("payment", self.scripts[2], ())
-        eventually(lambda: self.step(self.payment, "topup", CREDIT) == "credited", 20, "the region has a majority")
-        self.open = [hold for node in (*balancer.nodes, balancer.nodes[0]) for hold in self.open_holds(node)]
+        self.payment = Hold("payment", ())
+        eventually(lambda: self.step(self.payment, "topup", CREDIT, script=self.scripts[2]) == "credited", 20,
+                   "the region has a majority")
+        self.open = [hold for node in (*balancer.nodes, balancer.nodes[0])
+                     for hold in self.open_holds(node, self.scripts)]
 
-    def step(self, hold, step, *arguments, node=None):
-        if hold.script:
+    def step(self, hold, step, *arguments, node=None, script=""):
+        if script:
             keys, cap = (f"{self.name}:request:{hold.id}", *keys_of([self.name])), [0] * (step == "reserve")
-            words = "EVAL", hold.script, len(keys), *keys, step, *arguments, *cap
+            words = "EVAL", script, len(keys), *keys, step, *arguments, *cap
         else:
             words = "QUIPU.BUDGET", step, self.name, hold.id, *arguments
         return self.balancer.send("strict", *map(str, words), node=node)[0]
 
     def reserve(self, script, ending, node=None):
-        hold = Hold(next(self.numbers), script, ending)
-        assert self.step(hold, "reserve", HOLD, TTL_MS, node=node) == "held"
+        hold = Hold(next(self.numbers), ending)
+        assert self.step(hold, "reserve", HOLD, TTL_MS, node=node, script=script) == "held"
         return hold
 
     def end(self, hold, node=None):
@@ -258,12 +260,12 @@ class Spender:
         assert self.step(hold, *words, node=node) == self.step(hold, "reserve", HOLD, TTL_MS, node=node) == state
 
     def request(self):
-        hold = self.reserve(random.choice(self.scripts), random.choice(ENDINGS))
+        hold = self.reserve("", random.choice(ENDINGS))
         self.end(hold)
         self.done.append(hold)
 
-    def open_holds(self, node):
-        return at_once(lambda way: self.reserve(*way, node), itertools.product(self.scripts, ENDINGS))
+    def open_holds(self, node, scripts=("",)):
+        return at_once(lambda way: self.reserve(*way, node), itertools.product(scripts, ENDINGS))
 
     def end_holds(self, node, holds):
         """Ends them on one node, and resends their steps to the next."""
@@ -285,7 +287,7 @@ class Spender:
         held = HOLD * len(self.open)
         balance = self.balancer.send("strict", "QUIPU.BUDGET", "GET", self.name, node=node)
         assert list(map(Decimal, balance)) == [spent, held, CREDIT - spent - held, 0]
-        assert self.step(Hold("too-much", "", ()), "reserve", CREDIT - spent - held + 1, 1000, node=node) == "refused"
+        assert self.step(Hold("too-much", ()), "reserve", CREDIT - spent - held + 1, 1000, node=node) == "refused"
 
 
 TOKENS, RATE_LIMIT = 7, 1_000_000
