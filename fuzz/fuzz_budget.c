@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A budget's keys are ordinary keys, so a client can store anything in them. Each line of the input goes into one of
+/* Up to release 0.9.0, a client could store anything in a budget's keys. Each line of the input goes into one of
  * those places, or is an argument. Every step must then reply, and one that fails must leave the balance, its limit
  * and its meter as they were. So must an import's dry run, whose reply must be that of the import. */
 #include "command/budget/credits.h"
 #include "command/budget/record.h"
 #include "fuzz/harness.h"
+#include "resp/handler.h"
 #include "test/unit/resp/resp_fixture.h"
 
 #include <stdio.h>
@@ -228,7 +229,9 @@ static void store_lines(struct caller *c, struct bytes input)
         const struct bytes text = bytes_of(input.ptr + 1, (end ? (size_t)(end - input.ptr) : input.len) - 1);
         check_parsers(fence_copy(1, text));
         check_packed_step(fence_copy(1, text));
+        c->session->context.writes_budget_keys = true;
         (void)ask(c, places[place], text);
+        c->session->context.writes_budget_keys = false;
         input = bytes_after(input, 1 + text.len + (end != NULL));
     }
 }

@@ -13,6 +13,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 
 from cluster import QUIPU, clean_environment
+from holds import start_unguarded, upgrade
 from sharding import start_shards
 from support.cli import output_at, run_at, run_quipu
 from support.levels import wait_strict
@@ -287,10 +288,11 @@ def test_list_merges_the_pages_of_all_shards_or_prints_nothing(cluster):
     assert (run.returncode, run.stdout) == (1, "") and "no node of shard" in run.stderr
 
 
-def test_damaged_budget_is_reported_and_hides_no_other(node):
+def test_damaged_budget_is_reported_and_hides_no_other(cluster):
+    node = start_unguarded(cluster)
     top_up(node, "ab")
     node.redis().sadd("a:spent", "x")
-    run = run_at(node, "budget", "list")
+    run = run_at(upgrade(node), "budget", "list")
     assert run.returncode == 1 and "cannot read the budget a: " in run.stderr
     assert [row[:2] for row in cells(run.stdout)] == [["a", "-"], ["b", "0"]]
 

@@ -4,6 +4,7 @@ import uuid
 
 import pytest
 
+from holds import start_unguarded, upgrade
 from support.budgets import DAY, HOUR, MINUTE, RespBudgets, each_memory_limit, fails, fill_ids, run_many, start
 from support.budgets import clock, protocol  # noqa: F401 (fixtures)
 from waiting import eventually
@@ -52,8 +53,21 @@ def test_an_ended_request_takes_at_most_35_bytes_which_are_freed_without_traffic
     assert RespBudgets(node).balance("a") == (3702, 0, count - 3702)
 
 
+def test_a_read_skips_the_holds_that_have_expired(cluster, clock):  # noqa: F811
+    node = start_unguarded(cluster, environment=clock.environment)
+    run_many(node, [("TOPUP", "a", "pay", 1005), ("RESERVE", "a", "open", 5, DAY),
+                    *(("RESERVE", "a", number, 1, HOUR) for number in range(1000))])
+    (_, end_ms), = node.redis().zrange("a:entries", 500, 500, withscores=True)
+    node.redis().zadd("a:entries", {"unreadable": end_ms})  # a read that adds up the expired holds fails on this
+    api = RespBudgets(upgrade(node))
+    with fails("instead of an amount"):
+        api.info("a")
+    clock.advance(2 * HOUR)
+    assert api.balance("a") == (0, 5, 1000) and len(api.history("a")) == 2
+
+
 @pytest.mark.parametrize("ending", ["settled", "expired"])
-def test_holds_that_have_ended_cost_a_read_nothing(cluster, clock, ending):  # noqa: F811
+def test_holds_that_have_ended_are_removed(cluster, clock, ending):  # noqa: F811
     node = start_one(cluster, clock)
     api, client = RespBudgets(node), node.redis()
     run_many(node, [("TOPUP", "a", "pay", HOLDS + 5), ("RESERVE", "a", "open", 5, DAY),
@@ -62,13 +76,8 @@ def test_holds_that_have_ended_cost_a_read_nothing(cluster, clock, ending):  # n
     if ending == "settled":
         run_many(node, [("SETTLE", "a", number, 0) for number in range(HOLDS)])
     else:
-        (_, end_ms), = client.zrange("a:entries", HOLDS // 2, HOLDS // 2, withscores=True)
-        client.zadd("a:entries", {"unreadable": end_ms})  # a read that adds up the expired holds fails on this
-        with fails("instead of an amount"):
-            api.info("a")
         clock.advance(2 * HOUR)
         assert api.balance("a") == (0, 5, HOLDS) and len(api.history("a")) == 2
-        client.zrem("a:entries", "unreadable")
         api.charge("a", "first", 0)
         assert HOLDS - 2000 < client.zcard("a:entries") < HOLDS, "one step removes some, and does not block for all"
         run_many(node, [("CHARGE", "a", f"fee {number}", 0) for number in range(100)])

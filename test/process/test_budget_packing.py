@@ -218,13 +218,17 @@ DAMAGE = {"truncated": lambda block: block[:-1], "extended": lambda block: block
 
 def test_a_damaged_block_fails_the_step_and_names_its_key(cluster, protocol):  # noqa: F811
     node = start_one(cluster)
-    api, client = protocol(node), node.redis()
+    blocks = {}
     for name, damage in DAMAGE.items():
+        assert protocol(node).settle(name, "job", 1) == "settled"
+        blocks[name] = damage(node.redis().hget(f"{name}:entries:ended:0", "#"))
+    node.redis().flushdb()
+    api, client = protocol(node), node.redis()
+    for name, block in blocks.items():
         key = f"{name}:entries:ended:0"
-        assert api.settle(name, "job", 1) == "settled"
-        client.hset(key, "#", damage(client.hget(key, "#")))
-        with fails(f"^ERR {key} is malformed; restore the budget, or delete that key"):
+        client.hset(key, "#", block)  # which is possible because the budget does not exist yet
+        assert api.settle("first", name, 1, budgets=[{"name": name}]) == "settled"
+        with fails(f"^ERR {key} is malformed; restore or delete the budget"):
             api.settle(name, "job", 1)
-        assert api.balance(name)[0] == 1
-        client.delete(key)
+        assert api.balance(name)[0] == 1 and api.delete(name) == "deleted"
         assert api.settle(name, "next", 1) == "settled"

@@ -7,6 +7,7 @@ import pytest
 import test_budget_plans
 import test_budget_purchases
 import test_budget_subscriptions
+from holds import start_unguarded, upgrade
 from support.budget_stories import import_export, lines, run_line
 from support.budgets import DAY, HOUR, HttpBudgets, RespBudgets, fails, meter, run_many, start
 from support.budgets import clock, protocol  # noqa: F401 (fixtures)
@@ -175,7 +176,7 @@ def test_a_budget_that_began_with_a_hold_has_no_opening_balance(api, clock, drai
 def test_other_writers_are_unlisted(node, api, drain):
     api.topup("a", "pay", 100)
     api.charge("a", "low", 5, consistency="local")
-    node.redis().incrby("a:spent", 2)
+    api.settle("a", "lower", 2, consistency="exact")
     assert brief(due(node)["a"]["rows"]) == ["unlisted -7 = 93"]
     api.charge("a", "x", 1)
     assert node.http("PUT", "/v1/ledger", {"enabled": False}).json["waiting"] == 3
@@ -194,21 +195,40 @@ def test_an_import_lists_its_plan_and_balance(api, drain):
     assert brief(drain()) == ["plan 100 = 100", "unlisted -30 = 70", "topup 5 = 75", "plan 100 = 175"]
 
 
-@pytest.mark.parametrize("remove", [
-    lambda node: RespBudgets(node).delete("a"), lambda node: RespBudgets(node).delete("a", consistency="local"),
-    lambda node: node.redis().flushdb(), lambda node: node.redis().flushall(),
-    lambda node: (node.redis().hset("a:sums", "terms", "damaged"), RespBudgets(node).delete("a"))],
-    ids=["delete", "local delete", "flushdb", "flushall", "damaged"])
-def test_a_new_budget_of_the_same_name_follows_the_deletion(node, api, clock, drain, remove):  # noqa: F811
-    api.topup("a", "pay", 100)
-    remove(node)
+def check_new_budget_follows(node, clock):  # noqa: F811
+    api = HttpBudgets(node)
     assert node.redis().keys() == []
     api.topup("a", "pay", 5)
     clock.advance(200 * DAY)
     api.charge("a", "x", 1)
-    first, deletion, second, charge = rows = drain()
+    first, deletion, second, charge = rows = Consumer().drain(node)
     assert brief(rows) == ["topup 100 = 100", "delete -100 = 0", "topup 5 = 5", "charge -1 = 4"]
     assert first["chain"] == deletion["chain"] == second["parent_chain"] != second["chain"] == charge["chain"]
+
+
+@pytest.mark.parametrize("remove", [
+    lambda node: RespBudgets(node).delete("a"), lambda node: RespBudgets(node).delete("a", consistency="local"),
+    lambda node: node.redis().flushdb(), lambda node: node.redis().flushall()],
+    ids=["delete", "local delete", "flushdb", "flushall"])
+def test_a_new_budget_of_the_same_name_follows_the_deletion(node, api, clock, remove):  # noqa: F811
+    api.topup("a", "pay", 100)
+    remove(node)
+    check_new_budget_follows(node, clock)
+
+
+def start_damaged(cluster, clock, name, *step):  # noqa: F811
+    """Only an earlier release lets a client write the budget's keys."""
+    node = start_unguarded(cluster, environment=clock.environment)
+    enable(node)
+    RespBudgets(node).call(step[0], name, *step[1:])
+    node.redis().hset(f"{name}:sums", "terms", "damaged")
+    return upgrade(node)
+
+
+def test_a_new_budget_follows_the_deletion_of_a_damaged_one(cluster, clock):  # noqa: F811
+    node = start_damaged(cluster, clock, "a", "topup", "pay", 100)
+    RespBudgets(node).delete("a")
+    check_new_budget_follows(node, clock)
 
 
 def test_a_large_budget_is_deleted_in_one_row(node, api, drain):
@@ -238,11 +258,12 @@ def test_long_and_binary_names_stay_whole(node, api, drain):
     assert (rows[1]["budget_base64"], rows[1]["id_base64"]) == ("/wA=", "/g==")
 
 
-def test_the_due_rows_of_many_budgets_come_in_pages(node, api, clock):  # noqa: F811
-    for number in range(300):
+def test_the_due_rows_of_many_budgets_come_in_pages(cluster, clock):  # noqa: F811
+    node = start_damaged(cluster, clock, "a7", "set", 1, "month")
+    api = HttpBudgets(node)
+    for number in {*range(300)} - {7}:
         api.set(f"a{number}", 1, "month")
     node.redis().hset("ordinary:sums", "field", 1)
-    node.redis().hset("a7:sums", "terms", "damaged")
     clock.move_to("2033-01-15T00:00")
     budgets = due(node)
     assert "damaged" in budgets.pop("a7")["error"]

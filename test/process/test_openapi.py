@@ -218,6 +218,10 @@ def ask_about_budgets(http: Http) -> None:
     assert ask_budget_steps(http, "db=9") == [200] * 7
     assert ask_budget_steps(http, "db=16") == [400] * 7
     assert ask_budget_steps(http, "db=9", If_Match="*") == [412] * 7
+    for method, path, body in (("PUT", "/v1/keys/b:spent", {"value": 1}), ("DELETE", "/v1/keys/b:spent", None),
+                               ("POST", "/v1/records", [{"name": "b:spent"}]),
+                               ("POST", "/v1/redis", ["DEL", "b:spent"])):
+        assert http(method, f"{path}?db=9", body).status == 409
     assert http("PUT", "/v1/keys/b:sums?db=10", {"value": 1}).status == 200
     assert ask_budget_steps(http, "db=10") == [409] * 7
     for step, body in BUDGET_STEPS.items():

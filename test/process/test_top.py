@@ -184,14 +184,15 @@ def test_common_prefixes_are_found_among_many_rare_ones(cluster):
 def test_keys_of_budgets_are_omitted_in_every_order(cluster):
     [node] = wait_strict(cluster.start(1, "--data-dir", "none"))
     client = node.redis(db=1)
+    client.set("c:1:request:counter", 1)  # the budget would refuse it later
     with client.pipeline(transaction=False) as pipe:
         for name in ("a:request:b", "n" * 200, *(f"c:{number}" for number in range(998))):
             for step in (f"TOPUP {name} pay 9", f"SETTLE {name} r 0.5", f"RESERVE {name} r:request:2 5 600000"):
                 pipe.execute_command("QUIPU.BUDGET", *step.split())
         pipe.execute()
-    owned = client.dbsize()
+    owned = client.dbsize() - 1
     assert owned >= 6000
-    client.mset({"ads:spent": 5, "c:1": 1, "c:1:request:counter": 1, "c:1:spent:today": 1, "text:sums": 1})
+    client.mset({"ads:spent": 5, "c:1": 1, "c:1:spent:today": 1, "text:sums": 1})
     client.hset("ads:sums", "total", 1)
     client.hset("c:1:entries:ended:5", "a", 1)
     client.zadd("text:entries", {"ann": 1})
@@ -220,14 +221,14 @@ def test_busy_budgets_are_omitted_unless_a_key_has_their_name(cluster):
     for name in ("acme", "both"):
         client.execute_command("QUIPU.BUDGET", "TOPUP", name, "pay", 1)
     repeat(client, 9, "QUIPU.BUDGET", "CHARGE", "acme", "r", 1)
-    repeat(client, 7, "INCREX", "acme:spent", "UBOUND", -1)
+    repeat(client, 7, "GET", "acme:spent")
     repeat(client, 5, "INCREX", "absent", "UBOUND", 0)
     repeat(client, 3, "INCREX", "both", "UBOUND", 1)
     assert names(node, "db=1&sort=requests") == ["acme", "acme:spent", "absent", "both"]
-    for sort in ("requests", "rejections"):
+    for sort, omitted in ("requests", 2), ("rejections", 0):
         answer = top(node, f"db=1&omit=budgets&sort={sort}&limit=2")
         assert [key["name"] for key in answer["keys"]] == ["absent", "both"]
-        assert answer["omitted"] == len(names(node, f"db=1&sort={sort}")) - 2 > 0
+        assert answer["omitted"] == len(names(node, f"db=1&sort={sort}")) - 2 == omitted
 
 
 def test_budgets_that_refuse_are_listed(cluster):
@@ -290,9 +291,10 @@ def test_omitting_reveals_no_budget_that_the_user_may_not_list(cluster):
     users.write_text(f"rob reader acme:spent {hash_of('rob-reads')}\nann writer * {hash_of('ann-writes')}\n")
     node = cluster.new("--users-file", users).start()
     client = node.redis(username="ann", password="ann-writes")
-    client.pipeline().hset("acme:sums", "cap", 5).set("acme:spent", 1).execute()
-    client.pipeline().hset("text:sums", "cap", 5).set("text:spent", "text").execute()
-    for user, password, kept in (("rob", "rob-reads", "acme:spent"), ("ann", "ann-writes", "text:spent")):
+    node.wait_ready()
+    client.set("acme:request:text", "text")
+    client.execute_command("QUIPU.BUDGET", "CHARGE", "acme", "fee", 1, "CAP", 5)
+    for user, password, kept in (("rob", "rob-reads", "acme:spent"), ("ann", "ann-writes", "acme:request:text")):
         node.login = (user, password)
         node.http = node.new_http()
         assert names(node, "omit=budgets&sort=name") == [kept]

@@ -11,6 +11,7 @@ import pytest
 
 from browser import Browser
 from cluster import ROOT, Cluster, clean_environment, wait_counts
+from holds import start_unguarded, upgrade
 from npm_clients import node_js
 from programs import needs_npm
 from power import PoweredNode
@@ -106,15 +107,19 @@ def budget_cells(browser: Browser) -> list[list[str]]:
 
 def test_budget_is_one_row_with_its_balance(cluster, browser):
     [node] = wait_strict(cluster.start(1, "--data-dir", "none"))
-    client = node.redis()
     browser.open(node)
     browser.press("Budgets")
     browser.sees("No budgets yet")
+    node = start_unguarded(cluster, "--cluster", "earlier")
+    run_steps(node.redis(), "TOPUP broken pay 1")
+    node.redis().set("broken:entries", "text")
+    client = upgrade(node).redis()
+    browser.open(node)
+    browser.press("Budgets")
     run_steps(client, "TOPUP acme pay 100", "RESERVE acme r1 5 600000 BUDGET month CAP 50", "SETTLE acme r1 3.75",
               "RESERVE acme r2 20 600000 BUDGET month CAP 50", "TOPUP big pay 123456789012345.000001",
-              "TOPUP broken pay 1", "TOPUP debt pay 1", "SETTLE debt r 1.5", "CHARGE gone r 2 CAP 2",
+              "TOPUP debt pay 1", "SETTLE debt r 1.5", "CHARGE gone r 2 CAP 2",
               "SET later 7 day START 2100-01-01", "SET plan 1000 month START 2020-01-15", "CHARGE plan r 900")
-    client.set("broken:entries", "text")
     end = node.http.get("/v1/budgets/plan").json["period_end"]
     browser.sees("1 unreadable, 1 overdrawn, 1 used up, 1 with at most 10% left", "#budget-summary")
     eventually(lambda: budget_cells(browser) == [
@@ -367,8 +372,10 @@ def test_budgets_page_shows_what_the_user_may_read(cluster, browser):
     users = cluster.folder / "users"
     users.write_text(f"rob reader user: {hash_of('rob-reads')}\nann writer * {hash_of('ann-writes')}\n")
     node = cluster.new("--users-file", users).start()
+    node.wait_ready()
     for name in ("user:1", "other"):
-        node.redis(username="ann", password="ann-writes").hset(f"{name}:sums", "cap", 5)
+        node.redis(username="ann", password="ann-writes").execute_command(
+            "QUIPU.BUDGET", "CHARGE", name, "fee", 1, "CAP", 5)
     browser.open(node)
     log_in(browser, "rob", "rob-reads")
     browser.press("Budgets")
