@@ -250,6 +250,66 @@ static void test_watch_sees_a_change_in_any_slice(void **state)
     expect_out(t, "+OK\r\n:2\r\n+OK\r\n*-1\r\n");
 }
 
+/* --- Flushing budgets --- */
+
+#define BUDGETS 400u
+#define WHOLE_BUDGET "*4\r\n$2\r\n60\r\n$1\r\n1\r\n$2\r\n39\r\n$1\r\n0\r\n"
+#define NO_BUDGET "*4\r\n$1\r\n0\r\n$1\r\n0\r\n$1\r\n0\r\n$1\r\n0\r\n"
+
+static void fill_budget(uint32_t number, uint32_t empty_topups)
+{
+    struct buffer input = { 0 };
+    buffer_printf(&input, "QUIPU.BUDGET TOPUP b%u pay 100\r\nQUIPU.BUDGET CHARGE b%u fee 60\r\n", number, number);
+    buffer_printf(&input, "QUIPU.BUDGET RESERVE b%u open 1 600000\r\n", number);
+    for (uint32_t i = 0; i < empty_topups; i++) buffer_printf(&input, "QUIPU.BUDGET TOPUP b%u %u 0\r\n", number, i);
+    other_sends(&input);
+}
+
+/* It fails for a budget that is neither whole nor gone. */
+static bool has_budget(uint32_t number)
+{
+    char command[48];
+    struct outcome o = { 0 };
+    snprintf(command, sizeof command, "QUIPU.BUDGET GET b%u\r\n", number);
+    resp_feed_all(other, bytes_of_text(command), &o);
+    const bool is_whole = bytes_equal(buffer_view(&o.out), bytes_of_text(WHOLE_BUDGET));
+    assert_true(is_whole || bytes_equal(buffer_view(&o.out), bytes_of_text(NO_BUDGET)));
+    buffer_release(&o.out);
+    return is_whole;
+}
+
+/* The first budget is large. After each slice, a client creates some of the deleted budgets again. */
+static void test_a_flush_deletes_each_budget_whole_and_once(void **state)
+{
+    (void)state;
+    bool is_new[BUDGETS] = { false };
+    uint32_t pauses = 0, new_count = 0;
+    for (uint32_t i = 0; i < BUDGETS; i++) fill_budget(i, i == 0 ? KEY_ATOMIC_MEMBERS_MAX : 0);
+    fill("ordinary:sums", KEY_ATOMIC_MEMBERS_MAX);
+    for (struct bytes input = bytes_of_text("FLUSHDB\r\n"); feed_rest(t, &input).wait; pauses++) {
+        for (uint32_t i = 0; i < BUDGETS; i++) {
+            if (has_budget(i)) continue;
+            assert_false(is_new[i]);
+            is_new[i] = i % 64 == pauses;
+            if (is_new[i]) fill_budget(i, 0);
+            new_count += is_new[i];
+        }
+        keyspace_set_clock(disk.keyspace, keyspace_clock_us(disk.keyspace) + 400);
+        commit();
+    }
+    expect_out(t, "+OK\r\n");
+    assert_true(pauses > 10 && new_count > 50);
+    for (uint32_t i = 0; i < BUDGETS; i++) {
+        char command[128];
+        assert_int_equal(has_budget(i), is_new[i]);
+        snprintf(command, sizeof command, "EXISTS b%u:entries:history b%u:entries:ended:0\r\n", i, i);
+        assert_answer(t, command, is_new[i] ? ":2\r\n" : ":0\r\n");
+        snprintf(command, sizeof command, "EXISTS b%u:request:open\r\n", i);
+        assert_answer(t, command, is_new[i] ? ":1\r\n" : ":0\r\n");
+    }
+    assert_answer(t, "EXISTS ordinary:sums\r\n", ":0\r\n");
+}
+
 #define SLICE_TEST(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 
 int main(void)
@@ -264,6 +324,7 @@ int main(void)
         SLICE_TEST(test_a_hash_that_fits_in_a_slice_is_handled_at_once),
         SLICE_TEST(test_the_work_on_several_keys_adds_up),
         SLICE_TEST(test_watch_sees_a_change_in_any_slice),
+        SLICE_TEST(test_a_flush_deletes_each_budget_whole_and_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
