@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Only budget calls write a budget's keys, whichever command, route or user tries, and a flush removes whole budgets."""
+"""Only budget calls write a budget's keys, whichever command, route or user tries. A flush removes whole budgets."""
 import itertools
 import json
 import threading
@@ -15,7 +15,7 @@ from sharding import slot_of, start_shards
 from support.budgets import DAY, HOUR, RespBudgets, fails, keyspace, limit, meter, run_many, start
 from support.budgets import clock, protocol  # noqa: F401 (fixtures)
 from support.cli import output_at, run_quipu
-from support.levels import connect
+from support.levels import connect, connect_at
 from waiting import eventually
 
 # The budget has used the first six.
@@ -193,8 +193,9 @@ def test_each_key_has_the_right_budget_among_similar_names(node, protocol):  # n
     client, api = node.redis(), protocol(node)
     for name in "acme:entries", "b:request:c", "n" * 237:
         fill(node, name)
-    for key, name in [("acme:entries", "acme"), ("acme:entries:spent", "acme:entries"), ("acme:entries:history", "acme"),
-                      ("b:request:c:request:open", "b:request:c"), (f"{'n' * 237}:entries:ended:1", "n" * 237)]:
+    for key, name in [("acme:entries", "acme"), ("acme:entries:spent", "acme:entries"),
+                      ("acme:entries:history", "acme"), ("b:request:c:request:open", "b:request:c"),
+                      (f"{'n' * 237}:entries:ended:1", "n" * 237)]:
         with refused(key, name):
             client.delete(key)
     assert api.topup("b", "pay", 5) == "credited"
@@ -306,13 +307,14 @@ def test_a_flush_removes_small_and_large_budgets(node, flush):
     assert fill(node, "large").balance("large") == fill(node).balance("acme") == (60, 1, 40)
 
 
-def test_no_node_shows_half_a_budget_during_a_flush(cluster):
-    nodes, names = start(cluster, 3, "--data-dir", "none"), [f"b{number}" for number in range(300)]
+@pytest.mark.parametrize("level", ["local", "exact", "strict"])
+def test_no_node_shows_half_a_budget_during_a_flush(cluster, level):
+    nodes, names = start(cluster, 3, "--data-dir", "none"), [f"b{number}" for number in range(600)]
     run_many(nodes[0], [step for name in names for step in (("TOPUP", name, "pay", 100), ("CHARGE", name, "fee", 60))])
     nodes[0].redis().mset(dict.fromkeys(range(40_000), 1))
     is_done, client, seen = threading.Event(), connect(nodes[1]), set()
     with ThreadPoolExecutor(1) as pool:
-        flush = pool.submit(nodes[0].redis().flushdb)
+        flush = pool.submit(connect_at(nodes[0], level).flushdb)
         flush.add_done_callback(lambda _: is_done.set())
         for is_last in iter(is_done.is_set, None):
             replies = client.ask_all(("QUIPU.BUDGET", "GET", name, "CONSISTENCY", "local") for name in names)
@@ -320,4 +322,4 @@ def test_no_node_shows_half_a_budget_during_a_flush(cluster):
             if is_last:
                 break
     assert flush.result() and seen <= {(b"60", b"0", b"40", b"0"), (b"0",) * 4}
-    assert nodes[1].redis().keys() == []
+    eventually(lambda: nodes[1].redis().keys() == [])
