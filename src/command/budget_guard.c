@@ -8,10 +8,10 @@
 #define KEY_SHOWN_BYTES_MAX 255u
 #define FIELDS_MAX 4u
 
-static const char *const marks[] = { BUDGET_MARK_VERSION, BUDGET_MARK_CAP, NULL };
+static const char *const marks[] = { "version", "cap", NULL };
 static const char *const request_fields[] = { "reserve", "settle", "release", "topup", NULL };
 
-static _Thread_local char refusal[KEY_SHOWN_BYTES_MAX + BUDGET_NAME_BYTES_MAX + 160];
+static _Thread_local char refusal[KEY_SHOWN_BYTES_MAX + BUDGET_NAME_BYTES_MAX + 192];
 
 static struct key_ref key_of(const struct service *service, uint32_t db, struct bytes name)
 {
@@ -95,8 +95,8 @@ static enum err refuse_key(struct bytes key, struct bytes name)
 static enum err refuse_mark(struct bytes key, struct bytes name)
 {
     snprintf(refusal, sizeof refusal,
-             "a field version or cap in %.*s would create the budget %.*s, which only budget calls may do; rename the "
-             "field or the key",
+             "the field version, cap or a credit's id in %.*s would create the budget %.*s, which only budget calls "
+             "may do; rename the field or the key",
              (int)key.len, (const char *)key.ptr, (int)name.len, (const char *)name.ptr);
     return ERR_BUDGET_KEY;
 }
@@ -107,10 +107,18 @@ enum err budget_guard_possible_key(const struct service *service, uint32_t db, s
     return name.len > 0 ? refuse_key(key, name) : ERR_OK;
 }
 
-enum err budget_guard_mark(const struct service *service, struct bytes key)
+static bool is_credit_id(struct bytes field)
+{
+    return (bytes_starts_with(field, "topup ") || bytes_starts_with(field, "refund ")) &&
+           bytes_find(field, REQUEST_INFIX) < field.len;
+}
+
+enum err budget_guard_possible_field(const struct service *service, struct bytes key, struct bytes field)
 {
     const struct bytes name = budget_name_of_sums(key);
-    return name.len > 0 && is_routable(service, name) ? refuse_mark(key, name) : ERR_OK;
+    bool is_reserved = is_credit_id(field);
+    for (const char *const *mark = marks; *mark; mark++) is_reserved |= bytes_equal(field, bytes_of_text(*mark));
+    return is_reserved && name.len > 0 && is_routable(service, name) ? refuse_mark(key, name) : ERR_OK;
 }
 
 enum err budget_guard_copy(const struct service *service, const struct key_ref *from, struct bytes to)

@@ -17,7 +17,7 @@ static enum err check(const struct command_context *c, enum right right, struct 
 /* For a field that a write would set or increment. */
 static inline enum err check_mark(const struct command_context *c, struct key key, struct bytes field)
 {
-    return budget_is_mark(field) && !c->writes_budget_keys ? budget_guard_mark(c->service, key.name) : ERR_OK;
+    return c->writes_budget_keys ? ERR_OK : budget_guard_field(c->service, key.name, field);
 }
 
 enum err command_members_read(struct command_context *c, struct key key, enum key_type type,

@@ -4,7 +4,7 @@ import pytest
 import redis
 
 from holds import Holds, keys_of, released_source, start_unguarded, upgrade
-from support.budgets import HOUR, RespBudgets, fails, keyspace
+from support.budgets import HOUR, RespBudgets, fails, keyspace, start
 from waiting import pass_time
 
 VERSIONS = "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"
@@ -81,3 +81,12 @@ def test_a_remaining_copy_of_the_script_fails_and_changes_no_budget(cluster):
             script.step(f"{name}:request:{id}", [name], *arguments)
     assert keyspace(node) == before
     assert node.redis().eval(released_source(), 3, *keys_of(["a"]), "balance", "") == [b"0", b"4", b"6", b"0"]
+
+
+@pytest.mark.parametrize("version", ["0.5.0", "0.9.0"])
+def test_a_first_topup_that_the_script_has_failed_counts_when_a_call_resends_it(cluster, version):
+    node = start(cluster, 1, "--data-dir", "none")[0]
+    with pytest.raises(redis.ResponseError, match="^BUDGETKEY"):
+        Holds(node, version).step("a:request:pay", ["a"], "topup", 10)
+    api = RespBudgets(node)
+    assert [api.topup("a", "pay", 10) for _ in range(2)] == ["credited"] * 2 and api.balance("a") == (0, 0, 10)
