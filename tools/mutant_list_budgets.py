@@ -2,6 +2,7 @@
 """Mutants of budgets (docs/reference/budgets.md). mutant_list.py describes the fields."""
 from mutant_list import Mutant
 from mutant_list_forwarding import FORWARDING_MUTANTS
+from mutant_list_guard import GUARD_MUTANTS
 from mutant_list_homes import HOME_MUTANTS
 from mutant_list_resends import RESEND_MUTANTS
 
@@ -141,4 +142,4 @@ LONG_OUTAGE = tuple(Mutant(*fields, scenario="SIM-90m") for fields in (
 )
 
 BUDGET_MUTANTS = (ORDERED + MINORITY + PERIOD_ENDS + REVERSALS + LEAKS + LONG_OUTAGE + FORWARDING_MUTANTS
-                  + RESEND_MUTANTS + HOME_MUTANTS)
+                  + RESEND_MUTANTS + GUARD_MUTANTS + HOME_MUTANTS)

@@ -5,6 +5,7 @@
 #include "node/context.h"
 #include "sim/budgets/leaks.h"
 #include "sim/budgets/step_draws.h"
+#include "sim/budgets/tampering.h"
 #include "sim/world/world.h"
 
 #include <stdlib.h>
@@ -353,6 +354,7 @@ static void execute(struct budget_clients *c, uint32_t node, struct budget_clien
         give_up(c, client);
     } else if (outcome == STEP_REPLIED) {
         current(client)->logged = log_step(c, session, current(client)->attempt, reply, now_ms);
+        tampering_try(c->sim, session, step, current(client)->attempt);
         end_dispatch(c, client, REPLY_ACKNOWLEDGED);
     } else if (outcome == STEP_BLOCKED) {
         await_dispatch(client);

@@ -21,5 +21,6 @@ sim_sources += files(
   'retrying_client.c',
   'step_draws.c',
   'subscriptions.c',
+  'tampering.c',
   'usage_model.c',
 )

@@ -75,6 +75,8 @@ static bool has_status(const struct output *out, const struct question *q, const
         *q->missing = true;
     else if (q->refused && (answer->status == 400 || answer->status == 409))
         *q->refused = true;
+    else if (q->unmet && answer->status == 412)
+        *q->unmet = true;
     else if (q->moved && answer->status == 307)
         *q->moved = true;
     else
@@ -146,6 +148,7 @@ static bool call_node(const struct options *o, const struct output *out, const s
                          .context = q->context,
                          .part = q->part,
                          .part_bytes = q->part_bytes,
+                         .if_match = q->if_match,
                          .event_id = q->event_id };
     struct wait_notice wait_notice = { .node = q->node->text };
     if (!q->waiting && !q->part) {

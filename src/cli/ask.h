@@ -24,6 +24,7 @@ struct question {
     const char *type_hint;          /* added to the message if the key has another type; or NULL */
     bool *missing;                  /* if not NULL, ask sets it on a 404 instead of printing a message */
     bool *refused;                  /* the same for a 400 or 409 */
+    bool *unmet;                    /* the same for a 412 */
     bool *moved;                    /* the same for a redirect to another shard, if there is no `key` */
     bool *not_integer;              /* the same if the value is a decimal or a string */
     json_t **problem;               /* receives the body of any status but the wanted one, for json_decref; or NULL */
@@ -32,7 +33,7 @@ struct question {
     void *context;
     client_part *part; /* as in struct call */
     uint64_t *part_bytes;
-    const char *event_id;
+    const char *if_match, *event_id;
     const char *rows_member; /* unless NULL, the items of this array go to *rows instead (json_rows.h) */
     struct buffer *rows;
 };

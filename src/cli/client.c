@@ -125,6 +125,7 @@ static void request_write(const struct call *call, struct buffer *out)
         buffer_printf(out, "Content-Type: application/json\r\nContent-Length: %zu\r\n", call->body.len);
     }
     if (call->caller->authorization) buffer_printf(out, "Authorization: %s\r\n", call->caller->authorization);
+    if (call->if_match) buffer_printf(out, "If-Match: %s\r\n", call->if_match);
     if (call->event_id) buffer_printf(out, "Last-Event-ID: %s\r\n", call->event_id);
     buffer_text(out, "\r\n");
     buffer_bytes(out, call->body);

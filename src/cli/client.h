@@ -38,6 +38,7 @@ struct call {
     void *context;           /* for waiting and part */
     client_part *part;       /* streams the body of a 200, with no overall deadline; or NULL */
     uint64_t *part_bytes;    /* receives that body's Content-Length, if any, before the first part; or NULL */
+    const char *if_match;    /* If-Match, or NULL */
     const char *event_id;    /* Last-Event-ID, or NULL */
 };
 

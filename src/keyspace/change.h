@@ -135,6 +135,9 @@ MUST_USE enum err keyspace_set_all(struct keyspace *k, const struct named_amount
 struct flush {
     uint32_t spared_dbs; /* one bit for each database to keep */
     bool takes_reserved; /* it deletes the reserved keys (crdt/name.h) instead of the others */
+    /* Unless it is NULL, it decides on each key that may be a budget's. It runs with no stripe locked. */
+    bool (*spares)(const void *context, uint32_t db, struct bytes key);
+    const void *context;
     uint32_t stripe, cell, end;
     uint32_t uncommitted; /* cells visited since a commit last took the deletions */
     bool is_under_way, has_ended;
@@ -142,6 +145,8 @@ struct flush {
     uint64_t commit; /* the reply waits for it */
 };
 MUST_USE enum err keyspace_flush(struct keyspace *k, struct flush *flush, uint32_t cells_max);
+/* Whether keyspace_flush would pause. */
+bool keyspace_flush_is_ahead_of_disk(const struct keyspace *k, struct flush *flush);
 /* Abandons a flush that has not ended. */
 void keyspace_flush_end(struct keyspace *k, struct flush *flush);
 

@@ -181,8 +181,9 @@ def test_pipelines_keep_their_order(cluster):
     with forwarding(origin, 0):
         assert client.ask_all([charge(1), read, charge(2), read]) == [CHARGED, b"$1\r\n1\r\n", CHARGED, b"$1\r\n2\r\n"]
     with forwarding(origin, 2):
-        assert b"refused" in client.ask_all([("INCRBY", "a:spent", 998), charge(3)])[1]
-        assert client.ask_all([("DECRBY", "a:spent", 998), charge(3)]) == [b":2\r\n", CHARGED]
+        limited = *charge(3), "LIMIT", "rate", 1, "366d"
+        assert b"limited" in client.ask_all([("QUIPU.LIMIT", "rate", 1, "366d"), limited])[1]
+        assert client.ask_all([("DEL", "rate"), limited]) == [b":1\r\n", CHARGED]
     with forwarding(origin, 1):  # more input arrives while the step is open
         runner.freeze()
         client.send(*charge(4))

@@ -11,7 +11,7 @@ from datetime import datetime
 
 import pytest
 
-from holds import Holds
+from holds import start_unguarded, upgrade
 from raw_resp import encode
 from support.budgets import DAY, HOUR, MINUTE, RespBudgets, fails, read_pages, run_many, start
 from support.budgets import clock, protocol  # noqa: F401 (fixtures)
@@ -60,15 +60,16 @@ def test_a_budget_is_listed_after_any_step_that_gives_it_a_balance(node, api):
     api.settle("cost", "job", 1, budgets=[{"name": "further"}])
     api.reserve("hold", "job", 0, HOUR)
     assert api.charge("refused", "job", 1) == "refused" and api.balance("read") == (0, 0, 0)
-    Holds(node).step("pay", ["script"], "topup", 1)
-    assert column(api.list(), "name") == ["allowance", "cost", "expiring", "further", "hold", "script"]
+    assert column(api.list(), "name") == ["allowance", "cost", "expiring", "further", "hold"]
 
 
-def test_a_damaged_budget_does_not_hide_the_others(node, api):
+def test_a_damaged_budget_does_not_hide_the_others(cluster, protocol):  # noqa: F811
+    node = start_unguarded(cluster)
     for name in "abc":
-        api.topup(name, "pay", 1)
+        RespBudgets(node).topup(name, "pay", 1)
     node.redis().set("a:spent", "much")
     node.redis().sadd("b:spent", 1)
+    api = protocol(upgrade(node))
     assert [(row["name"], "error" in row) for row in api.list()] == [("a", True), ("b", True), ("c", False)]
 
 
@@ -85,11 +86,11 @@ def test_each_page_of_the_history_may_come_from_another_node(cluster, protocol):
     """Pipelined steps share a millisecond, so pages end among rows with the same time."""
     nodes = start(cluster, 3, "--data-dir", "none")
     apis, ids = [protocol(node) for node in nodes], [f"id {number}" for number in range(60)]
+    # The script of release 0.5.0 stored its top-ups like this, without a time.
+    nodes[0].redis().zadd("a:entries", {f"3 a:request:old {id}": "inf" for id in ids[:20]})
     run_many(nodes[0], [step for id in ids for step in (
         ("TOPUP", "a", f"pay {id}", 2), ("RESERVE", "a", id, 1, HOUR), ("CHARGE", "a", f"fee {id}", 1),
         ("REFUND", "a", f"fee {id}", 1))])
-    for id in ids[:20]:
-        Holds(nodes[0], "strict").step(f"a:request:old {id}", ["a"], "topup", 3)
     whole = apis[0].history("a", limit=1000)
     assert sorted(column(whole[:60], "type", "id", "amount")) == sorted(f"hold {id} 1" for id in ids)
     assert sorted(column(whole[60:180], "type", "id", "amount")) == sorted(
@@ -149,8 +150,8 @@ def use_every_key(api, clock, name):  # noqa: F811
 
 def test_a_deleted_budget_leaves_no_key_and_forgets_its_ids(node, api, clock):  # noqa: F811
     client = node.redis()
-    use_every_key(api, clock, "a")
     client.hset("a:request:notes", "text", "mine")
+    use_every_key(api, clock, "a")
     client.set("a:plan", "pro")
     own = {b"a:request:notes", b"a:plan"}
     keys = set(client.keys()) - own

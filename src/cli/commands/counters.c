@@ -7,6 +7,7 @@
 #include "config/spelling.h"
 #include "http/fault.h"
 #include "http/json.h"
+#include "node/budgets.h"
 #include "os/entropy.h"
 #include "os/text.h"
 
@@ -316,6 +317,17 @@ int subcommand_set(const struct options *given, struct output *out)
     return status;
 }
 
+/* Sends the deletion with a precondition that never holds. The node first checks whether a budget owns the key. */
+static bool is_unguarded(const struct options *o, const struct output *out, const char *name)
+{
+    bool passes = false;
+    struct question q = question_about(o, name, "");
+    q.method = "DELETE";
+    q.if_match = "\"never\"";
+    q.missing = q.unmet = &passes;
+    return !budget_key_is_possible(bytes_of_text(name)) || ask_done(o, out, &q) || passes;
+}
+
 /* Reads the key by the route that would delete it, which checks its type, the permission and its shard. */
 static bool can_delete(const struct options *o, const struct output *out, const char *name)
 {
@@ -323,7 +335,7 @@ static bool can_delete(const struct options *o, const struct output *out, const 
     struct question q = question_about(o, name, strcmp(noun_of(o), "counter") == 0 ? "" : "?limit=1");
     q.missing = q.not_integer = &passes;
     json_t *key = ask(o, out, &q);
-    passes |= key != NULL;
+    passes = (passes || key) && is_unguarded(o, out, name);
     char shown[NAME_SHOWN_BYTES];
     text_show(bytes_of_text(name), shown, sizeof shown);
     if (!passes) output_error(out, "cannot delete \"%s\", so nothing was deleted", shown);

@@ -156,11 +156,14 @@ static enum err run_on_one(struct budget_run *r)
 static enum err run_action(struct budget_run *r)
 {
     const enum budget_action action = budget_action_of(r->call->step);
-    return action == BUDGET_LIST                   ? survey_list(r)
-           : action == BUDGET_DELETE               ? survey_delete(r)
-           : action == BUDGET_TAKE_OVER            ? take_over_run(r)
-           : r->call->step->names == NAMES_SEVERAL ? spending_run(r)
-                                                   : run_on_one(r);
+    r->context->writes_budget_keys = true;
+    const enum err err = action == BUDGET_LIST                   ? survey_list(r)
+                         : action == BUDGET_DELETE               ? survey_delete(r)
+                         : action == BUDGET_TAKE_OVER            ? take_over_run(r)
+                         : r->call->step->names == NAMES_SEVERAL ? spending_run(r)
+                                                                 : run_on_one(r);
+    r->context->writes_budget_keys = false;
+    return err;
 }
 
 static enum err run_here(struct command_context *c, struct budget_call *call)
@@ -202,7 +205,8 @@ static bool is_local_failure(const struct budget_call *call, enum err err)
     if (err == ERR_INVALID)
         return call->refusal == REFUSAL_NO_ZONE || call->refusal == REFUSAL_WRONG_REGION ||
                call->refusal == REFUSAL_ARRIVING;
-    return err != ERR_OK && err != ERR_LOCKED && err != ERR_DENIED && err != ERR_WRONG_TYPE && err != ERR_RANGE;
+    return err != ERR_OK && err != ERR_LOCKED && err != ERR_DENIED && err != ERR_WRONG_TYPE && err != ERR_RANGE &&
+           err != ERR_BUDGET_KEY;
 }
 
 static enum err refuse_unconfirmed(const struct command_context *c, struct budget_call *call)

@@ -218,16 +218,14 @@ static bool load_ended(struct record *q, struct key key, struct buffer *room, st
 
 static void refuse_malformed(struct record *q, struct key key)
 {
-    (void)run_refuse(
-        q->run, REFUSAL_INVALID,
-        "%.*s is malformed; restore the budget, or delete that key, after which its requests can count again",
-        SHOWN(key.name, 300));
+    (void)run_refuse(q->run, REFUSAL_INVALID, "%.*s is malformed; restore or delete the budget", SHOWN(key.name, 300));
 }
 
 void record_load(struct record *q)
 {
     struct budget_run *r = q->run;
     struct buffer text = { 0 };
+    (void)run_note(r, budget_guard_request(r->context->service, r->context->db, q->key.name));
     if (!load_hash(q, &text)) refuse_malformed(q, q->key);
     for (uint32_t i = 0; i < ENDED_KEYS && r->err == ERR_OK; i++) {
         const struct key key = run_key(r, q->budget, PART_ENDED + i);

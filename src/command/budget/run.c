@@ -119,9 +119,9 @@ static void list_keys(struct command_context *c, const void *request)
     const struct budget_call *call = request;
     struct key_room room;
     for (uint32_t i = 0; i < call->count; i++) {
-        for (enum budget_part part = 0; part <= PART_SUMS; part++)
+        for (enum budget_part part = 0; part < PARTS; part++)
             command_claim_key(c, name_join(call->budgets[i].name, part_suffixes[part], &room),
-                              call->step->writes ? CLAIM_EXCLUSIVE : CLAIM_READ);
+                              call->step->writes && part <= PART_SUMS ? CLAIM_EXCLUSIVE : CLAIM_READ);
     }
     for (uint32_t i = 0; i < call->limits_count; i++) command_claim_key(c, call->limits[i].name, CLAIM_UPDATE);
     for (uint32_t i = 0; i < call->meters_count; i++) command_claim_key(c, call->meters[i].name, CLAIM_UPDATE);

@@ -42,7 +42,7 @@ static void check_name(struct budget_run *r, const struct command_context *c, st
     const struct shard_table *table = c->service->shard_table;
     struct key_route route = { 0 };
     if (!key_name_is_valid(name)) (void)run_refuse(r, REFUSAL_INVALID, "a name has 1 to %u bytes", NAME_BYTES_MAX);
-    if (r->err == ERR_OK && command_check_key(c, RIGHT_SPEND, name) != ERR_OK)
+    if (r->err == ERR_OK && command_check_name(c, RIGHT_SPEND, name) != ERR_OK)
         (void)run_refuse(r, REFUSAL_DENIED, "the name is outside the user's allowed prefixes");
     if (!table || r->err != ERR_OK) return;
     key_route_add(&route, table, r->call->budgets[0].name);
@@ -146,6 +146,7 @@ void usage_check(struct budget_run *r, enum usage_mode mode)
                 (void)run_refuse(r, REFUSAL_INVALID, "that is one of the budget's own keys; choose another name");
         }
         blame_item(r, item);
+        (void)run_note(r, budget_guard_key(r->context->service, r->context->db, item_name(call, item)));
     }
     for (uint32_t i = 0; i < call->batch.count; i++) {
         int64_t *cost = &call->batch.items[i].request.cost;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Observed resets of several counters at once (MSET, MSETNX), and of all (FLUSHALL). */
 #include "base/alloc.h"
+#include "keyspace/budget_keys.h"
 #include "keyspace/change.h"
 #include "keyspace/keys/copy_intent.h"
 #include "keyspace/keys/key_job.h"
@@ -14,10 +15,21 @@
 
 /* FLUSHALL */
 
+/* Releases the stripe's lock for the call. A cell that exists is not reused so soon, but the cells may move. */
+static bool is_spared(struct stripe *s, const struct flush *flush, struct name_parts name)
+{
+    uint8_t key[NAME_BYTES_MAX];
+    memcpy(key, name.key.ptr, name.key.len);
+    spinlock_give(&s->lock);
+    const bool spares = flush->spares(flush->context, name.db, bytes_of(key, name.key.len));
+    spinlock_take(&s->lock);
+    return spares;
+}
+
 static enum err stripe_flush(struct keyspace *k, struct stripe *s, struct flush *flush, uint32_t cells_max)
 {
     static const struct assign_request deletion = { .kind = ASSIGN_DELETE };
-    const struct reader_view by = keyspace_view(k, s);
+    struct reader_view by = keyspace_view(k, s);
     enum err err = ERR_OK;
     if (flush->cell == 0) flush->end = s->cells.used;
     if (flush->end > s->cells.used) flush->end = s->cells.used; /* the stripe may have been emptied */
@@ -27,6 +39,13 @@ static enum err stripe_flush(struct keyspace *k, struct stripe *s, struct flush 
         const struct cell *c = stripe_cell(s, number);
         const struct name_parts name = cell_name_parts(s, c);
         if (flush->spared_dbs >> name.db & 1 || key_is_reserved(name.key) != flush->takes_reserved) continue;
+        if (flush->spares && cell_exists(c) && budget_key_is_possible(name.key)) {
+            const bool is_kept = is_spared(s, flush, name);
+            if (flush->end > s->cells.used) flush->end = s->cells.used;
+            by = keyspace_view(k, s);
+            if (is_kept || number > flush->end) continue;
+            c = stripe_cell(s, number);
+        }
         struct read_result reading;
         stripe_read(k, s, number, by, &reading);
         flush->has_deleted_meter |= cell_exists(c) && cell_name_kind(c) == NAME_BUCKET;
@@ -71,7 +90,7 @@ static enum err flush_continue(struct keyspace *k, struct flush *flush, uint32_t
     return ERR_OK;
 }
 
-static bool flush_is_ahead_of_disk(const struct keyspace *k, struct flush *flush)
+bool keyspace_flush_is_ahead_of_disk(const struct keyspace *k, struct flush *flush)
 {
     if (flush->stripe < k->count && stripe_changes_are_taken(k, &k->stripes[flush->stripe], flush->commit))
         flush->uncommitted = 0;
@@ -81,7 +100,7 @@ static bool flush_is_ahead_of_disk(const struct keyspace *k, struct flush *flush
 enum err keyspace_flush(struct keyspace *k, struct flush *flush, uint32_t cells_max)
 {
     enum err err = flush->is_under_way ? ERR_OK : flush_begin(k, flush);
-    if (err == ERR_OK && !flush_is_ahead_of_disk(k, flush)) err = flush_continue(k, flush, cells_max);
+    if (err == ERR_OK && !keyspace_flush_is_ahead_of_disk(k, flush)) err = flush_continue(k, flush, cells_max);
     if (err != ERR_OK || flush->has_ended) keyspace_flush_end(k, flush);
     return err;
 }

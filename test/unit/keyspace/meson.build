@@ -4,6 +4,7 @@ keyspace_cluster = static_library('keyspace_cluster', 'keyspace_cluster.c', 'key
   include_directories: root, dependencies: [cmocka])
 
 unit_tests = {
+  'budget_keys': { 'link': keyspace, 'threaded': false },
   'snapshot_blocks': { 'link': keyspace, 'threaded': false },
   'expiry': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'field_encoding': { 'link': [keyspace_cluster, sim], 'threaded': false },
