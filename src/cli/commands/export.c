@@ -3,7 +3,7 @@
 #include "cli/ask.h"
 #include "cli/dispatch.h"
 #include "cli/shard_set.h"
-#include "cli/transfer/budget_set.h"
+#include "cli/transfer/columns.h"
 #include "cli/transfer/redis_status.h"
 #include "cli/transfer/row_writer.h"
 #include "cli/transfer/saved_data.h"
@@ -20,24 +20,33 @@ struct exporter {
     struct options shard; /* that the scanner is connected to */
     const struct options *options;
     struct scanner *scanner;
-    struct budget_set budgets;
     bool has_header;
 };
-
-static void omit_key(void *context, struct bytes key)
-{
-    struct exporter *e = context;
-    budget_set_omit(&e->budgets, e->scanner->db, key);
-}
 
 static bool write_row(void *context, const struct row *row)
 {
     struct exporter *e = context;
-    budget_set_add(&e->budgets, row, true);
     row_write(&e->out->text, e->layout, row);
     if (e->out->text.len < FLUSH_BYTES) return true;
     if (e->out->table) output_progress(NULL);
     return output_flush(e->out);
+}
+
+/* Without --types, a table has no column for text until its first budget. The first row of a budget makes import accept
+ * that column, so the second header follows it. */
+static bool write_budget_row(void *context, const struct row *row)
+{
+    struct exporter *e = context;
+    if (!write_row(e, row)) return false;
+    if (e->layout.has_text_column) return true;
+    e->layout.has_text_column = true;
+    row_write_header(&e->out->text, e->layout);
+    return true;
+}
+
+static bool write_budget(void *context, const struct whole_budget *budget)
+{
+    return whole_budget_emit(budget, write_budget_row, context);
 }
 
 /* Finds the databases that have keys. Asking avoids SELECT, which nodes of release 0.2.0 refuse. */
@@ -85,6 +94,7 @@ static bool export_cluster(struct exporter *e)
     bool selected[DATABASES] = { 0 };
     selected[o->db] = true;
     bool ok = find_shards(o, e->out, s);
+    s->has_shards = spans_shards(o);
     for (size_t i = 0; ok && i < shard_count(o); i++) {
         ok = open_shard(o, e, s, i) && (o->has_db || find_databases(s, selected));
         for (uint32_t db = 0; ok && db < DATABASES; db++) ok = !selected[db] || scanner_count(s, db);
@@ -118,7 +128,7 @@ int subcommand_export(const struct options *o, struct output *out)
     if (!input_read_layout(&o->flags, out, &file)) return EXIT_USAGE;
     struct exporter e = { out, .layout = { file.format, o->types != 0 }, .options = o };
     struct scanner s = { .consume = write_row,
-                         .omit = omit_key,
+                         .consume_budget = write_budget,
                          .context = &e,
                          .match = o->flags.match,
                          .types = o->types,
@@ -127,13 +137,12 @@ int subcommand_export(const struct options *o, struct output *out)
                          .progress = { .action = "scanned", .unit = "keys", .began_ms = clock_ms() } };
     e.scanner = &s;
     bool ok = o->flags.saved_data ? saved_data_read(out, o->flags.saved_data, export_saved, &e) : export_cluster(&e);
-    ok = ok && budget_set_complete(&e.budgets, out);
-    budget_set_release(&e.budgets);
+    if (s.has_read_budgets_by_key) output_error(out, "warning: " BUDGETS_BY_KEY_WARNING);
     for (size_t i = 0; i < s.skipped_count; i++) {
         const struct skipped *skipped = &s.skipped[i];
         if (strcmp(skipped->reason, SKIP_GONE) == 0) continue;
-        output_error(out, "omitted %" PRIu64 ": %s, such as \"%s\"%s", skipped->keys, skipped->reason, skipped->example,
-                     skipped->is_optional ? "; " SKIPPED_TYPE_HINT : "");
+        output_error(out, "omitted %" PRIu64 ": %s, such as \"%s\"%s%s", skipped->keys, skipped->reason,
+                     skipped->example, skipped->advice ? "; " : "", skipped->advice ? skipped->advice : "");
         ok &= skipped->is_optional;
     }
     return ok ? EXIT_OK : EXIT_FAILED;

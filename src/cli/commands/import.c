@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* import: loads a file or a Redis database. A regular file is read twice, so that nothing is written unless all of it
  * is valid. A pipe may never end, so it is applied in batches as it arrives.
+ * Budgets are collected in memory, and written after all other rows.
  * With --merge, the whole input is checked first, and its meters are then written from memory. */
 #include "cli/commands/saving.h"
 #include "cli/dispatch.h"
 #include "cli/subcommand.h"
+#include "cli/transfer/budget_tags.h"
 #include "cli/transfer/import_redis.h"
 #include "cli/transfer/loader.h"
 #include "cli/transfer/redis_url.h"
@@ -13,6 +15,7 @@
 #include "command/glob.h"
 #include "os/clock.h"
 #include "os/entropy.h"
+#include "os/text.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -25,14 +28,13 @@
 struct import {
     const struct options *options;
     const struct option_flags *flags;
-    bool sets;         /* also with --types, since most types cannot be added to */
-    int64_t tag_parts; /* --tag-budgets; 0: not given */
+    bool sets; /* also with --types, since most types cannot be added to */
     struct output *out;
     const char *name;
     int fd;
     uint64_t size;  /* for the progress display; 0: unknown */
     uint64_t limit; /* bytes to read: the second pass stops where the first did */
-    bool is_validated, needs_resp;
+    bool is_pipe, is_validated, needs_resp;
     bool loads, writes; /* this pass feeds the loader; the loader is not in a dry run */
     uint32_t databases; /* a bit for each that the file names */
     uint64_t rows, expired, zeros, unselected;
@@ -40,8 +42,10 @@ struct import {
     struct row_history history;
     struct file_meters meters;
     struct budget_set budgets;
-    struct budget_set untagged; /* for --tag-budgets, from a pass of its own */
-    struct buffer tagged[2];
+    struct budget_tagger tagger; /* its `parts` is 0 without --tag-budgets */
+    uint64_t budget_rows_left;   /* of the budget that an export has announced */
+    uint64_t whole_budgets, left_out_budgets;
+    char left_out[INPUT_ERROR_BYTES]; /* the first of those, and why */
     struct loader loader;
 };
 
@@ -52,38 +56,27 @@ static void warn(void *context, uint64_t line, const char *text)
                  text);
 }
 
-static bool finds_budgets(const struct import *import)
+/* Applies --db. */
+static bool choose_database(struct import *import, bool is_named, uint32_t *db)
 {
-    return import->tag_parts > 0 && !import->untagged.is_complete;
+    if (is_named) import->databases |= 1U << *db;
+    if (!import->options->has_db) return true;
+    *db = import->options->db;
+    return !(import->databases & (import->databases - 1)) ||
+           input_fail(&import->input,
+                      "the file has several databases, which would be merged; omit --db and any /N in --node");
 }
 
-static bool take_row(void *context, const struct row *parsed)
+/* For a selected row of an ordinary key. */
+static bool load_row(struct import *import, struct row row)
 {
-    struct import *import = context;
-    struct row row = *parsed;
-    const bool matches = !import->flags->match || glob_match_exactly(bytes_of_text(import->flags->match), row.name);
-    const bool is_selected = matches && (!import->options->types || data_types_have(import->options->types, row.type));
-    if (finds_budgets(import)) {
-        if (matches) budget_set_add(&import->untagged, &row, true);
-        return true;
-    }
-    if (!budget_set_tag(&import->untagged, (uint64_t)import->tag_parts, &import->input, &row, import->tagged))
-        return false;
-    if (!is_selected) {
-        if (import->options->has_db) row.db = import->options->db;
-        budget_set_add(&import->budgets, &row, false);
-        import->unselected += matches;
-        return true;
-    }
     if (import->input.is_list && row.value == 0 && !import->sets) { /* as in release 0.2.0 */
         import->zeros++;
         return true;
     }
-    if (row.has_db) import->databases |= 1U << row.db;
-    if (import->options->has_db && (import->databases & (import->databases - 1)))
-        return input_fail(&import->input,
-                          "the file has several databases, which would be merged; omit --db and any /N in --node");
-    if (import->options->has_db) row.db = import->options->db;
+    if (!import->options->types && (row.has_text || (row.type != DATA_COUNTER && row.type != DATA_HASH)))
+        return input_reject(&import->input, "the key", row.name, "belongs to no budget; " INPUT_TYPES_HINT);
+    if (!choose_database(import, row.has_db, &row.db)) return false;
     if (row.expires_at_ms > 0 && (uint64_t)row.expires_at_ms <= clock_wall_us() / 1000) {
         import->expired++;
         return true;
@@ -94,6 +87,101 @@ static bool take_row(void *context, const struct row *parsed)
     import->needs_resp |= !loader_is_plain(&import->loader, &row);
     return !import->loads || loader_add(&import->loader, &row);
 }
+
+/* A budget has rows of several types, which need no --types. */
+static void follow_budget_rows(struct import *import, const struct row *row)
+{
+    if (row_counts_budget(row) && row->value > 0)
+        import->budget_rows_left = (uint64_t)row->value;
+    else if (import->budget_rows_left > 0)
+        import->budget_rows_left--;
+    import->input.reads_all_types = import->options->types || import->budget_rows_left > 0;
+}
+
+/* An export names the database of each row. Other pipes without --types are streams of increments, which cannot wait
+ * for their end. */
+static bool may_be_of_budget(const struct import *import, const struct row *row)
+{
+    return (!import->is_pipe || row->has_db || import->options->types) && budget_set_wants(row);
+}
+
+static bool take_row(void *context, const struct row *row)
+{
+    struct import *import = context;
+    const bool matches = !import->flags->match || glob_match_exactly(bytes_of_text(import->flags->match), row->name);
+    const bool has_type = !import->options->types || data_types_have(import->options->types, row->type);
+    const enum row_choice choice = row->line <= import->input.skip ? ROW_SKIPPED
+                                   : matches && has_type           ? ROW_SELECTED
+                                                                   : ROW_UNSELECTED;
+    follow_budget_rows(import, row);
+    if (may_be_of_budget(import, row)) {
+        if (!import->is_validated) {
+            if (import->tagger.parts > 0) budget_tags_find_unmarked(&import->budgets, row);
+            budget_set_add(&import->budgets, row, choice);
+            return true;
+        }
+        if (budget_set_owner(&import->budgets, row).len > 0) return true;
+    }
+    import->unselected += choice == ROW_UNSELECTED && matches;
+    return choice != ROW_SELECTED || load_row(import, *row);
+}
+
+/* --- At the end of the input --- */
+
+static bool take_held_row(void *context, const struct row *row)
+{
+    struct import *import = context;
+    import->input.line = row->line;
+    return !interruptions_pending() && load_row(import, *row);
+}
+
+static bool take_defective_budget(void *context, struct bytes name, enum budget_defect defect, const char *reason)
+{
+    struct import *import = context;
+    char shown[INPUT_SHOWN_BYTES];
+    text_show(name, shown, sizeof shown);
+    if (defect == BUDGET_INCOMPLETE && !import->writes)
+        return output_error(import->out, "%s: the budget \"%s\" cannot be imported: %s (nothing was imported)",
+                            import->name, shown, reason);
+    if (import->left_out_budgets++ == 0)
+        snprintf(import->left_out, sizeof import->left_out, "\"%s\": %s", shown, reason);
+    return true;
+}
+
+static bool take_budget(void *context, const struct whole_budget *read)
+{
+    struct import *import = context;
+    struct whole_budget budget = *read;
+    if (import->tagger.parts > 0 && !budget_has_tag(read->name)) {
+        const enum err err = budget_tagger_rename(&import->tagger, &import->budgets, read);
+        if (err != ERR_OK)
+            return take_defective_budget(import, read->name, BUDGET_INCOMPLETE,
+                                         err == ERR_EXISTS     ? "it is also in the file with a tag"
+                                         : err == ERR_TOO_LONG ? "its name is too long for a tag"
+                                                               : err_text(err));
+        if (import->tagger.shares_requests)
+            input_warn(&import->input, WARN_SHARED_REQUEST, "the budget", read->name,
+                       "shares requests with others; after the rename, their steps fail with IDREUSED, so settle "
+                       "open ones before the export");
+        budget = import->tagger.budget;
+    }
+    import->whole_budgets++;
+    import->needs_resp = true;
+    return !interruptions_pending() && choose_database(import, true, &budget.db) &&
+           (!import->loads || loader_add_budget(&import->loader, &budget));
+}
+
+/* The second pass over a file has known the budgets, and has taken the ordinary rows in their place. */
+static bool take_held_rows(struct import *import, bool with_ordinary)
+{
+    const struct budget_visitor visitor = { with_ordinary ? take_held_row : NULL, take_budget, take_defective_budget,
+                                            import };
+    import->whole_budgets = import->left_out_budgets = 0;
+    const enum err err = budget_set_visit(&import->budgets, &visitor);
+    return err == ERR_NOMEM ? output_error(import->out, "%s", err_text(err)) : err == ERR_OK;
+}
+
+/* --- Passes --- */
 
 static bool fail_io(const struct import *import)
 {
@@ -128,10 +216,10 @@ static bool read_pass(struct import *import)
 {
     struct row_reader reader;
     import->input = import->initial;
-    import->input.warn = import->is_validated || finds_budgets(import) ? NULL : warn;
-    import->rows = import->expired = import->zeros = import->unselected = 0;
+    import->input.warn = import->is_validated ? NULL : warn;
+    import->rows = import->expired = import->zeros = import->unselected = import->budget_rows_left = 0;
     row_reader_init(&reader, &import->input, import->flags->encoding);
-    const bool ok = feed(import, &reader);
+    const bool ok = feed(import, &reader) && take_held_rows(import, !import->is_validated);
     row_reader_release(&reader);
     row_history_release(&import->history);
     output_progress(NULL);
@@ -147,19 +235,24 @@ static struct loader loader_of(struct import *import, enum loader_mode mode)
                             .out = import->out,
                             .mode = mode,
                             .sets = import->sets,
-                            .budgets = &import->budgets,
+                            .held_line = &import->budgets.first_line,
                             .file_meters = import->is_validated ? NULL : &import->meters };
 }
 
-/* Checks the rows against each other and against the node. */
-static bool check_pass(struct import *import, enum loader_mode mode)
+static bool take_budgets(struct import *import)
+{
+    return take_held_rows(import, false);
+}
+
+/* Checks the rows of a pass against each other and against the node. */
+static bool check_pass(struct import *import, enum loader_mode mode, bool (*pass)(struct import *import))
 {
     import->loader = loader_of(import, mode);
     import->loads = true;
     bool ok = loader_open(&import->loader);
     if (import->loader.is_offline && mode == LOADER_DRY_RUN)
         output_error(import->out, "warning: " LOADER_OFFLINE_WARNING ": %s", import->loader.node.failure.text);
-    ok = loader_close(&import->loader, ok && read_pass(import));
+    ok = loader_close(&import->loader, ok && pass(import));
     if (import->loader.refused > 0 && mode == LOADER_VALIDATE) output_error(import->out, "nothing was imported");
     return ok;
 }
@@ -171,7 +264,7 @@ static bool merge_row(void *loader, const struct row *row)
 
 static bool merge_meters(struct import *import)
 {
-    if (!check_pass(import, LOADER_VALIDATE)) return false;
+    if (!check_pass(import, LOADER_VALIDATE, read_pass)) return false;
     if (import->loader.is_offline)
         return output_error(import->out, "cannot connect to %s; nothing was imported", import->options->node.text);
     import->is_validated = true;
@@ -189,14 +282,11 @@ static bool merge_meters(struct import *import)
     return ok;
 }
 
-/* NAME:spent may precede the rows that show NAME to be a budget. */
-static bool find_budgets(struct import *import, off_t start)
+/* The node checks increments itself, as it applies them. */
+static bool validate_file(struct import *import)
 {
-    if (start < 0 || import->budgets.is_partial)
-        return output_error(import->out,
-                            "--tag-budgets needs whole budgets: a regular file, --types all and no --skip");
-    import->untagged.is_complete = read_pass(import);
-    return import->untagged.is_complete && (lseek(import->fd, start, SEEK_SET) >= 0 || fail_io(import));
+    if (import->sets) return check_pass(import, LOADER_VALIDATE, read_pass);
+    return read_pass(import) && (import->whole_budgets == 0 || check_pass(import, LOADER_VALIDATE, take_budgets));
 }
 
 static bool import_file(struct import *import)
@@ -205,12 +295,12 @@ static bool import_file(struct import *import)
     if (import->fd < 0 || fstat(import->fd, &about) != 0) return fail_io(import);
     const off_t start = S_ISREG(about.st_mode) ? lseek(import->fd, 0, SEEK_CUR) : -1;
     if (start >= 0 && about.st_size > start) import->size = (uint64_t)(about.st_size - start);
-    if (finds_budgets(import) && !find_budgets(import, start)) return false;
-    if (import->flags->dry_run) return check_pass(import, LOADER_DRY_RUN);
+    import->is_pipe = start < 0;
+    if (import->flags->dry_run) return check_pass(import, LOADER_DRY_RUN, read_pass);
     if (import->flags->merge) return merge_meters(import);
     if (start >= 0) {
-        if (!(import->sets ? check_pass(import, LOADER_VALIDATE) : read_pass(import))) return false;
-        if (import->rows == 0) return true;
+        if (!validate_file(import)) return false;
+        if (import->rows == 0 && import->whole_budgets == 0) return true;
         if (lseek(import->fd, start, SEEK_SET) < 0) return fail_io(import);
         import->is_validated = true;
     }
@@ -227,8 +317,11 @@ static void report(const struct import *import)
     struct buffer *text = &import->out->text;
     const char *action = import->sets && !import->flags->merge ? "set" : "added";
     const uint64_t overwritten = import->history.overwritten, replays = import->loader.replays;
+    const uint64_t budgets = import->whole_budgets, replaced = import->loader.budgets.replaced;
     if (import->out->json) {
         buffer_printf(text, "{\"%s\":%" PRIu64, action, import->rows);
+        if (budgets > 0)
+            buffer_printf(text, ",\"budgets\":%" PRIu64 ",\"replaced_budgets\":%" PRIu64, budgets, replaced);
         if (import->expired > 0) buffer_printf(text, ",\"expired\":%" PRIu64, import->expired);
         if (import->zeros > 0) buffer_printf(text, ",\"zeros\":%" PRIu64, import->zeros);
         if (import->unselected > 0) buffer_printf(text, ",\"other_types\":%" PRIu64, import->unselected);
@@ -239,6 +332,10 @@ static void report(const struct import *import)
         const char *verb = import->flags->dry_run ? "would be" : import->rows == 1 ? "was" : "were";
         const char *unit = !import->flags->merge ? "" : import->rows == 1 ? "bucket " : "buckets ";
         buffer_printf(text, "%" PRIu64 " %s%s %s\n", import->rows, unit, verb, action);
+        if (budgets > 0)
+            buffer_printf(text, "%s %" PRIu64 " budget%s, replacing %" PRIu64 "\n",
+                          import->flags->dry_run ? "would import" : "imported", budgets, output_plural(budgets),
+                          replaced);
         if (replays > 0) buffer_printf(text, "buckets that an earlier run had already added: %" PRIu64 "\n", replays);
         if (import->zeros > 0)
             buffer_printf(text, "skipped %" PRIu64 ": adding 0 creates no counter; --set does\n", import->zeros);
@@ -268,8 +365,10 @@ static bool read_options(struct import *import, bool is_redis)
     const char *misplaced = options_find_given(import->options, is_redis ? NEEDS_FILE : NEEDS_URL);
     const char *parts = import->flags->tag_budgets;
     if (misplaced) output_error(import->out, "%s does not apply to %s", misplaced, is_redis ? "a Redis URL" : "a file");
-    if (parts && (bytes_to_int64(bytes_of_text(parts), &import->tag_parts) != ERR_OK || import->tag_parts < 1))
+    int64_t count = 0;
+    if (parts && (bytes_to_int64(bytes_of_text(parts), &count) != ERR_OK || count < 1))
         return output_refuse(import->out, "--tag-budgets", parts, "a number of parts, at least 1");
+    import->tagger.parts = (uint64_t)count;
     return !misplaced && input_read_layout(import->flags, import->out, &import->initial);
 }
 
@@ -293,17 +392,17 @@ int subcommand_import(const struct options *o, struct output *out)
     }
     import.loader = loader_of(&import, LOADER_WRITE);
     import.history = (struct row_history){ .seed = entropy_u64(), .sets = import.sets };
-    import.budgets.is_partial = import.initial.skip > 0 || (o->types & BUDGET_TYPES) != BUDGET_TYPES;
+    import.budgets = (struct budget_set){ .match = o->flags.match, .types = o->types };
     const bool ok = import_file(&import);
     budget_set_release(&import.budgets);
-    budget_set_release(&import.untagged);
-    buffer_release(&import.tagged[0]);
-    buffer_release(&import.tagged[1]);
+    budget_tagger_release(&import.tagger);
     file_meters_release(&import.meters);
     if (!is_stdin && import.fd >= 0) (void)close(import.fd); /* it was only read */
-    if (ok)
-        report(&import);
-    else
-        interruptions_raise();
-    return ok ? EXIT_OK : EXIT_FAILED;
+    if (ok) report(&import);
+    if (ok && import.left_out_budgets > 0)
+        output_error(out, "the rest %s imported, but not %" PRIu64 " budget%s, such as %s",
+                     o->flags.dry_run ? "would be" : "was", import.left_out_budgets,
+                     output_plural(import.left_out_budgets), import.left_out);
+    if (!ok) interruptions_raise();
+    return ok && import.left_out_budgets == 0 ? EXIT_OK : EXIT_FAILED;
 }

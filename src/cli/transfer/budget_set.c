@@ -1,263 +1,267 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/transfer/budget_set.h"
 
-#include "os/text.h"
-#include "resp/script/source.h"
+#include "command/budget/words.h"
+#include "command/budget_guard.h"
+#include "command/score_text.h"
+#include "os/clock.h"
 
 #include <inttypes.h>
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
 
-#define REQUEST_INFIX ":request:"
-#define DIGEST_BYTES 8 /* of the budgets' keys, at the start of each value of a request */
+#define REASON_BYTES 256
 
-/* The facts about a name. The first four are its keys; RECORD stands for all the others. */
-enum { SPENT = 1, ENTRIES = 2, SUMS = 4, RECORD = 8, PROVEN = 16, CREDITED = 32, TAKEN = 64, OMITTED = 128 };
+enum { NAME_OF_BUDGET = 0, NAME_OF_REQUEST = DATABASES }; /* with the database, the seeds of the table's hashes */
+enum { HELD_HAS_DB = 1, HELD_IS_ITEM = 2 };
 
-static const char *const suffixes[] = { ":spent", ":entries", ":sums", ":entries:history", ":entries:ended:" };
-
-struct budget_key {
-    struct bytes name;
-    uint32_t part; /* 0: no budget has such a key */
-    bool is_request;
+struct held_row {
+    size_t offset;   /* in set->rows */
+    uint32_t budget; /* its number; 0: none */
 };
 
-static const uint8_t *find(struct bytes text, const char *part)
+/* --- Names --- */
+
+static uint32_t number_of(const struct budget_set *set, uint32_t seed, struct bytes name)
 {
-    return text.len > 0 ? memmem(text.ptr, text.len, part, strlen(part)) : NULL;
+    return row_table_find(&set->names, row_table_hash(name, seed))->value;
 }
 
-static uint32_t facts_of(const struct budget_set *set, uint32_t db, struct bytes name)
+/* Returns whether the name is new. */
+static bool add_name(struct budget_set *set, uint32_t seed, struct bytes name, uint32_t number)
 {
-    return row_table_find(&set->table, row_table_hash(name, db))->value;
-}
-
-/* Both a name and an id may contain the infix. The longest name of a known budget wins, or else the shortest. */
-static struct budget_key split_request(const struct budget_set *set, uint32_t db, struct bytes key)
-{
-    struct budget_key k = { 0 };
-    for (const uint8_t *at = find(key, REQUEST_INFIX); at;) {
-        const struct bytes name = bytes_of(key.ptr, (size_t)(at - key.ptr));
-        if (!k.part || facts_of(set, db, name) & SUMS) k = (struct budget_key){ name, RECORD, true };
-        at = find(bytes_after(key, name.len + 1), REQUEST_INFIX);
-    }
-    return k;
-}
-
-static struct budget_key split_key(const struct budget_set *set, uint32_t db, struct bytes key)
-{
-    if (key.len > NAME_BYTES_MAX / 2) return (struct budget_key){ 0 };
-    for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
-        const size_t len = strlen(suffixes[i]) + (i == 4); /* a digit follows the last */
-        if (key.len > len && bytes_starts_with(bytes_after(key, key.len - len), suffixes[i]))
-            return (struct budget_key){ bytes_of(key.ptr, key.len - len), i < 3 ? 1U << i : RECORD, false };
-    }
-    return split_request(set, db, key);
-}
-
-/* An ordinary key of another type may have such a name. */
-static struct budget_key split_row(const struct budget_set *set, const struct row *row)
-{
-    const struct budget_key k = split_key(set, row->db, row->name);
-    const bool is_zset = k.part == ENTRIES || (k.part == RECORD && !k.is_request && row->type == DATA_ZSET);
-    const bool fits = k.part == SPENT ? data_type_is_scalar(row->type) : row->type == (is_zset ? DATA_ZSET : DATA_HASH);
-    return fits && !row->is_receipt ? k : (struct budget_key){ 0 };
-}
-
-/* As in holds.lua, for a request with one budget. */
-static struct script_id digest_of(struct bytes name)
-{
-    char keys[2 * NAME_BYTES_MAX], *end = keys;
-    for (size_t i = 0; i < 3; i++) end = stpcpy(stpcpy(mempcpy(end, name.ptr, name.len), suffixes[i]), "\n");
-    return script_id_of(bytes_of(keys, (size_t)(end - keys) - 1));
-}
-
-static bool has_digest(const struct row *row, struct bytes name)
-{
-    return row->text.len >= DIGEST_BYTES && memcmp(row->text.ptr, digest_of(name).hex, DIGEST_BYTES) == 0;
-}
-
-static bool is_whole(uint32_t facts)
-{
-    if (!(facts & PROVEN) || facts & OMITTED) return false;
-    return facts & SUMS ? facts & ENTRIES || !(facts & CREDITED) : facts & SPENT && !(facts & ENTRIES);
-}
-
-static bool has_tag(struct bytes name)
-{
-    const uint8_t *open = find(name, "{");
-    return open && find(bytes_after(name, (size_t)(open - name.ptr)), "}") && open[1] != '}';
-}
-
-/* Collecting */
-
-static void note(struct budget_set *set, uint32_t db, struct bytes name, uint32_t facts)
-{
-    set->names.failed |= !row_table_reserve(&set->table, 2); /* the second is for budget_set_load */
-    if (set->names.failed) return;
-    struct row_entry *entry = row_table_add(&set->table, row_table_hash(name, db));
-    if (entry->value == 0) {
-        buffer_u8(&set->names, (uint8_t)db);
-        buffer_string(&set->names, name);
-    }
-    entry->value |= facts | (set->is_partial ? OMITTED : 0);
-    set->has_budgets |= (facts & PROVEN) != 0;
-}
-
-void budget_set_omit(struct budget_set *set, uint32_t db, struct bytes key)
-{
-    const struct budget_key k = split_key(set, db, key);
-    if (k.part) note(set, db, k.name, k.part | OMITTED);
-}
-
-static uint32_t evidence_of(struct budget_key k, const struct row *row)
-{
-    const bool has_id = find(row->field, REQUEST_INFIX) && find(row->field, " ");
-    if (k.is_request) return has_digest(row, k.name) || find(row->text, ":entries\",\"") ? PROVEN : 0;
-    if (k.part == SUMS && has_id) return PROVEN | (find(row->text, "TTL") ? 0 : CREDITED); /* those have no entry */
-    if (k.part == SUMS)
-        return bytes_equal_folded(row->field, "version") || bytes_equal_folded(row->field, "cap") ? PROVEN : 0;
-    return k.part == RECORD || (k.part == ENTRIES && has_id) ? PROVEN : 0;
-}
-
-void budget_set_add(struct budget_set *set, const struct row *row, bool is_taken)
-{
-    const struct budget_key k = split_row(set, row);
-    if (k.part) note(set, row->db, k.name, k.part | evidence_of(k, row) | (is_taken ? TAKEN : OMITTED));
-}
-
-void budget_set_load(struct budget_set *set, struct row *row, const struct pipeline *node, bool writes,
-                     const struct output *out)
-{
-    const struct budget_key k = split_row(set, row);
-    budget_set_add(set, row, true);
-    if (set->undecided && !bytes_equal(set->undecided->name, row->name)) set->undecided = NULL;
-    if (!k.part || set->names.failed) return;
-    const uint32_t facts = facts_of(set, row->db, k.name);
-    if (facts & PROVEN && node->shards && !has_tag(k.name) && !set->lacks_tag) {
-        char shown[INPUT_SHOWN_BYTES];
-        text_show(k.name, shown, sizeof shown);
-        output_error(out,
-                     "warning: with shards, a budget's name needs a {hash tag}, so every step on \"%s\" will fail with "
-                     "CROSSSLOT; to rename such budgets, import a file with --tag-budgets",
-                     shown);
-        set->lacks_tag = true;
-    }
-    struct row_entry *key = row_table_add(&set->table, row_table_hash(row->name, DATABASES + row->db));
-    const bool replaces = set->is_complete ? is_whole(facts) : (facts & (PROVEN | OMITTED)) == PROVEN;
-    if (k.part != SPENT && key->value == 0) set->undecided = row;
-    if (replaces && set->undecided) set->undecided->starts_key = true;
-    if (replaces || set->is_complete) set->undecided = NULL;
-    key->value = writes;
-}
-
-bool budget_set_complete(struct budget_set *set, const struct output *out)
-{
-    char shown[INPUT_SHOWN_BYTES];
-    uint64_t partial = 0;
-    if (set->names.failed) output_error(out, "%s", err_text(ERR_NOMEM));
-    if (set->names.failed || set->is_complete) return !set->names.failed;
-    for (struct reader r = reader_of(buffer_view(&set->names)); reader_left(&r) > 0;) {
-        const uint32_t db = reader_u8(&r);
-        const struct bytes name = reader_string(&r, NAME_BYTES_MAX);
-        const uint32_t facts = facts_of(set, db, name);
-        const bool is_likely = facts & PROVEN || (facts & ENTRIES && facts & SUMS && facts & OMITTED);
-        const bool is_deleted = !(facts & (SPENT | ENTRIES | SUMS)); /* its records have outlived it */
-        if (is_whole(facts))
-            set->databases |= 1U << db;
-        else if (is_likely && !is_deleted && facts & TAKEN && partial++ == 0)
-            text_show(name, shown, sizeof shown);
-    }
-    if (partial > 0)
-        output_error(out,
-                     "warning: only a part of %" PRIu64 " budget%s is included, such as \"%s\", which restores a wrong "
-                     "balance; export and import with counter,decimal,hash,zset among --types, with a --match that "
-                     "covers NAME:*, and without --skip",
-                     partial, output_plural(partial), shown);
-    set->is_complete = true;
+    set->rows.failed |= !row_table_reserve(&set->names, 1);
+    if (set->rows.failed || number_of(set, seed, name) > 0) return false;
+    row_table_add(&set->names, row_table_hash(name, seed))->value = number;
     return true;
 }
 
-/* Deleting */
-
-static bool is_stale(const struct budget_set *set, uint32_t db, const redisReply *key)
+void budget_set_declare(struct budget_set *set, uint32_t db, struct bytes name)
 {
-    const struct budget_key k = split_key(set, db, redis_reply_bytes(key));
-    return k.part && is_whole(facts_of(set, db, k.name)) &&
-           !row_table_find(&set->table, row_table_hash(redis_reply_bytes(key), DATABASES + db))->hash;
+    set->count += add_name(set, NAME_OF_BUDGET + db, name, set->count + 1);
 }
 
-static void prune_page(const struct budget_set *set, struct pipeline *node, uint32_t db, const redisReply *keys,
-                       const char *command, uint64_t *count)
+bool budget_set_has(const struct budget_set *set, uint32_t db, struct bytes name)
 {
-    size_t commands = 0;
-    for (size_t i = 0; i < keys->elements; i++)
-        if (is_stale(set, db, keys->element[i]))
-            pipeline_key_command(node, "TYPE", 1, redis_reply_bytes(keys->element[i]));
-    for (size_t i = 0; i < keys->elements; i++) {
-        const struct bytes key = redis_reply_bytes(keys->element[i]);
-        const redisReply *type =
-            is_stale(set, db, keys->element[i]) ? pipeline_expect(node, "TYPE", REDIS_REPLY_STATUS) : NULL;
-        if (type && (!split_key(set, db, key).is_request || strcmp(type->str, "hash") == 0)) {
-            pipeline_key_command(node, command, 1, key);
-            commands++;
-        }
+    return number_of(set, NAME_OF_BUDGET + db, name) > 0;
+}
+
+/* Like budget_key_next, but only for the parts that have the row's type. */
+static bool next_split(const struct row *row, struct budget_key *split)
+{
+    while (budget_key_next(row->name, split)) {
+        if (budget_part_has_type(split->part, row->type)) return true;
     }
-    for (int64_t found; commands-- > 0 && pipeline_expect_integer(node, command, &found);) *count += (uint64_t)found;
+    return false;
 }
 
-bool budget_set_prune(const struct budget_set *set, struct pipeline *node, uint32_t db, bool writes, uint64_t *count)
+bool budget_set_wants(const struct row *row)
 {
-    struct pipeline_scan scan = { node, "SCAN", .options = { bytes_of_text("COUNT"), bytes_of_text("1000") } };
-    for (const redisReply *keys; (keys = pipeline_scan_next(&scan));)
-        prune_page(set, node, db, keys, writes ? "DEL" : "EXISTS", count);
-    return pipeline_scan_end(&scan);
+    return budget_key_is_possible(row->name) && next_split(row, &(struct budget_key){ 0 });
 }
 
-/* Renaming */
-
-/* Returns `text` with braces in `name`, which is a part of it. */
-static struct bytes add_tag(struct bytes text, struct bytes name, uint64_t parts, struct buffer *room)
+struct bytes budget_set_owner(const struct budget_set *set, const struct row *row)
 {
-    const size_t start = (size_t)(name.ptr - text.ptr);
-    size_t len = 0;
-    while (len < name.len && (name.ptr[len] != ':' || --parts > 0)) len++;
-    buffer_clear(room);
-    buffer_bytes(room, bytes_of(text.ptr, start));
-    buffer_u8(room, '{');
-    buffer_bytes(room, bytes_of(name.ptr, len));
-    buffer_u8(room, '}');
-    buffer_bytes(room, bytes_after(text, start + len));
-    return room->failed ? text : buffer_view(room);
-}
-
-bool budget_set_tag(const struct budget_set *set, uint64_t parts, struct input *in, struct row *row,
-                    struct buffer room[2])
-{
-    const struct budget_key k = split_row(set, row);
-    if (set->names.failed) return input_fail(in, "%s", err_text(ERR_NOMEM));
-    if (!k.part || !(facts_of(set, row->db, k.name) & PROVEN) || has_tag(k.name)) return true;
-    row->name = add_tag(row->name, k.name, parts, &room[0]);
-    const struct bytes name = bytes_of(row->name.ptr, k.name.len + 2);
-    if (facts_of(set, row->db, name)) return input_reject(in, "the budget", k.name, "is also in the file with a tag");
-    const uint8_t *space = k.part & (ENTRIES | SUMS) ? find(row->field, " ") : NULL;
-    const struct budget_key owner = split_request(
-        set, row->db, bytes_after(row->field, space ? (size_t)(space + 1 - row->field.ptr) : row->field.len));
-    if (owner.part && !has_tag(owner.name) && row->field.len <= NAME_BYTES_MAX - 2) {
-        row->field = add_tag(row->field, owner.name, parts, &room[1]);
-    } else if (k.is_request && has_digest(row, k.name)) {
-        buffer_clear(&room[1]);
-        buffer_bytes(&room[1], bytes_of(digest_of(name).hex, DIGEST_BYTES));
-        buffer_bytes(&room[1], bytes_after(row->text, DIGEST_BYTES));
-        row->text = buffer_view(&room[1]);
-    } else if (k.is_request) {
-        input_warn(in, WARN_SHARED_REQUEST, "the budget", k.name,
-                   "shares requests with others; after the rename, their steps fail with IDREUSED, so settle open "
-                   "ones before the export");
+    struct bytes owner = { 0 };
+    for (struct budget_key split = { 0 }; next_split(row, &split);) {
+        const bool fits = split.part != PART_REQUEST || number_of(set, NAME_OF_REQUEST + row->db, row->name) > 0;
+        if (fits && budget_set_has(set, row->db, split.name)) owner = split.name;
     }
-    return !(room[0].failed || room[1].failed) || input_fail(in, "%s", err_text(ERR_NOMEM));
+    return owner;
+}
+
+/* --- Holding rows --- */
+
+static struct bytes value_of(const struct row *row, char digits[INT128_TEXT_BYTES])
+{
+    return row->has_text ? row->text : bytes_of_text(int128_text(row->value, digits));
+}
+
+static void hold(struct budget_set *set, const struct row *row, enum row_choice choice)
+{
+    char digits[INT128_TEXT_BYTES];
+    const struct held_row held = { set->rows.len, 0 };
+    buffer_bytes(&set->index, bytes_of(&held, sizeof held));
+    buffer_u8(&set->rows, (uint8_t)choice);
+    buffer_u8(&set->rows, (uint8_t)row->type);
+    buffer_u8(&set->rows, (uint8_t)row->db);
+    buffer_u8(&set->rows, (row->has_db ? HELD_HAS_DB : 0) | (row->is_item ? HELD_IS_ITEM : 0));
+    buffer_varint(&set->rows, row->line);
+    buffer_varint(&set->rows, (uint64_t)row->expires_at_ms);
+    buffer_varint(&set->rows, (uint64_t)row->ttl_ms);
+    buffer_string(&set->rows, row->name);
+    buffer_string(&set->rows, row->field);
+    buffer_string(&set->rows, value_of(row, digits));
+    if (set->first_line == 0 && choice != ROW_SKIPPED) set->first_line = row->line;
+}
+
+static enum row_choice read_held(const struct budget_set *set, const struct held_row *held, struct row *ret_row)
+{
+    struct reader r = reader_of(bytes_after(buffer_view(&set->rows), held->offset));
+    const enum row_choice choice = reader_u8(&r);
+    *ret_row = (struct row){ .type = reader_u8(&r) };
+    ret_row->db = reader_u8(&r);
+    const uint8_t flags = reader_u8(&r);
+    ret_row->has_db = flags & HELD_HAS_DB;
+    ret_row->is_item = flags & HELD_IS_ITEM;
+    ret_row->line = reader_varint(&r);
+    ret_row->expires_at_ms = (int64_t)reader_varint(&r);
+    ret_row->ttl_ms = (int64_t)reader_varint(&r);
+    ret_row->name = reader_string(&r, SIZE_MAX);
+    ret_row->field = reader_string(&r, SIZE_MAX);
+    row_set_value(ret_row, reader_string(&r, SIZE_MAX));
+    REQUIRE(!r.failed);
+    return choice;
+}
+
+void budget_set_add(struct budget_set *set, const struct row *row, enum row_choice choice)
+{
+    bool is_needed = choice == ROW_SELECTED;
+    for (struct budget_key split = { 0 }; next_split(row, &split);) {
+        is_needed |= budget_is_selected(set->match, set->types, split.name);
+        if (split.part == PART_SUMS && (field_is_among(row->field, budget_marks) || row_counts_budget(row)))
+            budget_set_declare(set, row->db, split.name);
+        if (split.part == PART_REQUEST && field_is_among(row->field, budget_request_fields))
+            (void)add_name(set, NAME_OF_REQUEST + row->db, row->name, 1);
+    }
+    if (is_needed) hold(set, row, choice);
+}
+
+/* --- Whole budgets --- */
+
+struct assembly {
+    struct whole_budget budget;
+    uint64_t rows, skipped;
+    bool has_row_count;
+    int64_t row_count;        /* as the export has written it */
+    int64_t credits, entries; /* as NAME:sums counts them, and as NAME:entries has them */
+    char reason[REASON_BYTES];
+};
+
+/* Files of earlier releases lack the number of rows. But credits are never removed, so their number shows whether the
+ * export has left out the sorted sets. */
+static void count_credits(struct assembly *a, const struct dump_row *row)
+{
+    struct bytes words = row->value;
+    double score;
+    if (dump_row_is_sum(row, "credits") && !word_take_integer(&words, &a->credits)) a->credits = 0;
+    if (dump_row_part(row) == PART_ENTRIES && score_parse(row->value, &score)) a->entries += score == INFINITY;
+}
+
+/* As after the column `text` was emptied. Other fields of NAME:sums may be empty. */
+static bool lacks_text(const struct dump_row *row)
+{
+    return row->value.len == 0 &&
+           (dump_row_part(row) >= PART_ENDED || dump_row_is_sum(row, "credits") || dump_row_is_sum(row, "terms"));
+}
+
+static void assemble_row(struct assembly *a, const struct row *row)
+{
+    char digits[INT128_TEXT_BYTES];
+    if (row_counts_budget(row)) {
+        a->has_row_count = true;
+        a->row_count = row->value;
+        return;
+    }
+    const struct dump_row part = { bytes_after(row->name, a->budget.name.len), row->field, value_of(row, digits),
+                                   row->ttl_ms > 0 ? (int64_t)(clock_wall_us() / 1000) + row->ttl_ms
+                                                   : row->expires_at_ms };
+    const char *reason = lacks_text(&part) ? "the text is missing" : dump_row_check(&part, a->budget.name);
+    if (reason && row->line == 0) snprintf(a->reason, sizeof a->reason, "%s", reason);
+    if (reason && row->line > 0)
+        snprintf(a->reason, sizeof a->reason, "in %s %" PRIu64 ", %s", row_unit(row->is_item), row->line, reason);
+    count_credits(a, &part);
+    whole_budget_add(&a->budget, &part);
+}
+
+static bool is_complete(struct assembly *a)
+{
+    if (a->has_row_count && (uint64_t)a->row_count != a->budget.count)
+        snprintf(a->reason, sizeof a->reason,
+                 "the input has %" PRIu64 " of its rows, but the export wrote %" PRId64 "; import one unchanged export",
+                 a->budget.count, a->row_count);
+    else if (a->entries < a->credits)
+        snprintf(a->reason, sizeof a->reason, "the input lacks its top-ups or refunds; export it with --types all");
+    return a->reason[0] == '\0';
+}
+
+static enum err visit_budget(const struct budget_set *set, const struct held_row *begin, const struct held_row *end,
+                             struct assembly *a, const struct budget_visitor *v)
+{
+    struct row row;
+    (void)read_held(set, begin, &row);
+    *a = (struct assembly){ .budget = a->budget, .rows = (uint64_t)(end - begin) };
+    whole_budget_begin(&a->budget, row.db, budget_set_owner(set, &row));
+    bool has_selected_row = false;
+    for (const struct held_row *held = begin; held < end; held++) {
+        const enum row_choice choice = read_held(set, held, &row);
+        has_selected_row |= choice == ROW_SELECTED;
+        a->skipped += choice == ROW_SKIPPED;
+        assemble_row(a, &row);
+    }
+    if (!whole_budget_end(&a->budget)) return ERR_NOMEM;
+    const struct bytes name = a->budget.name;
+    bool ok = true;
+    if (!budget_is_selected(set->match, set->types, name))
+        ok = !has_selected_row || v->defective(v->context, name, BUDGET_PARTLY_SELECTED,
+                                               "the options select only some of its keys; " BUDGET_SELECTION_ADVICE);
+    else if (a->skipped > 0)
+        ok = a->skipped == a->rows ||
+             v->defective(v->context, name, BUDGET_PARTLY_SELECTED, "--skip omits some of its rows");
+    else
+        ok = is_complete(a) ? v->whole(v->context, &a->budget)
+                            : v->defective(v->context, name, BUDGET_INCOMPLETE, a->reason);
+    return ok ? ERR_OK : ERR_CLOSED;
+}
+
+static int compare_held(const void *left, const void *right)
+{
+    const struct held_row *a = left, *b = right;
+    if (a->budget != b->budget) return a->budget < b->budget ? -1 : 1;
+    return (a->offset > b->offset) - (a->offset < b->offset);
+}
+
+/* Returns the first line of a budget, or 0. */
+static uint64_t sort_by_budget(const struct budget_set *set, struct held_row *index, size_t count)
+{
+    uint64_t first_line = 0;
+    for (struct held_row *held = index; held < index + count; held++) {
+        struct row row;
+        const bool is_skipped = read_held(set, held, &row) == ROW_SKIPPED;
+        const struct bytes owner = budget_set_owner(set, &row);
+        held->budget = owner.len > 0 ? number_of(set, NAME_OF_BUDGET + row.db, owner) : 0;
+        if (owner.len > 0 && !is_skipped && (first_line == 0 || row.line < first_line)) first_line = row.line;
+    }
+    qsort(index, count, sizeof *index, compare_held);
+    return first_line;
+}
+
+enum err budget_set_visit(struct budget_set *set, const struct budget_visitor *v)
+{
+    if (set->rows.failed || set->index.failed) return ERR_NOMEM;
+    if (set->index.len == 0) return ERR_OK;
+    struct held_row *held = (void *)set->index.ptr, *const end = held + set->index.len / sizeof *held;
+    const uint64_t first_line = sort_by_budget(set, held, (size_t)(end - held));
+    for (struct row row; held < end && held->budget == 0; held++) {
+        if (v->ordinary && read_held(set, held, &row) == ROW_SELECTED && !v->ordinary(v->context, &row))
+            return ERR_CLOSED;
+    }
+    struct assembly a = { 0 };
+    enum err err = ERR_OK;
+    for (struct held_row *next = held; held < end && err == ERR_OK; held = next) {
+        while (next < end && next->budget == held->budget) next++;
+        err = visit_budget(set, held, next, &a, v);
+    }
+    whole_budget_release(&a.budget);
+    if (err == ERR_OK) set->first_line = first_line;
+    return err;
 }
 
 void budget_set_release(struct budget_set *set)
 {
-    row_table_release(&set->table);
-    buffer_release(&set->names);
+    row_table_release(&set->names);
+    buffer_release(&set->rows);
+    buffer_release(&set->index);
+    *set = (struct budget_set){ .match = set->match, .types = set->types };
 }

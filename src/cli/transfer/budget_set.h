@@ -1,48 +1,52 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* budget_set: finds the budgets among the keys of an import or export, which come in any order.
- *
- *  (1) A name alone proves nothing. NAME is a budget once one of its rows has a field that only a budget has.
- *  (2) A budget is whole unless an option has omitted one of its keys, or the keys that were taken imply another.
- *  (3) A whole budget replaces the node's. Any other rows are imported as ordinary keys, with a warning. */
+/* budget_set: sorts rows that come in any order into whole budgets, by the rules of command/budget_guard.h. Only the
+ * end of the input shows whether NAME:spent is an ordinary key, so it holds all rows with such names in memory. */
 #ifndef QUIPU_CLI_TRANSFER_BUDGET_SET_H
 #define QUIPU_CLI_TRANSFER_BUDGET_SET_H
 
-#include "cli/output.h"
-#include "cli/transfer/columns.h"
-#include "cli/transfer/pipeline.h"
 #include "cli/transfer/row_table.h"
+#include "cli/transfer/whole_budget.h"
 
-#define BUDGET_TYPES (1U << DATA_HASH | 1U << DATA_ZSET) /* no import without them replaces a budget */
+/* What the options say of a row on its own. */
+enum row_choice { ROW_SELECTED, ROW_UNSELECTED, ROW_SKIPPED };
 
+/* Starts as zeroes, except for the options. */
 struct budget_set {
-    bool is_partial; /* the options rule out whole budgets */
+    const char *match;
+    data_types types;
 
-    struct row_table table; /* facts about each name, and the keys that the input has */
-    struct buffer names;    /* a database and a string for each name; `failed` stands for the table too */
-    uint32_t databases;     /* a bit for each that has a whole budget */
-    bool is_complete;       /* all rows have been seen, so further ones are a second pass */
-    struct row *undecided;  /* in the loader's batch: the first row of a key whose next rows may prove a budget */
-    bool has_budgets, lacks_tag;
+    uint64_t first_line;    /* of the rows that are held; after a visit, of those of budgets. 0: none */
+    struct row_table names; /* a number for each budget, and the keys that have a request's fields */
+    uint32_t count;         /* of the budgets */
+    struct buffer rows, index;
 };
 
-/* Notes a key that an option leaves out. */
-void budget_set_omit(struct budget_set *set, uint32_t db, struct bytes key);
-/* Notes a row, which an option may leave out too. */
-void budget_set_add(struct budget_set *set, const struct row *row, bool is_taken);
-/* The same for a loader. It sets starts_key where a budget's collection is written first, and warns once if a budget
- * lacks the hash tag that `node` needs. */
-void budget_set_load(struct budget_set *set, struct row *row, const struct pipeline *node, bool writes,
-                     const struct output *out);
-/* Call it after the last row. It warns of budgets that are not whole. False after a message. */
-MUST_USE bool budget_set_complete(struct budget_set *set, const struct output *out);
-/* Scans the selected database of the node for keys of whole budgets that the input lacks. It deletes them if `writes`,
- * and adds their number to *count. No reply may be outstanding. */
-MUST_USE bool budget_set_prune(const struct budget_set *set, struct pipeline *node, uint32_t db, bool writes,
-                               uint64_t *count);
-/* If the row belongs to a budget without a hash tag, puts braces around the first `parts` parts of its name, also in
- * the row's ids. The row then points into `room`. False after input_fail. */
-MUST_USE bool budget_set_tag(const struct budget_set *set, uint64_t parts, struct input *in, struct row *row,
-                             struct buffer room[2]);
+/* Whether the row has the name and the type of a budget's key. */
+bool budget_set_wants(const struct row *row);
+/* Takes a row that it wants. */
+void budget_set_add(struct budget_set *set, const struct row *row, enum row_choice choice);
+/* Treats the name as that of a budget, although it may have no mark. */
+void budget_set_declare(struct budget_set *set, uint32_t db, struct bytes name);
+
+/* The rest is for after the last row. */
+
+bool budget_set_has(const struct budget_set *set, uint32_t db, struct bytes name);
+/* The budget that the row belongs to, as a view of its name; empty for an ordinary key. */
+struct bytes budget_set_owner(const struct budget_set *set, const struct row *row);
+
+enum budget_defect {
+    BUDGET_PARTLY_SELECTED, /* by the options */
+    BUDGET_INCOMPLETE,      /* or invalid, in the input */
+};
+
+struct budget_visitor {
+    row_consumer *ordinary; /* gets the selected rows that belong to no budget, before any budget; may be NULL */
+    budget_consumer *whole;
+    bool (*defective)(void *context, struct bytes name, enum budget_defect defect, const char *reason);
+    void *context;
+};
+/* Leaves out the budgets of which the options select nothing. ERR_CLOSED: a callback has returned false. ERR_NOMEM. */
+MUST_USE enum err budget_set_visit(struct budget_set *set, const struct budget_visitor *visitor);
 void budget_set_release(struct budget_set *set);
 
 #endif

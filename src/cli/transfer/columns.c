@@ -8,6 +8,7 @@
 #include "os/text.h"
 
 #include <ctype.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -60,6 +61,22 @@ bool input_skip_row(struct input *in)
     const bool continues = in->events->refuse(in);
     in->error[0] = '\0';
     return continues;
+}
+
+struct input_checkpoint input_begin_skipped(struct input *in)
+{
+    const struct input_checkpoint before = { in->warned, in->rows, in->sum };
+    in->warned = UINT_MAX;
+    return before;
+}
+
+bool input_end_skipped(struct input *in, struct input_checkpoint before, bool is_read)
+{
+    if (!is_read) in->error[0] = '\0';
+    in->warned = before.warned;
+    in->rows = before.rows;
+    in->sum = before.sum;
+    return true;
 }
 
 bool input_skips_fence(struct input *in, struct bytes line)

@@ -79,7 +79,7 @@ struct input {
     void (*warn)(void *context, uint64_t line, const char *text); /* once per kind; may be NULL */
     void *context;
     enum file_format format; /* FILE_DETECT is replaced once the format is known */
-    uint64_t skip;           /* this many lines produce no rows; a header among them still applies */
+    uint64_t skip;           /* the consumer omits the rows of this many lines; a header among them still applies */
     bool is_growing;         /* a last line of events without a line end is left out */
     bool must_be_whole;      /* missing rows would erase usage */
     bool reads_all_types;    /* otherwise only counters and hashes of integers are valid */
@@ -112,6 +112,15 @@ void input_warn(struct input *in, enum input_warning kind, const char *what, str
 MUST_USE bool input_skip_row(struct input *in);
 /* Whether the line is a Markdown code fence, as around text that was copied from a chat or a page. Warns if so. */
 bool input_skips_fence(struct input *in, struct bytes line);
+/* Call these around the reading of a line that `skip` omits. Its row goes to the consumer if it is valid, because a
+ * budget must not lose some of its rows unnoticed. Errors and warnings are dropped. The second returns true. */
+struct input_checkpoint {
+    unsigned warned;
+    uint64_t rows;
+    decimal sum;
+};
+struct input_checkpoint input_begin_skipped(struct input *in);
+bool input_end_skipped(struct input *in, struct input_checkpoint before, bool is_read);
 /* Checks the encoding of a name, and removes the escapes of the format. *text may then be a view of `room`. */
 MUST_USE bool input_decode_name(struct input *in, const char *what, uint8_t room[NAME_BYTES_MAX], struct bytes *text);
 

@@ -308,6 +308,12 @@ static bool read_event_cells(struct delimited *d)
     return d->columns.failed ? input_fail(in, "%s", err_text(ERR_NOMEM)) : in->events->read_header(in, row);
 }
 
+static bool emit_cells(struct delimited *d, struct bytes cells[COLUMNS_COUNT])
+{
+    clean_cells(d, cells);
+    return fits_columns(d) && columns_emit(d->in, cells);
+}
+
 static bool read_cells(struct delimited *d)
 {
     struct bytes cells[COLUMNS_COUNT] = { 0 };
@@ -319,9 +325,9 @@ static bool read_cells(struct delimited *d)
         return input_fail(d->in, "a header follows rows of data; if those are titles, pass --skip %" PRIu64,
                           d->in->line - 1);
     }
-    if (d->in->line <= d->in->skip) return end_row(d, true);
-    clean_cells(d, cells);
-    return end_row(d, fits_columns(d) && columns_emit(d->in, cells));
+    if (d->in->line > d->in->skip) return end_row(d, emit_cells(d, cells));
+    const struct input_checkpoint before = input_begin_skipped(d->in);
+    return end_row(d, input_end_skipped(d->in, before, emit_cells(d, cells)));
 }
 
 static bool fail_open_quote(struct delimited *d)

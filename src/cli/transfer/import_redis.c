@@ -35,7 +35,6 @@ struct migration {
     uint64_t drainable; /* counters that have a value and no TTL */
     struct scanner scanner;
     struct loader loader;
-    struct budget_set budgets;
     struct redis_cluster cluster; /* no primaries: only the URL's server is read */
     struct options source, shard; /* for a sharded Quipu cluster: all of it, and the shard that is open */
     struct shard_set shards;
@@ -150,6 +149,7 @@ static bool find_servers(struct migration *m)
     struct redis_status status = { 0 };
     const bool ok = open_server(m, seed.server) && redis_status_read(&status, p);
     m->scanner.is_quipu = m->scanner.reads_receipts = status.is_quipu;
+    m->scanner.has_shards = status.is_sharded || status.is_cluster;
     if (ok && status.is_sharded && !m->flags->single_shard) return find_shards(m);
     if (!ok || !status.is_cluster || m->flags->single_shard) return ok;
     redis_cluster_init(&m->cluster, m->flags->match);
@@ -247,10 +247,12 @@ static bool copy_row(void *context, const struct row *row)
     return loader_add(&m->loader, &moved);
 }
 
-static void omit_key(void *context, struct bytes key)
+static bool copy_budget(void *context, const struct whole_budget *budget)
 {
     struct migration *m = context;
-    budget_set_omit(&m->budgets, m->target_db, key);
+    struct whole_budget moved = *budget;
+    moved.db = m->target_db;
+    return loader_add_budget(&m->loader, &moved);
 }
 
 /* TTLs are relative, so rows must not wait long for a full batch when few keys match. */
@@ -277,6 +279,7 @@ static bool copy_servers(struct migration *m)
              "reports as a remainder; if you bill with drains, drain every node of the source, and then import into "
              "an empty cluster",
              m->drainable, output_plural(m->drainable));
+    if (m->scanner.has_read_budgets_by_key) warn(m, BUDGETS_BY_KEY_WARNING);
     if (m->scanner.may_lack_field_ttls)
         warn(m, "the source refused HPTTL, so hash fields with their own TTL may have been copied without it");
     return ok;
@@ -309,7 +312,7 @@ static void report_json(const struct migration *m, struct buffer *text)
         json_write_text(text, bytes_of_text(s->skipped[i].reason));
         buffer_text(text, ",\"example\":");
         json_write_text(text, bytes_of_text(s->skipped[i].example));
-        if (s->skipped[i].is_optional) buffer_text(text, ",\"hint\":\"" SKIPPED_TYPE_HINT "\"");
+        if (s->skipped[i].advice) buffer_printf(text, ",\"hint\":\"%s\"", s->skipped[i].advice);
         buffer_u8(text, '}');
     }
     buffer_u8(text, ']');
@@ -317,6 +320,7 @@ static void report_json(const struct migration *m, struct buffer *text)
         if (is_other_type(type)) buffer_printf(text, ",\"%ss\":%" PRIu64, data_type_name(type), s->keys[type]);
     if (m->cluster.map.count > 0) buffer_printf(text, ",\"primaries\":%zu", m->cluster.map.count);
     if (m->shards.count > 0) buffer_printf(text, ",\"shards\":%zu", m->shards.count);
+    if (s->budgets > 0) buffer_printf(text, ",\"budgets\":%" PRIu64, s->budgets);
     if (s->receipts > 0) buffer_printf(text, ",\"recent_ids\":%" PRIu64, s->receipts);
     write_changed_keys(text, "field_ttls_dropped", &s->field_ttls);
     write_changed_keys(text, "rounded", &s->rounded);
@@ -337,10 +341,13 @@ static void report_text(const struct migration *m, struct buffer *text)
         if (is_other_type(type) && s->keys[type] > 0)
             buffer_printf(text, ", %ss: %" PRIu64, data_type_name(type), s->keys[type]);
     buffer_printf(text, ", with a TTL: %" PRIu64 ")\n", s->with_ttl);
+    if (s->budgets > 0)
+        buffer_printf(text, "%s %" PRIu64 " budget%s\n", is_dry_run ? "would copy" : "copied", s->budgets,
+                      output_plural(s->budgets));
     for (size_t i = 0; i < s->skipped_count; i++)
-        buffer_printf(text, "%s %" PRIu64 ": %s, such as \"%s\"%s\n", is_dry_run ? "would skip" : "skipped",
-                      s->skipped[i].keys, s->skipped[i].reason, s->skipped[i].example,
-                      s->skipped[i].is_optional ? "; " SKIPPED_TYPE_HINT : "");
+        buffer_printf(text, "%s %" PRIu64 ": %s, such as \"%s\"%s%s\n", is_dry_run ? "would skip" : "skipped",
+                      s->skipped[i].keys, s->skipped[i].reason, s->skipped[i].example, s->skipped[i].advice ? "; " : "",
+                      s->skipped[i].advice ? s->skipped[i].advice : "");
     if (s->field_ttls.keys > 0)
         buffer_printf(text, "%s the TTLs of single fields in %" PRIu64 " %s, such as \"%s\"\n",
                       is_dry_run ? "would drop" : "dropped", s->field_ttls.keys,
@@ -367,14 +374,15 @@ static bool migrate(struct migration *m)
     ok = loader_close(&m->loader, ok);
     tls_keys_drop(m->caller.tls);
     if (ok) (m->out->json ? report_json : report_text)(m, &m->out->text);
-    budget_set_release(&m->budgets);
     redis_cluster_release(&m->cluster);
     shard_set_release(&m->shards);
     secret_release(&m->authorization);
     buffer_release(&m->warnings);
     if (!ok && starts && !is_dry_run) output_error(m->out, "the copy is incomplete; it is safe to run it again");
+    if (ok && m->scanner.has_left_out_budget)
+        output_error(m->out, "budgets were left out, as listed among the skipped keys");
     if (!ok) interruptions_raise();
-    return ok;
+    return ok && !m->scanner.has_left_out_budget;
 }
 
 int import_redis(const struct options *o, struct output *out)
@@ -383,20 +391,15 @@ int import_redis(const struct options *o, struct output *out)
         .flags = &o->flags,
         .out = out,
         .source.shards = &m.shards,
-        .budgets.is_partial = (o->types & BUDGET_TYPES) != BUDGET_TYPES,
         .scanner = { .consume = copy_row,
                      .after_page = flush_if_due,
-                     .omit = omit_key,
+                     .consume_budget = copy_budget,
                      .context = &m,
                      .match = o->flags.match,
                      .types = o->types,
                      .rounds_floats = !data_types_have(o->types, DATA_STRING),
                      .progress = { .action = "scanned", .unit = "keys", .began_ms = clock_ms() } },
-        .loader = { .options = o,
-                    .out = out,
-                    .mode = o->flags.dry_run ? LOADER_DRY_RUN : LOADER_WRITE,
-                    .sets = true,
-                    .budgets = &m.budgets },
+        .loader = { .options = o, .out = out, .mode = o->flags.dry_run ? LOADER_DRY_RUN : LOADER_WRITE, .sets = true },
     };
     int status = EXIT_USAGE;
     const char *reason = redis_url_parse(o->words[0], &m.url);

@@ -103,5 +103,7 @@ bool jsonl_read_line(struct input *in, struct bytes line)
 {
     if (text_trim(line).len == 0 || jsonl_is_comment(line)) return true;
     if (in->events) return read_object(in, line) || input_skip_row(in);
-    return in->line <= in->skip || read_object(in, line);
+    if (in->line > in->skip) return read_object(in, line);
+    const struct input_checkpoint before = input_begin_skipped(in);
+    return input_end_skipped(in, before, read_object(in, line));
 }

@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "cli/ask.h"
+#include "cli/transfer/budget_probe.h"
 #include "cli/transfer/cluster_pipeline.h"
 #include "cli/transfer/lagging_members.h"
 #include "cli/transfer/meter_commands.h"
@@ -80,11 +81,33 @@ static void refuse_after_check(void *context, struct row *row, const char *reaso
     l->tolerated += l->mode != LOADER_WRITE || row->line == 0;
 }
 
+static bool continues_key(const struct row_batch *batch, const struct row *row)
+{
+    return row > batch->rows && bytes_equal(row->name, row[-1].name);
+}
+
+static bool check_owners(struct loader *l, struct row_batch *batch)
+{
+    struct row *const end = batch->rows + batch->count, *row;
+    struct bytes owner = { 0 };
+    for (row = batch->rows; row < end; row++)
+        if (!continues_key(batch, row)) budget_probe_request(&l->node, row->name, l->node.shards != NULL);
+    for (row = batch->rows; row < end; row++) {
+        char name[128], reason[sizeof l->refusal.reason];
+        if (!continues_key(batch, row)) owner = budget_probe_read(&l->node, row->name, l->node.shards != NULL).name;
+        if (owner.len == 0 || row->is_omitted) continue;
+        text_show(owner, name, sizeof name);
+        snprintf(reason, sizeof reason, "the key belongs to the budget %s, which can only be imported whole", name);
+        refuse_after_check(l, row, reason);
+    }
+    return !l->node.failed;
+}
+
 static bool check_batch(struct loader *l, struct row_batch *batch)
 {
     const struct row_rejecter rejecter = { refuse_after_check, l };
     if (l->mode == LOADER_WRITE && !l->sets) return true;
-    bool ok = type_check_rows(&l->node, batch->rows, batch->count, l->sets, rejecter) &&
+    bool ok = check_owners(l, batch) && type_check_rows(&l->node, batch->rows, batch->count, l->sets, rejecter) &&
               meter_check_rows(&l->meters, &l->node, batch->rows, batch->count, rejecter);
     for (const struct row *row = batch->rows; row < batch->rows + batch->count; row++) {
         l->has_meters |= row->type == DATA_METER;
@@ -284,22 +307,6 @@ static bool compare_meters(struct loader *l)
     return l->refused == refused;
 }
 
-static bool prune_budgets(struct loader *l)
-{
-    uint64_t count = 0;
-    if (l->is_offline) return true; /* it has seen no row */
-    if (!budget_set_complete(l->budgets, l->out)) return false;
-    for (uint32_t db = 0; db < DATABASES && l->mode != LOADER_VALIDATE; db++) {
-        if (!(l->budgets->databases >> db & 1)) continue;
-        if (!prepare(l, db)) return false;
-        if (!budget_set_prune(l->budgets, &l->node, db, l->mode == LOADER_WRITE, &count)) return report_failure(l);
-    }
-    if (count > 0)
-        output_error(l->out, "%s %" PRIu64 " key%s that the imported budgets do not have",
-                     l->mode == LOADER_WRITE ? "deleted" : "would delete", count, output_plural(count));
-    return true;
-}
-
 /* HTTP */
 
 static json_t *increments_of(const struct row_batch *batch)
@@ -347,12 +354,20 @@ static void clear(struct row_batch *batch)
     buffer_clear(&batch->names);
 }
 
+/* Rows that were held back follow those of later lines. */
+static uint64_t last_line(const struct row_batch *batch)
+{
+    uint64_t line = 0;
+    for (size_t i = 0; i < batch->count; i++) line = greater(line, batch->rows[i].line);
+    return line;
+}
+
 static bool complete_sent(struct loader *l)
 {
     if (l->sent.count == 0) return !l->failed;
     const bool is_acknowledged = l->uses_http ? post_increments(l) : read_results(l);
     report_refusal(l);
-    if (is_acknowledged) l->acknowledged_line = l->sent.rows[l->sent.count - 1].line;
+    if (is_acknowledged) l->acknowledged_line = greater(l->acknowledged_line, last_line(&l->sent));
     clear(&l->sent);
     l->failed = !is_acknowledged || l->refused > l->tolerated;
     return !l->failed;
@@ -361,7 +376,6 @@ static bool complete_sent(struct loader *l)
 static bool send_batch(struct loader *l)
 {
     if (l->filling.count == 0) return true;
-    l->budgets->undecided = NULL;
     if (!complete_sent(l)) return false;
     if (!l->uses_http && !(prepare(l, l->filling.rows[0].db) && check_batch(l, &l->filling))) return false;
     if (l->mode != LOADER_WRITE) {
@@ -393,6 +407,7 @@ static bool allocate(struct row_batch *batch)
 bool loader_open(struct loader *l)
 {
     if (!allocate(&l->filling) || !allocate(&l->sent)) return output_error(l->out, "%s", err_text(ERR_NOMEM));
+    l->budgets = (struct budget_writer){ &l->node, l->out, .replaces = l->sets, .is_dry_run = l->mode != LOADER_WRITE };
     l->overlap.node = &l->node;
     l->overlap.merges = l->meters.merges = l->options->flags.merge;
     l->overlap.allows_overlap = l->options->flags.allow_overlap;
@@ -428,10 +443,8 @@ bool loader_add(struct loader *l, const struct row *row)
     copy->field = row_keep_text(&batch->names, row->field);
     copy->text = row_keep_text(&batch->names, row->text);
     copy->event_id = row_keep_text(&batch->names, row->event_id);
-    if (l->sets) budget_set_load(l->budgets, copy, &l->node, l->mode == LOADER_WRITE, l->out);
-    const size_t rows_max = l->budgets->undecided ? BATCH_ROWS : l->batch_rows;
     const size_t bytes_max = l->uses_http ? HTTP_NAME_BYTES : BATCH_NAME_BYTES;
-    return (batch->count < rows_max && batch->names.len < bytes_max) || send_batch(l);
+    return (batch->count < l->batch_rows && batch->names.len < bytes_max) || send_batch(l);
 }
 
 bool loader_flush(struct loader *l)
@@ -439,11 +452,31 @@ bool loader_flush(struct loader *l)
     return send_batch(l) && complete_sent(l);
 }
 
+/* The rows go first, because a node refuses to create an ordinary key with the name of an existing budget's. */
+static bool send_budgets(struct loader *l)
+{
+    if (l->budgets.batch.len == 0 && !l->budgets.batch.failed) return true;
+    return loader_flush(l) && prepare(l, l->budgets.db) && (budget_writer_flush(&l->budgets) || report_failure(l));
+}
+
+bool loader_add_budget(struct loader *l, const struct whole_budget *budget)
+{
+    if (l->is_offline) return true;
+    if (!loader_require_resp(l) || (budget->db != l->budgets.db && !send_budgets(l))) return false;
+    budget_writer_add(&l->budgets, budget);
+    return !budget_writer_is_full(&l->budgets) || send_budgets(l);
+}
+
 static void report_resumption(const struct loader *l)
 {
     const char *unit = row_unit(l->has_items);
     const uint64_t last = l->acknowledged_line;
+    const uint64_t held = l->held_line && *l->held_line <= last ? *l->held_line : 0;
     char done[96];
+    if (held > 0 && l->sets) {
+        output_error(l->out, "the import is incomplete; repeat the whole import, without --skip");
+        return;
+    }
     if (l->refused > 0)
         snprintf(done, sizeof done, "all other %ss up to %s %" PRIu64 " were", unit, unit, last);
     else if (last == 1)
@@ -451,28 +484,32 @@ static void report_resumption(const struct loader *l)
     else
         snprintf(done, sizeof done, "%ss 1 to %" PRIu64 " were", unit, last);
     output_error(l->out, "%s %s; resume with --skip %" PRIu64, done, past_tense(l), last);
+    if (held > 0)
+        output_error(l->out,
+                     "but budgets, and keys with names like theirs, are written last, so those in %ss %" PRIu64
+                     " to %" PRIu64 " may be missing; import them with --set and --match",
+                     unit, held, last);
 }
 
 bool loader_close(struct loader *l, bool is_complete)
 {
-    is_complete = is_complete && send_batch(l);
+    is_complete = is_complete && send_batch(l) && send_budgets(l);
     is_complete = complete_sent(l) && is_complete;
     if (is_complete) meter_check_finish(&l->meters, (struct row_rejecter){ refuse_after_check, l });
     report_refusal(l);
-    is_complete = is_complete && l->refused == 0 && compare_meters(l) && prune_budgets(l);
+    budget_writer_close(&l->budgets);
+    l->refused += l->budgets.refused;
+    is_complete = is_complete && l->refused == 0 && compare_meters(l);
     if (is_complete && l->overlap.replaced > 0)
         output_error(l->out, "warning: the file replaces the amounts of %" PRIu64 " meter bucket%s",
                      l->overlap.replaced, output_plural(l->overlap.replaced));
-    if (is_complete && (l->has_meters || l->budgets->databases) && l->mode != LOADER_VALIDATE)
+    if (is_complete && (l->has_meters || l->budgets.written > 0) && l->mode != LOADER_VALIDATE)
         lagging_members_warn(&l->node, l->out);
     const uint64_t old_buckets = l->mode == LOADER_DRY_RUN || l->meters.merges ? l->meters.expired : l->old_buckets;
     if (old_buckets > 0)
         output_error(l->out, "warning: %s %" PRIu64 " meter bucket%s beyond the node's retention",
                      l->mode == LOADER_DRY_RUN ? "would drop" : "dropped", old_buckets, output_plural(old_buckets));
-    if (!is_complete && l->acknowledged_line > 0 && l->budgets->has_budgets)
-        output_error(l->out, "the budgets are incomplete; repeat the whole import, without --skip");
-    else if (!is_complete && l->acknowledged_line > 0)
-        report_resumption(l);
+    if (!is_complete && l->acknowledged_line > 0) report_resumption(l);
     pipeline_close(&l->node);
     row_table_release(&l->refused_meters);
     row_table_release(&l->overlap.receipts);

@@ -9,13 +9,16 @@
  * that, and also for increments, which the node would refuse by itself. A file's meters are also compared as a whole
  * (meter_overlap.h): at the end of a dry run, or else with the rows of each batch.
  *
- * A meter's ids are written after its buckets have been acknowledged, and not at all if one was refused. */
+ * A meter's ids are written after its buckets have been acknowledged, and not at all if one was refused.
+ *
+ * Whole budgets have batches of their own (budget_writer.h). A row for a key of one of the node's budgets is refused.
+ */
 #ifndef QUIPU_CLI_TRANSFER_LOADER_H
 #define QUIPU_CLI_TRANSFER_LOADER_H
 
 #include "cli/options.h"
 #include "cli/output.h"
-#include "cli/transfer/budget_set.h"
+#include "cli/transfer/budget_writer.h"
 #include "cli/transfer/meter_check.h"
 #include "cli/transfer/meter_overlap.h"
 #include "cli/transfer/pipeline.h"
@@ -42,7 +45,7 @@ struct loader {
     bool sets;
     size_t batch_rows;               /* 0: the default */
     struct file_meters *file_meters; /* collects the meters to compare; NULL: they are not compared */
-    struct budget_set *budgets;      /* shared by the passes over a file */
+    const uint64_t *held_line;       /* the first whose row is written after those of later lines; NULL or 0: none */
 
     struct pipeline node;
     bool uses_http, failed;
@@ -58,6 +61,7 @@ struct loader {
     struct meter_overlap overlap;
     struct row_table refused_meters;
     bool has_meters;
+    struct budget_writer budgets;
     struct {
         const struct row *next; /* only compared */
         uint64_t count, first_line, last_line;
@@ -70,6 +74,7 @@ struct loader {
 /* False after a message. */
 MUST_USE bool loader_open(struct loader *l);
 MUST_USE bool loader_add(struct loader *l, const struct row *row);
+MUST_USE bool loader_add_budget(struct loader *l, const struct whole_budget *budget);
 MUST_USE bool loader_flush(struct loader *l); /* waits until all rows are acknowledged */
 /* Whether the row can be written through an HTTP proxy. */
 bool loader_is_plain(const struct loader *l, const struct row *row);

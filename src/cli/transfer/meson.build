@@ -1,6 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 cli_sources += files(
+  'budget_probe.c',
+  'budget_reader.c',
   'budget_set.c',
+  'budget_tags.c',
+  'budget_writer.c',
   'cell.c',
   'cell_value.c',
   'cluster_pipeline.c',
@@ -30,4 +34,5 @@ cli_sources += files(
   'scanner.c',
   'shard_map.c',
   'type_check.c',
+  'whole_budget.c',
 )

@@ -2,6 +2,9 @@
 #include "cli/transfer/scanner.h"
 
 #include "base/alloc.h"
+#include "cli/transfer/budget_probe.h"
+#include "cli/transfer/budget_reader.h"
+#include "cli/transfer/budget_set.h"
 #include "command/glob.h"
 #include "command/hyperloglog.h"
 #include "os/text.h"
@@ -38,17 +41,18 @@ struct key_page {
     bool is_last;
 };
 
-static void count_skipped(struct scanner *s, struct bytes name, const char *reason, bool is_optional)
+static struct skipped *count_skipped(struct scanner *s, struct bytes name, const char *reason, bool is_optional)
 {
     size_t at = 0;
-    if (strcmp(reason, SKIP_GONE) != 0) s->omit(s->context, name);
     while (at < s->skipped_count && strcmp(s->skipped[at].reason, reason) != 0 && at < SKIP_REASONS_MAX - 1) at++;
     struct skipped *entry = &s->skipped[at];
-    if (entry->keys++ > 0) return;
+    if (entry->keys++ > 0) return entry;
     s->skipped_count++;
     entry->is_optional = is_optional;
+    entry->advice = is_optional ? SKIPPED_TYPE_HINT : NULL;
     snprintf(entry->reason, sizeof entry->reason, "%s", at < SKIP_REASONS_MAX - 1 ? reason : "other reasons");
     text_show(name, entry->example, sizeof entry->example);
+    return entry;
 }
 
 static void skip(struct scanner *s, struct scanned_key *key, const char *reason)
@@ -57,12 +61,22 @@ static void skip(struct scanner *s, struct scanned_key *key, const char *reason)
     count_skipped(s, key->name, reason, false);
 }
 
+static bool matches(const struct scanner *s, struct bytes key)
+{
+    return !s->match || glob_match_exactly(bytes_of_text(s->match), key);
+}
+
+static bool takes_type(const struct scanner *s, enum data_type type)
+{
+    return s->types ? data_types_have(s->types, type) : type == DATA_COUNTER || type == DATA_HASH;
+}
+
 /* False if the key was skipped. */
 static bool select_type(struct scanner *s, struct scanned_key *key, enum data_type type)
 {
     char reason[64];
     key->type = type;
-    if (s->types ? data_types_have(s->types, type) : type == DATA_COUNTER || type == DATA_HASH) return true;
+    if (takes_type(s, type)) return true;
     snprintf(reason, sizeof reason, "type %s", data_type_name(type));
     count_skipped(s, key->name, !s->types && !data_type_has_members(type) ? SKIP_TEXT : reason, true);
     key->state = SOURCE_KEY_DONE;
@@ -254,6 +268,60 @@ static bool emit_collections(struct scanner *s, const struct key_page *page)
     return ok;
 }
 
+/* The keys of budgets */
+
+static void leave_out_budget(void *context, struct bytes name, const char *reason, const char *advice)
+{
+    struct scanner *s = context;
+    count_skipped(s, name, reason, false)->advice = advice;
+    s->has_left_out_budget = true;
+}
+
+static bool may_be_needed(const struct scanner *s, struct bytes key)
+{
+    bool is_needed = matches(s, key);
+    for (struct budget_key split = { 0 }; !is_needed && budget_key_next(key, &split);)
+        is_needed = budget_is_selected(s->match, s->types, split.name);
+    return is_needed;
+}
+
+static void defer_key(struct scanner *s, struct bytes key, struct budget_key owner)
+{
+    if (!budget_is_selected(s->match, s->types, owner.name)) {
+        bool has_selected_type = false;
+        for (enum data_type type = 0; type < DATA_TYPES_COUNT; type++)
+            has_selected_type |= takes_type(s, type) && budget_part_has_type(owner.part, type);
+        if (has_selected_type && matches(s, key))
+            leave_out_budget(s, key, "key of a budget that is selected only in part", BUDGET_SELECTION_ADVICE);
+    } else if (s->dumps == DUMPS_UNSUPPORTED) {
+        buffer_string(&s->deferred, key);
+    } else if (owner.part == PART_SUMS) {
+        buffer_string(&s->deferred, owner.name);
+    }
+}
+
+/* Leaves only the ordinary keys that match. */
+static bool filter_page(struct scanner *s, struct key_page *page)
+{
+    struct pipeline *p = &s->details;
+    const size_t count = page->count;
+    for (size_t i = 0; s->dumps == DUMPS_UNKNOWN && i < count; i++) {
+        if (budget_key_next(page->keys[i].name, &(struct budget_key){ 0 }))
+            s->dumps = s->is_quipu && budget_reader_is_supported(p) ? DUMPS_SUPPORTED : DUMPS_UNSUPPORTED;
+    }
+    for (size_t i = 0; i < count; i++) budget_probe_request(p, page->keys[i].name, s->has_shards);
+    page->count = 0;
+    for (size_t i = 0; i < count; i++) {
+        const struct scanned_key key = page->keys[i];
+        const struct budget_key owner = budget_probe_read(p, key.name, s->has_shards);
+        if (owner.name.len > 0)
+            defer_key(s, key.name, owner);
+        else if (matches(s, key.name))
+            page->keys[page->count++] = key;
+    }
+    return !p->failed;
+}
+
 /* Pages */
 
 static void queue_scan(struct pipeline *p, struct bytes cursor)
@@ -287,13 +355,11 @@ static bool request_page(struct scanner *s, struct key_page *page)
     if (!page->keys) return pipeline_fail(&s->pages, "%s", err_text(ERR_NOMEM));
     for (size_t i = 0; i < names->elements; i++) {
         struct scanned_key key = { .name = redis_reply_bytes(names->element[i]) };
-        if (s->match && !glob_match_exactly(bytes_of_text(s->match), key.name))
-            s->omit(s->context, key.name);
-        else if (key.name.len == 0 || key.name.len > NAME_BYTES_MAX)
-            skip(s, &key, "name that is empty or over 1024 bytes");
-        else
-            page->keys[page->count++] = key;
+        const bool is_valid = key.name.len > 0 && key.name.len <= NAME_BYTES_MAX;
+        if (!is_valid && matches(s, key.name)) skip(s, &key, "name that is empty or over 1024 bytes");
+        if (is_valid && may_be_needed(s, key.name)) page->keys[page->count++] = key;
     }
+    if (!filter_page(s, page)) return false;
     progress_add(&s->progress, names->elements);
     page->is_last = redis_reply_is_last_page(page->reply);
     if (!page->is_last) queue_scan(&s->pages, redis_reply_bytes(page->reply->element[0]));
@@ -336,6 +402,81 @@ static void release_page(struct key_page *page)
     mem_free(page->keys);
 }
 
+/* Whole budgets */
+
+static bool emit_budget(void *context, const struct whole_budget *budget)
+{
+    struct scanner *s = context;
+    s->budgets++;
+    return s->consume_budget(s->context, budget);
+}
+
+static bool end_page(struct scanner *s)
+{
+    return !interruptions_pending() && pipeline_keep_alive(&s->pages) && pipeline_keep_alive(&s->details) &&
+           (!s->after_page || s->after_page(s->context));
+}
+
+static bool dump_budgets(struct scanner *s, struct reader *names)
+{
+    const struct budget_reader reader = { &s->details, s->db, emit_budget, leave_out_budget, s };
+    bool ok = true;
+    while (ok && reader_left(names) > 0) {
+        struct bytes batch[BUDGET_READER_NAMES_MAX];
+        size_t count = 0;
+        while (count < BUDGET_READER_NAMES_MAX && reader_left(names) > 0)
+            batch[count++] = reader_string(names, BUDGET_NAME_BYTES_MAX);
+        ok = budget_reader_run(&reader, batch, count) && end_page(s);
+    }
+    return ok;
+}
+
+static bool hold_row(void *set, const struct row *row)
+{
+    if (budget_set_wants(row)) budget_set_add(set, row, ROW_SELECTED);
+    return true;
+}
+
+static bool leave_out_defective(void *context, struct bytes name, enum budget_defect defect, const char *reason)
+{
+    (void)defect, (void)reason;
+    leave_out_budget(context, name, "budget that is damaged, or changed while it was read", "pause its clients");
+    return true;
+}
+
+/* A scanner of its own reads them with all types, and keeps them out of the statistics. It borrows the connections. */
+static bool read_budget_keys(struct scanner *s, struct reader *names)
+{
+    struct budget_set set = { 0 };
+    struct scanner keys = *s;
+    struct key_page page = { .keys = mem_alloc_zero(PAGE_KEYS, sizeof *page.keys) };
+    keys.consume = hold_row;
+    keys.context = &set;
+    keys.types = DATA_TYPES_ALL;
+    bool ok = page.keys || pipeline_fail(&keys.pages, "%s", err_text(ERR_NOMEM));
+    while (ok && reader_left(names) > 0) {
+        for (page.count = 0; page.count < PAGE_KEYS && reader_left(names) > 0;)
+            page.keys[page.count++] = (struct scanned_key){ .name = reader_string(names, NAME_BYTES_MAX) };
+        queue_reads(&keys, &page);
+        ok = emit_page(&keys, &page) && !interruptions_pending();
+    }
+    release_page(&page);
+    s->pages = keys.pages;
+    s->details = keys.details;
+    s->has_read_budgets_by_key = true;
+    const struct budget_visitor visitor = { .whole = emit_budget, .defective = leave_out_defective, .context = s };
+    const enum err err = ok ? budget_set_visit(&set, &visitor) : ERR_CLOSED;
+    budget_set_release(&set);
+    return err == ERR_NOMEM ? pipeline_fail(&s->pages, "%s", err_text(err)) : err == ERR_OK;
+}
+
+static bool emit_budgets(struct scanner *s)
+{
+    if (s->deferred.failed) return pipeline_fail(&s->pages, "%s", err_text(ERR_NOMEM));
+    struct reader names = reader_of(buffer_view(&s->deferred));
+    return s->deferred.len == 0 || (s->dumps == DUMPS_SUPPORTED ? dump_budgets : read_budget_keys)(s, &names);
+}
+
 /* Receipts */
 
 /* The items are a key, a receipt and an amount. */
@@ -353,17 +494,23 @@ static bool emit_receipt(struct scanner *s, redisReply *const *items)
     if (row.name.len > NAME_BYTES_MAX || row.field.len > NAME_BYTES_MAX || row.text.len > TEXT_BYTES_MAX)
         return pipeline_reject(&s->pages, "QUIPU.RECEIPTS", NULL);
     if (!(owners & (s->types ? s->types : 1U << DATA_COUNTER))) return true;
-    if (s->match && !glob_match_exactly(bytes_of_text(s->match), row.name)) return true;
+    if (!matches(s, row.name)) return true;
     s->receipts++;
     return s->consume(s->context, &row);
 }
 
+/* A budget recognizes a resent step by its own records, so it needs no receipts. */
 static bool emit_receipts(struct scanner *s)
 {
     struct pipeline_scan scan = { &s->pages, .command = "QUIPU.RECEIPTS" };
     bool ok = true;
     for (const redisReply *items; ok && (items = pipeline_scan_next(&scan));) {
-        for (size_t i = 0; ok && i + 3 <= items->elements; i += 3) ok = emit_receipt(s, items->element + i);
+        for (size_t i = 0; i + 3 <= items->elements; i += 3)
+            budget_probe_request(&s->details, redis_reply_bytes(items->element[i]), s->has_shards);
+        for (size_t i = 0; ok && i + 3 <= items->elements; i += 3) {
+            if (budget_probe_read(&s->details, redis_reply_bytes(items->element[i]), s->has_shards).name.len == 0)
+                ok = !s->details.failed && emit_receipt(s, items->element + i);
+        }
         ok = ok && !interruptions_pending() && pipeline_keep_alive(&s->details);
     }
     if (!redis_reply_is_error(scan.reply, "ERR unknown command")) return pipeline_scan_end(&scan) && ok;
@@ -384,6 +531,7 @@ static bool select_db(struct scanner *s, uint32_t db)
 bool scanner_open(struct scanner *s, const struct pipeline_target *target)
 {
     s->db = 0;
+    s->dumps = DUMPS_UNKNOWN;
     s->server_field_ttls = FIELD_TTLS_ASKED;
     return pipeline_open(&s->pages, target) && pipeline_open(&s->details, target);
 }
@@ -431,8 +579,9 @@ bool scanner_run(struct scanner *s, uint32_t db)
         release_page(&page);
         page = next;
     }
-    ok = ok && emit_page(s, &page);
+    ok = ok && emit_page(s, &page) && emit_budgets(s);
     release_page(&page);
+    buffer_release(&s->deferred);
     return ok;
 }
 
