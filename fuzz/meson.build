@@ -8,6 +8,7 @@ fuzz_targets = {
   'beacon': server,
   'block': keyspace,
   'budget': resp,
+  'budget_dump': cli,
   'budget_file': cli,
   'copy_intent': keyspace,
   'cursor': resp,

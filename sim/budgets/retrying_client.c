@@ -133,7 +133,7 @@ static bool run_call(struct retrying_client *c, struct sim_session *session, str
     enum err err = budget_call_check(&session->context, &call);
     if (err == ERR_OK) err = budget_call_run(&session->context, &call);
     sent->is_misdirected = err == ERR_INVALID && call.refusal == REFUSAL_WRONG_REGION;
-    if (err == ERR_INVALID && !sent->is_misdirected && call.refusal != REFUSAL_ARRIVING)
+    if (err == ERR_INVALID && !sent->is_misdirected && call.refusal != REFUSAL_INCOMPLETE)
         oracle_fail(c->sim, session->node, "CALL_FAILS", "%s: %s", call.step->name, call.detail);
     sim_trace(c->sim, session->node, call.step->name, sent->budget, err);
     if (err == ERR_OK && c->sim->tally->prints_trace) print_call(c, sent, &call);

@@ -158,7 +158,7 @@ static const struct subcommand subcommands[] = {
       "  quipu import --merge lost.jsonl\n"
       "  quipu import redis://10.0.0.9:6379 --match 'usage:*' --dry-run\n" },
     { "export", "", subcommand_export, 0, 0, CONNECTS | TAKES_DB | TAKES_TYPES,
-      "write counters and hashes to standard output",
+      "write counters, hashes and budgets to standard output",
       "Without --db, all databases are exported. With --from, no node is contacted and nothing is changed. Keys keep "
       "their expiry times, so those that have expired since the backup are omitted.",
       "  quipu export --from counters.tar --types all --match 'usage:*' > lost.jsonl\n"

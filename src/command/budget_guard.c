@@ -8,8 +8,8 @@
 #define KEY_SHOWN_BYTES_MAX 255u
 #define FIELDS_MAX 4u
 
-static const char *const marks[] = { "version", "cap", NULL };
-static const char *const request_fields[] = { "reserve", "settle", "release", "topup", NULL };
+const char *const budget_marks[] = { "version", "cap", NULL };
+const char *const budget_request_fields[] = { "reserve", "settle", "release", "topup", NULL };
 
 static _Thread_local char refusal[KEY_SHOWN_BYTES_MAX + BUDGET_NAME_BYTES_MAX + 192];
 
@@ -35,10 +35,16 @@ bool budget_is_marked(const struct service *service, uint32_t db, struct bytes n
 {
     struct budget_key_room room;
     const struct key_ref sums = key_of(service, db, budget_part_key(name, PART_SUMS, &room));
-    return has_any_field(service, &sums, marks, ret_commit);
+    return has_any_field(service, &sums, budget_marks, ret_commit);
 }
 
 /* --- Rule (3) --- */
+
+bool budget_key_is_request(const struct service *service, uint32_t db, struct bytes key)
+{
+    const struct key_ref ref = key_of(service, db, key);
+    return has_any_field(service, &ref, budget_request_fields, NULL);
+}
 
 static bool is_routable(const struct service *service, struct bytes name)
 {
@@ -56,7 +62,7 @@ static bool can_be_part(const struct service *service, const struct key_ref *key
     keyspace_get(service->keyspace, key->hash, key_stored_name(key, &room), &reading);
     if (!reading.exists) return true;
     if (reading.type != budget_part_type(part) || reading.form == VALUE_TEXT) return false;
-    return part != PART_REQUEST || has_any_field(service, key, request_fields, NULL);
+    return part != PART_REQUEST || has_any_field(service, key, budget_request_fields, NULL);
 }
 
 /* --- Owners --- */
@@ -117,14 +123,14 @@ enum err budget_guard_possible_field(const struct service *service, struct bytes
 {
     const struct bytes name = budget_name_of_sums(key);
     bool is_reserved = is_credit_id(field);
-    for (const char *const *mark = marks; *mark; mark++) is_reserved |= bytes_equal(field, bytes_of_text(*mark));
+    for (const char *const *mark = budget_marks; *mark; mark++) is_reserved |= bytes_equal(field, bytes_of_text(*mark));
     return is_reserved && name.len > 0 && is_routable(service, name) ? refuse_mark(key, name) : ERR_OK;
 }
 
 enum err budget_guard_copy(const struct service *service, const struct key_ref *from, struct bytes to)
 {
     const struct bytes name = budget_name_of_sums(to);
-    const bool creates = name.len > 0 && is_routable(service, name) && has_any_field(service, from, marks, NULL);
+    const bool creates = name.len > 0 && is_routable(service, name) && has_any_field(service, from, budget_marks, NULL);
     return creates ? refuse_mark(to, name) : ERR_OK;
 }
 

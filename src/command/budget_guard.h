@@ -19,6 +19,11 @@
 
 #define BUDGET_KEY_CODE "BUDGETKEY" /* of the error reply in RESP */
 
+/* The fields of rules (1) and (3), up to a NULL. */
+extern const char *const budget_marks[], *const budget_request_fields[];
+
+/* Whether the key is a hash with one of a request's fields. */
+bool budget_key_is_request(const struct service *service, uint32_t db, struct bytes key);
 /* Rule (1). The name has 1 to BUDGET_NAME_BYTES_MAX bytes. *ret_commit, unless it is NULL, covers the answer. */
 bool budget_is_marked(const struct service *service, uint32_t db, struct bytes name, uint64_t *ret_commit);
 /* The name of the budget that owns the key, as a view of the key. Empty if there is none. */

@@ -4,6 +4,7 @@
 #include "command/memory.h"
 #include "resp/call.h"
 #include "resp/claims.h"
+#include "resp/commands/budget_dumps.h"
 #include "resp/commands/budgets.h"
 #include "resp/commands/limit.h"
 #include "resp/consistency.h"
@@ -68,6 +69,7 @@ static bool reads_undecided(struct resp_session *s, const struct request *q, con
     if (!command_has_undecided_keys(&s->context)) return false;
     if (c->traits & TRAIT_RUNS_QUEUE) return transaction_has_command(s, reads_undecided_key);
     if (c->handler == quipu_budget) return budget_is_undecided(s, q, c);
+    if (c->traits & TRAIT_NAMES_BUDGET) return true;
     return reads_undecided_key(s, q, c) && !sets_ttl_of_known_key(s, q, c);
 }
 
@@ -77,6 +79,7 @@ static bool may_read_proposal(struct resp_session *s, const struct request *q, c
     if (command_scope(c) != SCOPE_KEYS || c->traits & TRAIT_RUNS_SCRIPT || !(c->flags & COMMAND_READONLY))
         return command_needs_admission(c);
     if (c->handler == quipu_budget) return budget_may_read_proposal(s, q, c);
+    if (c->traits & TRAIT_NAMES_BUDGET) return true;
     const struct key_range keys = request_keys(q, c);
     for (uint32_t i = keys.first; i < keys.end; i = key_range_next(q, keys, i)) {
         if (command_key_is_proposed(&s->context, request_arg(q, i))) return true;
@@ -95,6 +98,7 @@ static bool avoids_proposal(struct command_context *context, const void *request
 static enum consistency level_of(const struct resp_session *s, const struct request *q, const struct command *c)
 {
     if (c->handler == quipu_budget) return budget_level(q, c);
+    if (c->traits & TRAIT_NAMES_BUDGET) return budget_dump_level(s, c);
     if (c->traits & TRAIT_CHECKS_LIMIT) return limit_request_level(s, q);
     if (c->traits & TRAIT_RECORDS_EVENT) return command_counting_level(&s->context, s->consistency);
     return c->traits & TRAIT_RUNS_QUEUE ? transaction_level(s) : s->consistency;
@@ -103,14 +107,14 @@ static enum consistency level_of(const struct resp_session *s, const struct requ
 enum request_verdict request_admit(struct resp_session *s, const struct request *q, const struct command *c)
 {
     const struct claimant claimant = { q, c, command_may_replace(c) };
-    const bool is_exec = c->traits & TRAIT_RUNS_QUEUE, is_budget = c->handler == quipu_budget;
+    const bool is_exec = c->traits & TRAIT_RUNS_QUEUE, is_budget = c->traits & TRAIT_NAMES_BUDGET;
     struct request_profile profile = {
         .level = level_of(s, q, c),
         .use = data_use_of(s, q, c),
         .writes = is_exec ? transaction_writes(s) : command_may_write(c),
         .is_queued = s->transaction && !is_exec && transaction_length(s) >= 0,
         .is_followed = q->end < s->input.len,
-        .may_forward = is_budget && budget_may_forward(q),
+        .may_forward = c->handler == quipu_budget && budget_may_forward(q),
         .may_be_replay = request_may_be_replay(q, c),
         .reads_undecided = reads_undecided(s, q, c),
         .list_keys = is_exec || is_budget ? NULL : claimant_list_keys,

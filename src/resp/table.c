@@ -4,6 +4,7 @@
 #include "resp/table.h"
 
 #include "resp/commands/algebra.h"
+#include "resp/commands/budget_dumps.h"
 #include "resp/commands/budgets.h"
 #include "resp/commands/hyperloglog.h"
 #include "resp/commands/limit.h"
@@ -47,15 +48,18 @@
 #define CHILDREN(list) .children = (list), .children_count = sizeof(list) / sizeof(list)[0]
 
 /* A step has its own consistency level, so it cannot be part of a script or a transaction. */
-#define BUDGET_STEP(access)                                                                                            \
+#define BUDGET_STEP(access) BUDGET_CALL(access, quipu_budget)
+#define BUDGET_CALL(access, run)                                                                                       \
     .flags = (access) | COMMAND_NOSCRIPT | COMMAND_NO_MULTI, .key_first = 2, .key_last = 2, .key_step = 1,             \
-    .traits = TRAIT_NAMES_BUDGET, .handler = quipu_budget
+    .traits = TRAIT_NAMES_BUDGET, .handler = (run)
 
 static const struct command budget_children[] = {
     { NAME("charge"), NEEDS(SPEND), .arity = -5, BUDGET_STEP(COMMAND_WRITE | COMMAND_DENYOOM),
       ABOUT("0.7.0", "budget", "Spends an amount if it is available.") },
     { NAME("delete"), NEEDS(WRITE), .arity = -3, BUDGET_STEP(COMMAND_WRITE),
       ABOUT("0.7.0", "budget", "Deletes a budget with its history and its requests.") },
+    { NAME("dump"), NEEDS(READ), .arity = -3, BUDGET_CALL(COMMAND_READONLY, quipu_budget_dump),
+      ABOUT("1.0.0", "budget", "Returns a page of a budget's stored rows, for quipu export.") },
     { NAME("get"), NEEDS(READ), .arity = -3, BUDGET_STEP(COMMAND_READONLY),
       ABOUT("0.6.0", "budget", "Returns what is spent, held and available, and the cap.") },
     { NAME("help"), NEEDS(READ), .arity = 2, .flags = ANYTIME, .handler = command_help,
@@ -76,6 +80,8 @@ static const struct command budget_children[] = {
       ABOUT("0.6.0", "budget", "Extends a hold.") },
     { NAME("reserve"), NEEDS(SPEND), .arity = -6, BUDGET_STEP(COMMAND_WRITE | COMMAND_DENYOOM),
       ABOUT("0.6.0", "budget", "Holds an amount if it is available.") },
+    { NAME("restore"), NEEDS(WRITE), .arity = -8, BUDGET_CALL(COMMAND_WRITE | COMMAND_DENYOOM, quipu_budget_restore),
+      ABOUT("1.0.0", "budget", "Creates or replaces a budget from its stored rows, for quipu import.") },
     { NAME("revoke"), NEEDS(WRITE), .arity = -4, BUDGET_STEP(COMMAND_WRITE),
       ABOUT("0.8.0", "budget", "Ends what is left of a top-up.") },
     { NAME("set"), NEEDS(WRITE), .arity = -5, BUDGET_STEP(COMMAND_WRITE | COMMAND_DENYOOM),

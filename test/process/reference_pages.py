@@ -120,6 +120,7 @@ ARGUMENTS = {
     "quipu.budget charge": "name id amount [CAP cap] [BUDGET name [CAP cap]]... "
                            "[LIMIT key limit window [COST cost]]... [METER key amount]... [CONSISTENCY level]",
     "quipu.budget delete": "name [CONSISTENCY level]",
+    "quipu.budget dump": "name [CURSOR cursor] [COUNT count]",
     "quipu.budget get": "name [CAP cap] [CONSISTENCY level]",
     "quipu.budget history": "name [LIMIT count] [CURSOR cursor] [CONSISTENCY level]",
     "quipu.budget import": "name [ALLOWANCE amount] [PERIOD period] [TZ zone] [START time] [PERIOD_SPENT amount] "
@@ -133,6 +134,7 @@ ARGUMENTS = {
     "quipu.budget reserve": "name id amount ttl_ms [CAP cap] [MAX_HOLDS count] "
                             "[BUDGET name [CAP cap] [MAX_HOLDS count]]... [LIMIT key limit window [COST cost]]... "
                             "[CONSISTENCY level]",
+    "quipu.budget restore": "name [REPLACE] [DRY_RUN] [MORE] [CURSOR cursor] ROWS suffix field value expiry...",
     "quipu.budget revoke": "name id [BUDGET name]...",
     "quipu.budget set": "name allowance period [TZ zone] [START time] [RESTART] [AS_OF time]",
     "quipu.budget settle": "name id amount [LIMIT key limit window [COST cost]]... [METER key amount]... [option...]",

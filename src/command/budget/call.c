@@ -9,6 +9,7 @@
 #include "command/budget/marks.h"
 #include "command/budget/plan_steps.h"
 #include "command/budget/report.h"
+#include "command/budget/restore.h"
 #include "command/budget/spending.h"
 #include "command/budget/survey.h"
 #include "command/budget/take_over.h"
@@ -136,6 +137,7 @@ static enum err run_on_one(struct budget_run *r)
     const enum budget_action action = budget_action_of(r->call->step);
     run_begin(r, parts_locks(r->context, named->name, PART_ENDED), r->call->step->writes);
     if (action == BUDGET_HISTORY) {
+        restore_check(r, named->name);
         report_history(r, named->name);
         return run_end(r);
     }
@@ -204,7 +206,7 @@ static bool is_local_failure(const struct budget_call *call, enum err err)
 {
     if (err == ERR_INVALID)
         return call->refusal == REFUSAL_NO_ZONE || call->refusal == REFUSAL_WRONG_REGION ||
-               call->refusal == REFUSAL_ARRIVING;
+               call->refusal == REFUSAL_INCOMPLETE;
     return err != ERR_OK && err != ERR_LOCKED && err != ERR_DENIED && err != ERR_WRONG_TYPE && err != ERR_RANGE &&
            err != ERR_BUDGET_KEY;
 }

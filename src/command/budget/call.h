@@ -52,7 +52,7 @@ enum budget_refusal {
     REFUSAL_PRECONDITION,
     REFUSAL_LEDGER_FULL,
     REFUSAL_WRONG_REGION,
-    REFUSAL_ARRIVING,    /* the budget is moving to this region */
+    REFUSAL_INCOMPLETE,  /* the budget is being imported, or is moving to this region */
     REFUSAL_UNCONFIRMED, /* it has failed here, but may have run on a peer */
 };
 

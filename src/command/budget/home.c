@@ -105,7 +105,7 @@ bool home_require(struct budget_run *r, struct bytes budget)
     if (home.region.state == REGION_OWN && r->call->level == CONSISTENCY_STRICT &&
         !checkpoint_is_held(r, home.checkpoint))
         (void)run_refuse(
-            r, REFUSAL_ARRIVING,
+            r, REFUSAL_INCOMPLETE,
             "the budget %.*s is moving to this region, and this node has not received all of it; retry, or "
             "if its former home is lost, run quipu budget take-over --force",
             SHOWN(budget, 245));

@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "base/random.h"
 #include "command/atomic.h"
+#include "command/budget/home.h"
 #include "command/budget/ownership.h"
 #include "command/score_text.h"
 
@@ -35,7 +36,7 @@ static struct bytes read_version(struct budget_run *r, struct bytes name, struct
 void restore_check_version(struct budget_run *r, struct bytes name, struct bytes version)
 {
     if (bytes_starts_with(version, MARKER_PREFIX))
-        (void)run_refuse(r, REFUSAL_IMPORTING,
+        (void)run_refuse(r, REFUSAL_INCOMPLETE,
                          "the budget %.*s is being imported; retry, or repeat the import if it has stopped",
                          SHOWN(name, 245));
 }
@@ -111,6 +112,7 @@ static void begin_changes(struct slice *s)
     restore->call.state = is_skipped ? BUDGET_IS_SKIPPED : exists ? BUDGET_IS_UPDATED : BUDGET_IS_CREATED;
     restore->position = 0;
     restore->stage = RESTORE_DONE;
+    if (!is_skipped) (void)home_require(r, s->name);
     if (is_skipped || restore->is_dry_run) return;
     run_require_memory(r);
     if (r->err != ERR_OK) return;

@@ -84,7 +84,7 @@ static void hand_over(struct budget_run *r, struct move *m)
 static void confirm_arrival(struct budget_run *r, const struct move *m)
 {
     if (!checkpoint_is_held(r, (struct checkpoint_ref){ m->from.id, r->call->checkpoint }))
-        (void)run_refuse(r, REFUSAL_ARRIVING, "this node has not received all budgets from the region %s yet",
+        (void)run_refuse(r, REFUSAL_INCOMPLETE, "this node has not received all budgets from the region %s yet",
                          m->from.name);
 }
 

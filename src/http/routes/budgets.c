@@ -128,7 +128,7 @@ static void answer_call(struct exchange *x, const struct budget_call *call, enum
         [REFUSAL_PRECONDITION] = FAULT_PRECONDITION,
         [REFUSAL_LEDGER_FULL] = FAULT_LEDGER_FULL,
         [REFUSAL_WRONG_REGION] = FAULT_WRONG_REGION,
-        [REFUSAL_ARRIVING] = FAULT_UNAVAILABLE,
+        [REFUSAL_INCOMPLETE] = FAULT_UNAVAILABLE,
         [REFUSAL_UNCONFIRMED] = FAULT_UNCONFIRMED,
     };
     if (err == ERR_INVALID)

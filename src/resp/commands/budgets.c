@@ -149,7 +149,7 @@ static void reply_state(struct reply *reply, const struct budget_call *call)
     if (call->state == BUDGET_IS_REFUSED) reply_bulk_text(reply, word_of_amount(budget->available).text);
 }
 
-static void reply_call(struct resp_session *s, const struct budget_call *call, enum err err, bool is_balance)
+bool budget_call_succeeded(struct resp_session *s, const struct budget_call *call, enum err err)
 {
     static const char *const codes[] = {
         [REFUSAL_INVALID] = "ERR",
@@ -163,10 +163,15 @@ static void reply_call(struct resp_session *s, const struct budget_call *call, e
         [REFUSAL_UNCONFIRMED] = "UNCONFIRMED",
         [REFUSAL_LEDGER_FULL] = "OOM",
         [REFUSAL_WRONG_REGION] = "WRONGREGION",
-        [REFUSAL_ARRIVING] = "NOREPLICAS",
+        [REFUSAL_INCOMPLETE] = "NOREPLICAS",
     };
     if (err == ERR_INVALID) reply_errorf(&s->reply, "%s %s", codes[call->refusal], call->detail);
-    if (err == ERR_INVALID || !succeeded(s, err)) return;
+    return err != ERR_INVALID && succeeded(s, err);
+}
+
+static void reply_call(struct resp_session *s, const struct budget_call *call, enum err err, bool is_balance)
+{
+    if (!budget_call_succeeded(s, call, err)) return;
     if (call->step->result == RESULT_STATE) reply_state(&s->reply, call);
     if (call->step->result == RESULT_PAGE) {
         reply_array(&s->reply, 2);

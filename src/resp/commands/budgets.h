@@ -5,8 +5,10 @@
 
 #include "resp/handler.h"
 
-/* The handler of every subcommand but HELP. */
+/* The handler of the subcommands that are steps. */
 command_handler quipu_budget;
+/* Replies with the call's error, if there is one. */
+bool budget_call_succeeded(struct resp_session *s, const struct budget_call *call, enum err err);
 /* The level of a call, whatever that of its connection: `strict`, unless its CONSISTENCY option names another. */
 enum consistency budget_level(const struct request *q, const struct command *c);
 bool budget_may_forward(const struct request *q);

@@ -3,6 +3,7 @@ resp_sources += files(
   'admin.c',
   'algebra.c',
   'assign.c',
+  'budget_dumps.c',
   'budgets.c',
   'client.c',
   'commands.c',

@@ -56,6 +56,7 @@ static struct audit_channel {
     [AUDIT_METERS_FLUSHED] = { LOG_INFO, "meters_flushed", "meters deleted by a flush", { .place = "flushed meters" } },
     [AUDIT_BUDGET_ALLOWANCE] = { LOG_INFO, "budget_allowance", "allowance changed", { .place = "allowances" } },
     [AUDIT_BUDGET_DELETED] = { LOG_INFO, "budget_deleted", "budget deleted", { .place = "deleted budgets" } },
+    [AUDIT_BUDGET_REPLACED] = { LOG_INFO, "budget_replaced", "budget replaced", { .place = "replaced budgets" } },
     [AUDIT_BUDGETS_HANDED_OVER] = { LOG_INFO, "budgets_handed_over", "budgets handed over", { .place = "handovers" } },
     [AUDIT_BUDGETS_TAKEN] = { LOG_WARN, "budgets_taken", "budgets taken over by force", { .place = "take-overs" } },
 };
