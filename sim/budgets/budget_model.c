@@ -18,9 +18,13 @@ struct model_amount {
 struct model_request {
     uint32_t budgets[MODEL_BUDGETS], count; /* of its first step that had an effect */
     struct model_amount reserved, cost;
-    bool is_released;
+    bool is_released, had_cap;
     struct {
-        struct model_amount topup, refund, revoked, lapsed;
+        struct model_amount topup, refund, lapsed;
+        struct model_revocation {
+            struct model_amount taken;
+            decimal asked;
+        } revocations[REVOKE_IDS + 1]; /* by revoke_id */
     } in[MODEL_BUDGETS];
 };
 
@@ -79,9 +83,8 @@ static bool differs_from(const struct spending *s, const struct model_amount *ea
 static struct model_amount amount_of(const struct spending *s)
 {
     const struct budget_step_sent *step = s->step;
-    return (struct model_amount){
-        true, step->amount, s->now_ms, step->ttl_ms ? s->now_ms + step->ttl_ms : 0, step->meters_count, step->metered
-    };
+    const int64_t end_ms = step->expires_ms ? step->expires_ms : step->ttl_ms ? s->now_ms + step->ttl_ms : 0;
+    return (struct model_amount){ true, step->amount, s->now_ms, end_ms, step->meters_count, step->metered };
 }
 
 static bool is_held(const struct spending *s)
@@ -97,14 +100,17 @@ static bool refuse(struct spending *s, enum budget_state state, uint32_t budget,
     return false;
 }
 
+static bool meets_full_ledger(struct spending *s)
+{
+    if (s->step->meets_full_ledger) buffer_text(s->reply, LEDGER_FULL_WORD);
+    s->model->tally->checks[CHECK_LEDGER_REFUSED] += s->step->meets_full_ledger;
+    return s->step->meets_full_ledger;
+}
+
 static bool admit(struct spending *s)
 {
     const struct budget_step_sent *step = s->step;
-    if (step->meets_full_ledger) {
-        buffer_text(s->reply, LEDGER_FULL_WORD);
-        s->model->tally->checks[CHECK_LEDGER_REFUSED]++;
-        return false;
-    }
+    if (meets_full_ledger(s)) return false;
     FOR_EACH_BUDGET(s, b)
     {
         const decimal offer = credit_model_offer(credit_of(s, *b), step->amount, step->cap);
@@ -177,15 +183,33 @@ static bool reserve(struct spending *s)
         note_resend(s);
     else
         count_usage(s);
+    if (!q->reserved.exists) q->had_cap = s->step->cap.is_given;
     q->reserved = amount_of(s);
     q->count = s->count;
     memcpy(q->budgets, s->budgets, s->count * sizeof *q->budgets);
     return hold(s);
 }
 
+/* It may use each budget's latest cap if the reservation had one. */
+static bool raise_hold(struct spending *s, decimal increase)
+{
+    if (meets_full_ledger(s)) return false;
+    FOR_EACH_BUDGET(s, b)
+    {
+        const struct model_cap cap = { true, s->request->had_cap ? credit_of(s, *b)->cap : 0 };
+        const decimal offer = credit_model_offer(credit_of(s, *b), increase, cap);
+        if (offer < increase) return refuse(s, BUDGET_IS_REFUSED, *b, offer);
+    }
+    FOR_EACH_BUDGET(s, b) credit_model_raise(credit_of(s, *b), s->step->request, s->step->amount);
+    return hold(s);
+}
+
 static bool renew(struct spending *s)
 {
-    return has_ended(s->request) ? report_end(s) : is_held(s) ? hold(s) : succeed(s, BUDGET_IS_EXPIRED);
+    if (has_ended(s->request)) return report_end(s);
+    if (!is_held(s)) return succeed(s, BUDGET_IS_EXPIRED);
+    const decimal held = credit_model_find_hold(credit_of(s, s->budgets[0]), s->step->request)->amount;
+    return s->step->has_amount && s->step->amount > held ? raise_hold(s, s->step->amount - held) : hold(s);
 }
 
 static bool release(struct spending *s)
@@ -234,12 +258,19 @@ static bool topup(struct spending *s)
 static bool revoke_topup(struct spending *s)
 {
     struct model_request *q = s->request;
+    const decimal asked = s->step->has_amount ? s->step->amount : MODEL_EVERYTHING;
     if (!q->in[s->budgets[0]].topup.exists) return fail(s, budget_state_name(BUDGET_IS_ABSENT));
     FOR_EACH_BUDGET(s, b)
     {
-        if (q->in[*b].revoked.exists) continue;
-        const decimal taken = credit_model_revoke(credit_of(s, *b), s->step->request);
-        q->in[*b].revoked = (struct model_amount){ true, -taken, .at_ms = s->now_ms };
+        const struct model_revocation *earlier = &q->in[*b].revocations[s->step->revoke_id];
+        if (earlier->taken.exists && earlier->asked != asked) return fail(s, "IDREUSED");
+    }
+    FOR_EACH_BUDGET(s, b)
+    {
+        struct model_revocation *revocation = &q->in[*b].revocations[s->step->revoke_id];
+        if (revocation->taken.exists) continue;
+        const decimal taken = credit_model_revoke(credit_of(s, *b), s->step->request, asked);
+        *revocation = (struct model_revocation){ { true, -taken, .at_ms = s->now_ms }, asked };
         s->model->changed_budgets |= 1u << *b;
         s->model->tally->checks[CHECK_BUDGET_REVOKED] += taken > 0;
     }
@@ -294,7 +325,7 @@ static bool is_replay(const struct spending *s)
     {
         has_run &= (action == BUDGET_TOPUP    ? q->in[*b].topup
                     : action == BUDGET_REFUND ? q->in[*b].refund
-                                              : q->in[*b].revoked)
+                                              : q->in[*b].revocations[s->step->revoke_id].taken)
                        .exists;
     }
     return has_run;
@@ -401,12 +432,12 @@ static void report_budget(const struct budget_model *m, uint32_t budget, struct 
     buffer_u8(reply, '\n');
 }
 
+/* This and the next leave the line open. */
 static void report_amount(const struct model_amount *item, struct buffer *reply)
 {
     reply_add_amount(reply, "amount", item->amount);
     reply_add_time(reply, "at", item->at_ms);
     reply_add_time(reply, "expires_at", item->end_ms);
-    buffer_u8(reply, '\n');
 }
 
 static void report_item(const char *type, uint32_t request, const struct model_amount *item, struct buffer *reply)
@@ -415,25 +446,48 @@ static void report_item(const char *type, uint32_t request, const struct model_a
     report_amount(item, reply);
 }
 
+static void end_topup(const struct credit_model *credit, uint32_t request, struct buffer *reply)
+{
+    reply_add_amount(reply, "left", credit_model_topup_left(credit, request));
+    buffer_u8(reply, '\n');
+}
+
+static void report_request(const struct budget_model *m, uint32_t budget, uint32_t request, struct buffer *reply)
+{
+    const struct model_request *q = &m->requests[request];
+    for (uint32_t id = 0; id <= REVOKE_IDS; id++) {
+        if (!q->in[budget].revocations[id].taken.exists) continue;
+        report_item("revoke", request, &q->in[budget].revocations[id].taken, reply);
+        if (id > 0) buffer_printf(reply, "revoke_id=" REVOKE_ID_FORMAT " ", id);
+        buffer_u8(reply, '\n');
+    }
+    if (q->in[budget].topup.exists) {
+        report_item("topup", request, &q->in[budget].topup, reply);
+        end_topup(&m->budgets[budget].credit, request, reply);
+    }
+    if (!q->in[budget].refund.exists) return;
+    report_item("refund", request, &q->in[budget].refund, reply);
+    buffer_u8(reply, '\n');
+    if (!q->in[budget].lapsed.exists) return;
+    buffer_printf(reply, "type=revoke id=" REQUEST_ID_FORMAT ":lapsed ", request);
+    report_amount(&q->in[budget].lapsed, reply);
+    buffer_u8(reply, '\n');
+}
+
 static void report_history(const struct budget_model *m, uint32_t budget, struct buffer *reply)
 {
     const struct credit_model *credit = &m->budgets[budget].credit;
-    for (const struct model_hold *h = credit->holds; h < credit->holds + credit->holds_count; h++)
+    for (const struct model_hold *h = credit->holds; h < credit->holds + credit->holds_count; h++) {
         report_item("hold", h->id, &(struct model_amount){ .amount = h->amount, .end_ms = h->end_ms }, reply);
-    for (uint32_t i = 0; i < m->requests_cap; i++) {
-        const struct model_request *q = &m->requests[i];
-        if (q->in[budget].revoked.exists) report_item("revoke", i, &q->in[budget].revoked, reply);
-        if (q->in[budget].topup.exists) report_item("topup", i, &q->in[budget].topup, reply);
-        if (q->in[budget].refund.exists) report_item("refund", i, &q->in[budget].refund, reply);
-        if (!q->in[budget].lapsed.exists) continue;
-        buffer_printf(reply, "type=revoke id=" REQUEST_ID_FORMAT ":lapsed ", i);
-        report_amount(&q->in[budget].lapsed, reply);
+        buffer_u8(reply, '\n');
     }
+    for (uint32_t i = 0; i < m->requests_cap; i++) report_request(m, budget, i, reply);
     if (m->budgets[budget].imported != 0) {
         buffer_text(reply, "type=topup id=import ");
         report_amount(
             &(struct model_amount){ true, m->budgets[budget].imported, .at_ms = m->budgets[budget].imported_ms },
             reply);
+        end_topup(credit, 0, reply);
     }
     for (uint32_t i = 0; i < lesser(credit->past_count, MODEL_PERIODS_MAX); i++) {
         buffer_text(reply, "type=period ");

@@ -59,6 +59,12 @@ char *reply_finish(struct buffer *reply)
     return text;
 }
 
+static void add_available(struct buffer *reply, const struct named_budget *budget)
+{
+    buffer_bytes(reply, budget->name);
+    reply_add_amount(reply, "", budget->available);
+}
+
 static void add_result(struct buffer *reply, const struct budget_call *call)
 {
     struct reader rows = reader_of(buffer_view(&call->rows));
@@ -78,11 +84,13 @@ static void add_result(struct buffer *reply, const struct budget_call *call)
         reply_add_amount(reply, (const char *)busy->name.ptr, DECIMAL_ONE * busy->open_holds);
     }
     if (call->state == BUDGET_IS_LIMITED || call->state == BUDGET_IS_BUSY || call->state == BUDGET_IS_ABSENT) return;
-    for (uint32_t i = 0; i < call->count && call->step->names == NAMES_SEVERAL; i++) {
-        if (call->state == BUDGET_IS_REFUSED && i != call->refused_by) continue;
-        reply_add_amount(reply, (const char *)call->budgets[i].name.ptr, call->budgets[i].available);
+    if (call->state == BUDGET_IS_REFUSED) {
+        add_available(reply, &call->budgets[call->refused_by]);
+        return;
     }
-    if (call->is_replayed && call->state != BUDGET_IS_REFUSED) buffer_text(reply, REPLAYED_WORD);
+    for (uint32_t i = 0; i < call->count && call->step->names == NAMES_SEVERAL; i++)
+        add_available(reply, &call->budgets[i]);
+    if (call->is_replayed) buffer_text(reply, REPLAYED_WORD);
 }
 
 static enum step_outcome outcome_of(const struct budget_call *call, enum err err)
@@ -185,8 +193,13 @@ static void write_plan_options(const struct budget_step_sent *step, char argumen
 static void write_words(const struct budget_step_sent *step, struct words *w)
 {
     snprintf(w->arguments[ARGUMENT_ID], WORD_BYTES, REQUEST_ID_FORMAT, step->request);
-    snprintf(w->arguments[ARGUMENT_AMOUNT], WORD_BYTES, "%.40s", word_of_amount(step->amount).text);
-    if (step->ttl_ms > 0) snprintf(w->arguments[ARGUMENT_TTL], WORD_BYTES, "%lld", (long long)step->ttl_ms);
+    if (step->has_amount || !(budget_steps[step->action].optional & ARGUMENT_BIT(AMOUNT)))
+        snprintf(w->arguments[ARGUMENT_AMOUNT], WORD_BYTES, "%.40s", word_of_amount(step->amount).text);
+    if (step->revoke_id > 0) snprintf(w->arguments[ARGUMENT_REVOKE_ID], WORD_BYTES, REVOKE_ID_FORMAT, step->revoke_id);
+    if (step->expires_ms > 0)
+        snprintf(w->arguments[ARGUMENT_EXPIRES_AT], WORD_BYTES, "%lld", (long long)step->expires_ms);
+    else if (step->ttl_ms > 0)
+        snprintf(w->arguments[ARGUMENT_TTL], WORD_BYTES, "%lld", (long long)step->ttl_ms);
     snprintf(w->arguments[ARGUMENT_ALLOWANCE], WORD_BYTES, "%.40s", word_of_amount(step->plan.amount).text);
     snprintf(w->arguments[ARGUMENT_PERIOD], WORD_BYTES, "%s", plan_period_name(&step->plan));
     snprintf(w->arguments[ARGUMENT_START], WORD_BYTES, "%lld", (long long)step->plan.start_ms);

@@ -14,6 +14,8 @@
 #define BUDGET_NAME_FORMAT STRICT_KEY_PREFIX "b%u"
 #define METER_NAME_FORMAT STRICT_KEY_PREFIX "meter%u"
 #define REQUEST_ID_FORMAT "r%u"
+#define REVOKE_ID_FORMAT "v%u"
+#define REVOKE_IDS 3u /* for each top-up, numbered from 1 */
 #define REPLAYED_WORD "replayed "
 #define LEDGER_FULL_WORD "ledger_full "
 #define WRONG_REGION_WORD "WRONGREGION "
@@ -32,6 +34,9 @@ struct budget_step_sent {
     uint32_t request;                       /* the number in its id; 0: the step has none */
     uint32_t budgets[MODEL_BUDGETS], count; /* that it names */
     decimal amount;
+    bool has_amount;          /* of `renew` and `revoke` */
+    uint32_t revoke_id;       /* 0: none */
+    int64_t expires_ms;       /* of a top-up, which sends it in place of its ttl_ms; 0: none */
     struct model_cap cap;     /* of each budget */
     uint32_t max_holds;       /* of each budget; 0: none */
     int64_t ttl_ms;           /* 0: none */

@@ -35,7 +35,19 @@ static decimal held_up_to(const struct credit_model *m, uint32_t serial_max)
 {
     decimal held = 0;
     for (uint32_t i = 0; i < m->holds_count && m->holds[i].serial <= serial_max; i++) held += m->holds[i].amount;
+    for (const struct model_hold *r = m->raises; r < m->raises + m->raises_count; r++) {
+        if (r->serial > serial_max && credit_model_find_hold(m, r->id)->serial <= serial_max) held -= r->amount;
+    }
     return held;
+}
+
+/* The part of the hold that had begun by then. */
+static decimal part_up_to(const struct credit_model *m, const struct model_hold *hold, uint32_t serial_max)
+{
+    decimal part = hold->amount;
+    for (const struct model_hold *r = m->raises; r < m->raises + m->raises_count; r++)
+        part -= r->id == hold->id && r->serial > serial_max ? r->amount : 0;
+    return hold->serial <= serial_max ? part : 0;
 }
 
 decimal credit_model_held(const struct credit_model *m)
@@ -117,7 +129,8 @@ static void keep_cap_paid(struct credit_model *m, decimal paid_before)
     m->cap_forgiven = least(m->cap_forgiven, lasting_paid(m));
 }
 
-decimal credit_model_forgiven(const struct credit_model *m)
+/* What the first plan has forgiven of the cap's use. */
+static decimal forgiven_use(const struct credit_model *m)
 {
     return most(least(m->cap_forgiven, lasting_paid(m)), 0);
 }
@@ -125,7 +138,7 @@ decimal credit_model_forgiven(const struct credit_model *m)
 /* What the cap has paid, and no top-up has repaid. */
 static decimal cap_in_use(const struct credit_model *m)
 {
-    return least(m->cap, most(credit_model_forgiven(m), -purchased_left(m)));
+    return least(m->cap, most(forgiven_use(m), -purchased_left(m)));
 }
 
 static decimal effective_cap(const struct credit_model *m, decimal cap)
@@ -135,12 +148,38 @@ static decimal effective_cap(const struct credit_model *m, decimal cap)
 
 decimal credit_model_purchased(const struct credit_model *m)
 {
-    return most(purchased_left(m) + credit_model_forgiven(m), 0);
+    return most(purchased_left(m) + forgiven_use(m), 0);
+}
+
+/* What a revocation or a negative top-up can take: also what top-ups have repaid of the cap's use. */
+static decimal revocable(const struct credit_model *m)
+{
+    return most(purchased_left(m) + paid_by_cap(m), 0);
+}
+
+/* The oldest purchase pays first. */
+static decimal share_of(const struct credit_model *m, const struct model_purchase *p, decimal left)
+{
+    for (const struct model_purchase *later = p + 1; later < m->purchases + m->purchases_count; later++)
+        left -= later->amount;
+    return most(least(p->amount, left), 0);
+}
+
+decimal credit_model_topup_left(const struct credit_model *m, uint32_t id)
+{
+    const uint32_t at = find_grant(m, id);
+    decimal left = id != MODEL_ALLOWANCE && at < m->count ? left_of(m, &m->grants[at]) : 0, purchases = 0;
+    for (const struct model_purchase *p = m->purchases; p < m->purchases + m->purchases_count; p++) {
+        if (p->id == id) left = share_of(m, p, credit_model_purchased(m));
+        purchases += p->amount;
+    }
+    REQUIRE(purchases >= credit_model_purchased(m)); /* (7) */
+    return left;
 }
 
 decimal credit_model_balance(const struct credit_model *m)
 {
-    return credit_model_available(m) + credit_model_held(m) - m->cap + credit_model_forgiven(m);
+    return credit_model_available(m) + credit_model_held(m) - m->cap + forgiven_use(m);
 }
 
 decimal credit_model_available_with(const struct credit_model *m, decimal cap)
@@ -187,7 +226,7 @@ static void pay_debt(struct credit_model *m)
 /* Returns the rest of the amount. What an earlier period has spent does not lower this period's spending. */
 static decimal refund_to_topups(struct credit_model *m, decimal amount)
 {
-    const decimal part = most(least(amount, lasting_paid(m) - credit_model_forgiven(m)), 0);
+    const decimal part = most(least(amount, lasting_paid(m) - forgiven_use(m)), 0);
     decimal earlier = part;
     (void)give_back(&m->paid_recently, &earlier);
     m->paid_earlier -= earlier;
@@ -230,6 +269,9 @@ decimal credit_model_refund(struct credit_model *m, decimal amount, bool is_to_t
     pay_debt(m);
     keep_cap_paid(m, cap_paid);
     const decimal lapsed = lapse_revoked(m, paid);
+    /* What revoked purchases have paid is no use of the cap, so no plan forgives it. */
+    m->cap_paid = least(m->cap_paid, lasting_paid(m) - m->revoked_paid);
+    m->cap_forgiven = least(m->cap_forgiven, lasting_paid(m) - m->revoked_paid);
     REQUIRE(credit_model_available(m) >= available);
     return lapsed;
 }
@@ -270,6 +312,9 @@ static void end_hold(struct credit_model *m, const struct model_hold *hold)
     const decimal common = common_left(m);
     decimal older = 0;
     uint32_t kept = 0;
+    for (uint32_t i = m->raises_count; i-- > 0;) {
+        if (m->raises[i].id == hold->id) m->raises[i] = m->raises[--m->raises_count];
+    }
     memmove(&m->holds[at], hold + 1, (--m->holds_count - at) * sizeof *hold);
     for (uint32_t i = 0; i < m->carries_count; i++) {
         struct model_carry c = m->carries[i];
@@ -292,16 +337,29 @@ void credit_model_hold(struct credit_model *m, uint32_t id, decimal amount, int6
     if (open && open->end_ms < end_ms) m->holds[open - m->holds].end_ms = end_ms;
 }
 
+void credit_model_raise(struct credit_model *m, uint32_t id, decimal amount)
+{
+    struct model_hold *hold = &m->holds[credit_model_find_hold(m, id) - m->holds];
+    const decimal carried_for = held_up_to(m, m->serial);
+    REQUIRE(amount > hold->amount && m->raises_count < MODEL_RAISES_MAX);
+    m->raises[m->raises_count++] = (struct model_hold){ id, ++m->serial, .amount = amount - hold->amount };
+    hold->amount = amount;
+    m->events.carried_raises += m->carries_count > 0;
+    REQUIRE(credit_model_available(m) >= 0 && held_up_to(m, m->serial - 1) == carried_for); /* (4), (8) */
+}
+
 /* Returns what they have paid. */
 static decimal pay_from_carries(struct credit_model *m, const struct model_hold *hold, decimal cost)
 {
-    decimal rest = cost;
+    decimal paid = 0;
     for (struct model_carry *c = m->carries; c < m->carries + m->carries_count; c++) {
-        const decimal part = hold->serial <= c->serial_max ? give_back(&c->amount, &rest) : 0;
+        decimal rest = most(least(cost, part_up_to(m, hold, c->serial_max)) - paid, 0);
+        const decimal part = give_back(&c->amount, &rest);
         if (c->is_in_allowance) m->grants[find_grant(m, MODEL_ALLOWANCE)].paid += part;
+        paid += part;
     }
-    m->events.carried_costs += rest < cost;
-    return cost - rest;
+    m->events.carried_costs += paid > 0;
+    return paid;
 }
 
 void credit_model_settle(struct credit_model *m, uint32_t id, decimal cost)
@@ -311,7 +369,7 @@ void credit_model_settle(struct credit_model *m, uint32_t id, decimal cost)
     const decimal available = credit_model_available(m);
     m->spent += cost;
     m->period.spent += cost;
-    if (hold) cost -= pay_from_carries(m, hold, least(cost, hold->amount));
+    if (hold) cost -= pay_from_carries(m, hold, cost);
     if (hold) end_hold(m, hold);
     m->paid_recently += pay_from_grants(m, cost);
     if (is_within_hold) REQUIRE(credit_model_available(m) >= available && (available < 0 || debt_of(m) == 0)); /* (3) */
@@ -355,16 +413,36 @@ static void note_topup(struct credit_model *m, decimal amount)
     if (amount > 0) m->spent_at_topup = m->spent;
 }
 
+/* Rule (6). The purchases that would last longest go first. */
+static void take_back(struct credit_model *m, decimal amount)
+{
+    const decimal allowance = credit_model_grants_left(m, true, NULL), forgiven = forgiven_use(m);
+    m->purchased -= give_back(&(decimal){ revocable(m) }, &amount);
+    for (uint32_t i = m->count; i-- > 0;) {
+        struct model_grant *g = &m->grants[i];
+        const decimal part = g->id == MODEL_ALLOWANCE ? 0 : give_back(&(decimal){ left_of(m, g) }, &amount);
+        g->amount -= part;
+        m->events.shortened_grants += part > 0;
+    }
+    m->events.deductions += amount > 0 && forgiven > 0;
+    m->paid_recently += pay_from_grants(m, amount);
+    const decimal purchases = credit_model_purchased(m) + credit_model_grants_left(m, false, NULL);
+    REQUIRE(forgiven_use(m) == forgiven);
+    REQUIRE(purchases == 0 || credit_model_grants_left(m, true, NULL) == allowance);
+}
+
 void credit_model_purchase(struct credit_model *m, uint32_t id, decimal amount)
 {
     const decimal cap_paid = paid_by_cap(m);
     REQUIRE(m->purchases_count < MODEL_PURCHASES_MAX);
     if (amount > 0) m->purchases[m->purchases_count++] = (struct model_purchase){ id, amount };
     note_topup(m, amount);
-    m->events.repaid_caps += amount > 0 && m->has_had_grant && cap_in_use(m) > credit_model_forgiven(m);
+    m->events.repaid_caps += amount > 0 && m->has_had_grant && cap_in_use(m) > forgiven_use(m);
     m->granted += amount;
-    m->purchased += amount;
-    pay_debt(m);
+    if (amount < 0)
+        take_back(m, -amount);
+    else
+        m->purchased += amount;
     keep_cap_paid(m, cap_paid);
 }
 
@@ -410,25 +488,24 @@ void credit_model_grant(struct credit_model *m, uint32_t id, decimal amount, int
 {
     const decimal cap_paid = paid_by_cap(m);
     note_topup(m, amount);
-    note_beginning(m);
-    add_grant(m, (struct model_grant){ end_ms, amount, 0, id });
+    m->has_had_grant = true;
+    if (end_ms > m->now_ms) {
+        note_beginning(m);
+        add_grant(m, (struct model_grant){ end_ms, amount, 0, id });
+    }
     keep_cap_paid(m, cap_paid);
 }
 
-/* The oldest purchase pays first. */
-static decimal revoke_purchase(struct credit_model *m, struct model_purchase *p)
+static decimal revoke_purchase(struct credit_model *m, struct model_purchase *p, decimal amount)
 {
-    decimal left = purchased_left(m) + paid_by_cap(m);
-    for (const struct model_purchase *later = p + 1; later < m->purchases + m->purchases_count; later++)
-        left -= later->amount;
     const decimal available = credit_model_available(m), grants = all_grants_left(m), debt = debt_of(m);
-    const decimal taken = most(least(p->amount, left), 0);
+    const decimal revoked = least(amount, p->amount), taken = least(amount, share_of(m, p, revocable(m)));
     m->purchased -= taken;
-    if (taken < p->amount) {
+    if (taken < revoked) {
         m->paid_at_revocation = least(lasting_paid(m), m->purchased + m->cap);
-        m->revoked_paid += p->amount - taken;
+        m->revoked_paid = least(m->revoked_paid + revoked - taken, m->purchased - revocable(m));
     }
-    p->amount = 0;
+    p->amount -= revoked;
     m->lapsed += taken;
     carry_over(m, needed_of(m, least(taken, -credit_model_available(m))), false);
     REQUIRE(all_grants_left(m) == grants && debt_of(m) == debt); /* (2) */
@@ -436,24 +513,25 @@ static decimal revoke_purchase(struct credit_model *m, struct model_purchase *p)
     return taken;
 }
 
-/* The grant stays without credit, so that a refund of what it has paid lapses. */
-static decimal revoke_grant(struct credit_model *m, struct model_grant *g)
+/* The grant stays even without credit, so that a refund of what it has paid lapses. What remains of it backs the holds
+ * before any revoked credit does. */
+static decimal revoke_grant(struct credit_model *m, struct model_grant *g, decimal amount)
 {
-    const decimal available = credit_model_available(m), left = left_of(m, g);
-    g->amount = 0;
-    m->lapsed += left;
-    carry_over(m, needed_of(m, left), false);
+    const decimal available = credit_model_available(m), left = left_of(m, g), taken = least(amount, left);
+    g->amount -= least(amount, g->amount);
+    m->lapsed += taken;
+    carry_over(m, needed_of(m, left) - (left - taken), false);
     require_holds_covered(m, available);
-    return left;
+    return taken;
 }
 
-decimal credit_model_revoke(struct credit_model *m, uint32_t id)
+decimal credit_model_revoke(struct credit_model *m, uint32_t id, decimal amount)
 {
     const decimal cap_paid = paid_by_cap(m);
     const uint32_t at = find_grant(m, id);
-    decimal taken = at < m->count ? revoke_grant(m, &m->grants[at]) : 0;
+    decimal taken = at < m->count ? revoke_grant(m, &m->grants[at], amount) : 0;
     for (uint32_t i = 0; i < m->purchases_count; i++) {
-        if (m->purchases[i].id == id) taken = revoke_purchase(m, &m->purchases[i]);
+        if (m->purchases[i].id == id) taken = revoke_purchase(m, &m->purchases[i], amount);
     }
     keep_cap_paid(m, cap_paid);
     return taken;

@@ -9,7 +9,11 @@
  *  (3) A cost within its hold never makes a debt: it does not lower the available amount, and no end of credit,
  *      revocation or change of plan turns that amount negative.
  *  (4) A step is admitted exactly if a read with its cap shows enough.
- *  (5) A refund that gives purchased credit back the money of a revoked top-up lapses. */
+ *  (5) A refund that gives purchased credit back the money of a revoked top-up lapses.
+ *  (6) A negative top-up takes back purchased credit, and only the rest is paid like a cost. So it leaves the allowance
+ *      alone while any purchase is left, and never changes what the first plan has forgiven.
+ *  (7) What is left of the single top-ups without a TTL adds up to the purchased credit.
+ *  (8) The increase of a hold is like a new hold: it cannot use credit that has ended before it. */
 #ifndef QUIPU_SIM_BUDGETS_CREDIT_MODEL_H
 #define QUIPU_SIM_BUDGETS_CREDIT_MODEL_H
 
@@ -19,8 +23,10 @@
 #define MODEL_PERIODS_MAX 100u
 #define MODEL_CARRIES_MAX 256u
 #define MODEL_HOLDS_MAX 4096u
+#define MODEL_RAISES_MAX 1024u
 #define MODEL_PURCHASES_MAX 1024u
-#define MODEL_ALLOWANCE 0u /* as the id of a grant */
+#define MODEL_EVERYTHING DECIMAL_MAX /* as the amount of a revocation */
+#define MODEL_ALLOWANCE 0u           /* as the id of a grant */
 
 /* The current period's allowance, or a top-up with a TTL. */
 struct model_grant {
@@ -32,9 +38,10 @@ struct model_grant {
 /* A positive top-up without a TTL. */
 struct model_purchase {
     uint32_t id;
-    decimal amount; /* 0 once it is revoked */
+    decimal amount; /* less what was revoked */
 };
 
+/* Also the increase of a hold, which has that hold's id. */
 struct model_hold {
     uint32_t id, serial; /* serial: counts the holds in the order in which they began */
     int64_t end_ms;
@@ -71,8 +78,9 @@ struct credit_model {
     struct model_grant grants[MODEL_GRANTS_MAX];          /* in the order in which they pay */
     struct model_carry carries[MODEL_CARRIES_MAX];        /* the oldest first */
     struct model_hold holds[MODEL_HOLDS_MAX];             /* the open ones, the oldest first */
+    struct model_hold raises[MODEL_RAISES_MAX];           /* of the open holds, whose amounts include them */
     struct model_purchase purchases[MODEL_PURCHASES_MAX]; /* in the order of their steps */
-    uint32_t count, purchases_count, carries_count, holds_count, serial;
+    uint32_t count, purchases_count, carries_count, holds_count, raises_count, serial;
     decimal purchased, cap;                   /* the lasting credit */
     decimal paid_recently, paid_earlier;      /* by lasting credit; what exceeds it is the debt */
     decimal cap_paid;                         /* at the latest top-up, refund or revocation */
@@ -89,6 +97,7 @@ struct credit_model {
     struct model_events {
         uint32_t carried_costs, crowded_carries, lowerings, plan_starts, cancellations, kept_caps;
         uint32_t restarts, kept_cycles, repaid_caps, lapsed_refunds, directed_refunds;
+        uint32_t carried_raises, shortened_grants, deductions;
     } events; /* how often the rare cases have occurred */
 };
 
@@ -103,6 +112,8 @@ void credit_model_admit(struct credit_model *m, decimal amount, struct model_cap
 void credit_model_resend_cap(struct credit_model *m, decimal cap);
 /* Adds the hold, or extends it. */
 void credit_model_hold(struct credit_model *m, uint32_t id, decimal amount, int64_t end_ms);
+/* For an open hold, if the offer is enough for the increase. */
+void credit_model_raise(struct credit_model *m, uint32_t id, decimal amount);
 /* Ends the hold with this id, if it is open, and pays the cost. A release has a cost of 0. */
 void credit_model_settle(struct credit_model *m, uint32_t id, decimal cost);
 /* Returns what has lapsed by rule (5). */
@@ -112,9 +123,10 @@ void credit_model_import_cost(struct credit_model *m, decimal cost);
 
 /* A top-up without a TTL. It may be negative. */
 void credit_model_purchase(struct credit_model *m, uint32_t id, decimal amount);
+/* If the end has passed, it grants nothing. */
 void credit_model_grant(struct credit_model *m, uint32_t id, decimal amount, int64_t end_ms);
 /* Returns what it has taken of the top-up, including what the holds keep. */
-decimal credit_model_revoke(struct credit_model *m, uint32_t id);
+decimal credit_model_revoke(struct credit_model *m, uint32_t id, decimal amount);
 /* plan_model.h decides which of these a call needs. Both replace the scheduled plan. */
 void credit_model_schedule_plan(struct credit_model *m, struct model_plan next);
 void credit_model_replace_plan(struct credit_model *m, struct model_plan plan, struct model_plan next,
@@ -126,8 +138,8 @@ decimal credit_model_held(const struct credit_model *m);
 decimal credit_model_carried(const struct credit_model *m);
 /* What is left of the top-ups without a TTL. */
 decimal credit_model_purchased(const struct credit_model *m);
-/* What the first plan has forgiven of the cap's use. */
-decimal credit_model_forgiven(const struct credit_model *m);
+/* What is left of one top-up, with or without a TTL. */
+decimal credit_model_topup_left(const struct credit_model *m, uint32_t id);
 /* The credit without holds and caps. What a cap has paid counts against it, unless that is forgiven. */
 decimal credit_model_balance(const struct credit_model *m);
 /* As a read shows it, without a cap and with one. */

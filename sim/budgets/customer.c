@@ -71,9 +71,21 @@ static void check_plan(const struct customer *c, const struct budget_reading *r)
         expect_equal(c, "PERIOD_END", "the period's end", r->period_end_ms, e->end_ms);
 }
 
+static int64_t expiring_left(const struct budget_reading *r)
+{
+    return clamp(r->expiring, INT64_MAX);
+}
+
 static int64_t allowance_left(const struct budget_reading *r)
 {
-    return r->available - r->purchased;
+    return r->available - r->purchased - expiring_left(r);
+}
+
+void customer_check_purchases(const struct customer *c, const struct budget_reading *r)
+{
+    expect_equal(c, "SPENT", "the sum of the costs", r->spent, c->spent);
+    expect_equal(c, "PURCHASED", "the purchased credit", r->purchased, c->purchased);
+    expect_equal(c, "PURCHASED", "the expiring credit", expiring_left(r), c->expiring);
 }
 
 void customer_check(struct customer *c, const struct budget_reading *r)
@@ -81,8 +93,7 @@ void customer_check(struct customer *c, const struct budget_reading *r)
     struct paid_period *period = &c->period;
     const int64_t allowance = c->provider.latest.plan.allowance;
     const bool informed = is_informed(c, r->sent_ms);
-    expect_equal(c, "SPENT", "the sum of the costs", r->spent, c->spent);
-    expect_equal(c, "PURCHASED", "the purchased credit", r->purchased, c->purchased);
+    customer_check_purchases(c, r);
     period->was_informed |= informed;
     if (period->was_informed)
         expect_range(c, "ALLOWANCE_TWICE", "the allowance that is paid or left",
@@ -120,16 +131,23 @@ void customer_note_purchase(struct customer *c, uint32_t id, int64_t amount)
     c->purchased += amount;
 }
 
-void customer_note_chargeback(struct customer *c, uint32_t id, bool is_absent)
+void customer_note_partial_chargeback(struct customer *c, uint32_t id, int64_t amount)
 {
     const uint32_t i = find_purchase(c, id);
-    expect_equal(c, "PURCHASED", "the absence of a top-up", is_absent, i == c->purchases_count);
-    if (is_absent || c->purchases[i].amount == 0) return;
-    const int64_t left = clamp(c->purchased - sum_purchases(c, i + 1), c->purchases[i].amount);
-    c->purchased -= left;
-    c->paid_by_revoked += c->purchases[i].amount - left;
-    c->purchases[i].amount = c->paid_since_chargeback = 0;
+    const int64_t revoked = clamp(amount, c->purchases[i].amount);
+    const int64_t taken = clamp(c->purchased - sum_purchases(c, i + 1), revoked);
+    if (revoked == 0) return;
+    c->purchased -= taken;
+    c->paid_by_revoked += revoked - taken;
+    c->purchases[i].amount -= revoked;
+    c->paid_since_chargeback = 0;
     count(c, CHECK_PURCHASED, true);
+}
+
+void customer_note_chargeback(struct customer *c, uint32_t id, bool is_absent)
+{
+    expect_equal(c, "PURCHASED", "the absence of a top-up", is_absent, find_purchase(c, id) == c->purchases_count);
+    if (!is_absent) customer_note_partial_chargeback(c, id, INT64_MAX);
 }
 
 /* --- Costs. If the budget has renewed between the two readings, they do not show what the step found. --- */
@@ -143,17 +161,30 @@ void customer_note_charge(struct customer *c, int64_t amount, bool is_refused, c
                           const struct budget_reading *after)
 {
     const int64_t cost = is_refused ? 0 : amount, from_purchases = before->purchased - after->purchased;
+    const int64_t from_expiring = clamp(cost - allowance_left(before), c->expiring);
     if (!has_renewed(before, after)) {
         expect_equal(c, "SPENT", "the refusal of a charge", is_refused, amount > before->available);
         expect_equal(c, "PURCHASED", "the cost to purchased credit", from_purchases,
-                     clamp(cost - allowance_left(before), cost));
+                     clamp(cost - from_expiring - allowance_left(before), cost));
     }
     expect_range(c, "PURCHASED", "the cost to purchased credit", from_purchases, 0, cost);
     c->spent += cost;
     c->purchased -= from_purchases;
     c->paid_since_chargeback += from_purchases;
-    c->period.paid += cost - from_purchases;
-    if (c->period.was_informed) c->period.paid_since_informed += cost - from_purchases;
+    c->expiring -= from_expiring;
+    c->period.paid += cost - from_expiring - from_purchases;
+    if (c->period.was_informed) c->period.paid_since_informed += cost - from_expiring - from_purchases;
+}
+
+/* Rule (5). */
+void customer_note_correction(struct customer *c, int64_t amount, const struct budget_reading *before,
+                              const struct budget_reading *after)
+{
+    const int64_t from_purchases = clamp(amount, c->purchased);
+    c->purchased -= from_purchases;
+    c->expiring -= clamp(amount - from_purchases, c->expiring);
+    if (!has_renewed(before, after))
+        expect_equal(c, "PURCHASED", "the credit that was taken back", before->available - after->available, amount);
 }
 
 /* A budget does not know which credit has paid for a cost. So a refund may lapse as far as revoked money has paid, but

@@ -62,6 +62,8 @@ static struct budget_step_sent draw_arguments(struct budget_clients *c, struct b
     if (action == BUDGET_RESERVE) step.ttl_ms = 1 + sim_random(s, c->hold_ms_max);
     if (action == BUDGET_TOPUP && sim_random(s, 1) == 0) step.ttl_ms = 1 + sim_random(s, GRANT_TTL_MS_MAX);
     if (action == BUDGET_TOPUP) step.amount *= step.ttl_ms == 0 && sim_random(s, 4) == 0 ? -2 : 3;
+    if (action == BUDGET_TOPUP && step.ttl_ms > 0 && sim_random(s, 2) == 0) /* some have passed */
+        step.expires_ms = (int64_t)sim_true_ms(s) + step.ttl_ms - GRANT_TTL_MS_MAX / 8;
     step.is_to_topups = sim_random(s, 1) == 0;
     draw_usage(c, &step);
     c->requests = sim_grow(c->requests, &c->requests_cap, step.request, sizeof *c->requests);
@@ -169,6 +171,8 @@ static struct budget_step_sent draw_sequel_of(struct budget_clients *c, const st
     draw_usage(c, &step);
     if (step.action == q->first.action) return step;
     step.ttl_ms = step.action == BUDGET_RENEW ? 1 + sim_random(s, c->hold_ms_max) : 0;
+    step.has_amount = step.action == BUDGET_RENEW && sim_random(s, 2) > 0;
+    if (step.has_amount) step.amount = QUARTER * sim_random(s, 8u << sim_random(s, 3));
     if (step.action != BUDGET_REFUND && q->was_held && sim_random(s, 1) == 0) step.count = 1;
     return step;
 }
@@ -188,6 +192,9 @@ static struct budget_step_sent draw_revocation(struct budget_clients *c)
     struct budget_step_sent step = q->first.action == BUDGET_TOPUP ? q->first : draw_request(c, BUDGET_TOPUP);
     step.action = BUDGET_REVOKE;
     step.count = 1 + sim_random(c->sim, step.count - 1);
+    step.revoke_id = sim_random(c->sim, REVOKE_IDS);
+    step.has_amount = step.revoke_id > 0 && sim_random(c->sim, 7) > 0;
+    step.amount = QUARTER * ((step.request * 7 + step.revoke_id * 11) % 24); /* so that most repetitions are resends */
     return step;
 }
 

@@ -15,6 +15,7 @@ struct expected_row {
     struct stored_row row;
     decimal lapsed;        /* carried credit that the step has freed; its row may come before or after the step's */
     uint32_t first_budget; /* of the step, or NO_BUDGET if that is this one */
+    uint32_t revoke_id;
     bool may_be_summarized;
     bool is_of_import; /* its balance is not the step's last, or it is a gap of one millisecond */
 };
@@ -54,10 +55,9 @@ static int64_t next_end_ms(const struct credit_model *m)
 static void pass_time(struct expected_budget *b, struct credit_model *m, int64_t now_ms)
 {
     for (int64_t at_ms = next_end_ms(m); at_ms <= now_ms; at_ms = next_end_ms(m)) {
-        const decimal before = credit_model_balance(m), forgiven = credit_model_forgiven(m);
+        const decimal before = credit_model_balance(m);
         const bool renews = m->plan.period_ms > 0 && m->period.end_ms == at_ms;
         credit_model_advance(m, at_ms);
-        if (credit_model_forgiven(m) != forgiven) add_gap(b, at_ms);
         const decimal allowance = renews ? m->period.allowance : 0,
                       lapsed = before + allowance - credit_model_balance(m);
         if (lapsed != 0) (void)add_row(b, STORED_EXPIRY, at_ms, -lapsed);
@@ -74,7 +74,6 @@ void expected_rows_begin_step(struct expected_rows *e, struct budget_model *m, s
         if (b->exists && was_off) add_gap(b, b->listed_ms);
         pass_time(b, &m->budgets[i].credit, now_ms);
         b->balance = credit_model_balance(&m->budgets[i].credit);
-        b->forgiven = credit_model_forgiven(&m->budgets[i].credit);
     }
     e->mode = mode;
     e->step_ms = now_ms;
@@ -90,7 +89,7 @@ static void describe_request(struct stored_row *row, const struct budget_step_se
 {
     size_t len = 0;
     snprintf(row->id, sizeof row->id, REQUEST_ID_FORMAT, step->request);
-    row->amount = step->action == BUDGET_REVOKE ? 0 : step->amount;
+    row->amount = step->action == BUDGET_REVOKE && !step->has_amount ? 0 : step->amount;
     for (uint32_t i = 0; budget_steps[step->action].has_meters && i < step->meters_count; i++) {
         len += (size_t)snprintf(row->meters + len, sizeof row->meters - len, METER_NAME_FORMAT "=%s ",
                                 step_meter(step, i), word_of_amount(step->metered).text);
@@ -110,6 +109,7 @@ static void add_step(struct expected_rows *e, uint32_t budget, const struct cred
     x->row.purchased = credit_model_purchased(credit);
     x->lapsed = lapsed;
     x->first_budget = step->budgets[0] == budget ? NO_BUDGET : step->budgets[0];
+    x->revoke_id = step->revoke_id;
     x->may_be_summarized = stored_type_is_cost(type) && e->mode.may_summarize;
     if (step->request > 0) describe_request(&x->row, step);
 }
@@ -143,8 +143,6 @@ void expected_rows_end_step(struct expected_rows *e, const struct budget_model *
             add_step(e, i, &m->budgets[i].credit, step);
         else if (change != 0)
             (void)add_row(b, STORED_EXPIRY, e->step_ms, change);
-        const bool has_own_change = is_changed && !stored_type_is_cost(type_of(step->action));
-        if (!has_own_change && credit_model_forgiven(&m->budgets[i].credit) != b->forgiven) add_gap(b, e->step_ms);
     }
 }
 
@@ -198,17 +196,23 @@ static bool names_first_budget(const struct stored_row *row, uint32_t first_budg
     return first_budget == NO_BUDGET ? !named : named && strncmp(named, name, strlen(name)) == 0;
 }
 
+static uint32_t revoke_id_of(const struct stored_row *row)
+{
+    const char *id = stored_row_detail(row, "revoke_id");
+    return id ? (uint32_t)strtoul(id + 1, NULL, 10) : 0;
+}
+
 static void check_step_row(const struct comparison *c, const struct expected_row *x, const struct stored_row *row)
 {
-    const bool has_amount = row->id[0] && row->type != STORED_REVOKE;
     const char *problem = NULL;
     if (!x->is_of_import && row->purchased != x->row.purchased) problem = "the purchased credit is not the model's";
     if (!x->is_of_import && row->balance != x->row.balance && row->balance != x->row.balance + x->lapsed)
         problem = "the balance is not the model's";
     if (row->id[0] && row->change != x->row.change) problem = "the change is not the model's";
     if (!names_first_budget(row, x->first_budget)) problem = "the first budget is not the step's";
+    if (revoke_id_of(row) != x->revoke_id) problem = "the revoke_id is not the step's";
     if (strcmp(row->meters, x->row.meters) != 0) problem = "the meters are not the step's";
-    if (has_amount && row->amount != x->row.amount) problem = "the amount is not the step's";
+    if (row->id[0] && row->amount != x->row.amount) problem = "the amount is not the step's";
     if (row->at_ms != x->row.at_ms) problem = "the time is not the step's";
     if (problem) {
         print_expected(x);

@@ -6,8 +6,7 @@
  *  (2) Each renewal with an allowance has a row with its time and amount, and credit lapses at the model's time.
  *  (3) A full ledger may leave out costs. `unlisted` rows then give their number and sum before the next step's row.
  *  (4) Any other `unlisted` row has an import's earlier costs, or lies in a gap, where rule (2) does not apply. A gap
- *      lies between the rows of two steps, if the ledger was off meanwhile, or if a cost or a renewal has changed what
- *      is forgiven of a cap's use. That takes a negative top-up.
+ *      lies between the rows of two steps, if the ledger was off meanwhile.
  *  (5) With the rows that are due, the last balance is the model's. */
 #ifndef QUIPU_SIM_LEDGER_EXPECTED_ROWS_H
 #define QUIPU_SIM_LEDGER_EXPECTED_ROWS_H
@@ -20,9 +19,9 @@ struct expected_rows {
     struct expected_budget {
         struct expected_row *items;
         uint32_t count, cap;
-        decimal balance, forgiven; /* before the current step */
-        bool exists;               /* likewise */
-        int64_t listed_ms;         /* of its latest step with a row */
+        decimal balance;   /* before the current step */
+        bool exists;       /* likewise */
+        int64_t listed_ms; /* of its latest step with a row */
     } budgets[MODEL_BUDGETS];
     struct ledger_mode mode; /* of the latest step */
     int64_t step_ms;         /* likewise */

@@ -206,7 +206,7 @@ static struct credits apply(struct budget *b, struct credit_change c)
     b->spent += c.kind == COST ? c.amount : c.kind == REFUND ? -c.amount : 0;
     if (c.kind == PURCHASE) b->lasting += c.amount;
     if (c.kind == GRANT) assert_true(credits_make_room(&t));
-    if (c.kind == GRANT) assert_ok(credits_add_grant(&t, (struct grant){ c.time_ms, c.amount, 0, ++b->grants }));
+    if (c.kind == GRANT) assert_ok(credits_add_grant(&t, (struct grant){ c.time_ms, c.amount, .id = ++b->grants }));
     if (c.kind == PLAN) assert_ok(credits_set_allowance(&t, &a, c.now_ms, &utc));
     credits_divide(&t, b->spent, b->lasting);
     if (c.kind == READ || (c.kind == COST && !has_ended)) return t;
@@ -339,7 +339,7 @@ static void test_a_zone_that_moves_gives_one_allowance_for_each_period(void **st
 
 /* --- Against the model --- */
 
-#define TRIAL_STEPS 100u
+#define TRIAL_STEPS 120u
 #define TICK_MS (HOUR / 6) /* times are on a coarse grid, so that steps and holds often meet the end of a credit */
 
 struct trial_step {
@@ -347,6 +347,7 @@ struct trial_step {
     uint32_t id;
     decimal amount;
     int64_t ttl_ms;
+    uint32_t revoke_id; /* 0: a revocation has neither that nor an amount */
     struct model_cap cap;
     struct model_plan_call set;
     bool is_to_topups;
@@ -380,13 +381,21 @@ static bool may_overdraw(const struct trial *t)
     return t->seed % 2 == 1;
 }
 
-/* Repeats, settles or revokes one of the latest open steps. */
+/* Repeats, raises, settles or revokes one of the latest open steps. */
 static struct trial_step draw_sequel(struct trial *t, decimal cost)
 {
     struct trial_step *open = &t->open[t->open_count - 1 - draw(t, (uint32_t)lesser(t->open_count, 5))], s = *open;
     if (s.action == BUDGET_RESERVE && draw(t, 4) == 0) return s;
+    if (draw(t, 2) == 0) {
+        const bool is_hold = s.action == BUDGET_RESERVE;
+        s.action = is_hold ? BUDGET_RENEW : BUDGET_REVOKE;
+        s.amount = is_hold ? s.amount / 2 + cost : cost;
+        s.revoke_id = t->steps;
+        return s;
+    }
     *open = t->open[--t->open_count];
-    const decimal held = credit_model_find_hold(&t->model, s.id) ? s.amount : 0;
+    const struct model_hold *hold = credit_model_find_hold(&t->model, s.id);
+    const decimal held = hold ? hold->amount : 0;
     if (s.action == BUDGET_RESERVE) s.amount = may_overdraw(t) || cost < held ? cost : held;
     s.action = s.action == BUDGET_RESERVE ? BUDGET_SETTLE : BUDGET_REVOKE;
     return s;
@@ -414,7 +423,7 @@ static struct trial_step draw_step(struct trial *t)
                                                   BUDGET_SET,    BUDGET_SET };
     struct trial_step s = { actions[draw(t, sizeof actions / sizeof *actions)], .id = ++t->steps };
     s.amount = draw(t, 4u << draw(t, 5));
-    if (t->open_count > 0 && draw(t, 4) == 0) return draw_sequel(t, s.amount);
+    if (t->open_count > 0 && draw(t, 3) == 0) return draw_sequel(t, s.amount);
     s.cap = draw_cap(t);
     if (s.action == BUDGET_RESERVE || draw(t, 3) > 0) s.ttl_ms = TICK_MS * (1 + draw(t, 8u << draw(t, 4)));
     if (s.action == BUDGET_REFUND && s.amount > t->model.spent) s.amount = t->model.spent;
@@ -425,10 +434,23 @@ static struct trial_step draw_step(struct trial *t)
     return s;
 }
 
+/* False if the raise is refused. */
+static bool renew_in_model(struct credit_model *m, const struct trial_step *s)
+{
+    const struct model_hold *hold = credit_model_find_hold(m, s->id);
+    if (!hold) return true;
+    const decimal increase = s->amount - hold->amount;
+    if (increase > 0 && credit_model_available_with(m, s->cap.is_given ? m->cap : 0) < increase) return false;
+    if (increase > 0) credit_model_raise(m, s->id, s->amount);
+    credit_model_hold(m, s->id, s->amount, m->now_ms + s->ttl_ms);
+    return true;
+}
+
 /* False if the step is refused. */
 static bool apply_to_model(struct trial *t, const struct trial_step *s)
 {
     struct credit_model *m = &t->model;
+    if (s->action == BUDGET_RENEW) return renew_in_model(m, s);
     if (s->action == BUDGET_RESERVE && credit_model_find_hold(m, s->id)) {
         if (s->cap.is_given) credit_model_resend_cap(m, s->cap.amount);
     } else if (s->action == BUDGET_RESERVE || s->action == BUDGET_CHARGE) {
@@ -440,7 +462,7 @@ static bool apply_to_model(struct trial *t, const struct trial_step *s)
     if (s->action == BUDGET_REFUND) (void)credit_model_refund(m, s->amount, s->is_to_topups);
     if (s->action == BUDGET_TOPUP && s->ttl_ms == 0) credit_model_purchase(m, s->id, s->amount);
     if (s->action == BUDGET_TOPUP && s->ttl_ms > 0) credit_model_grant(m, s->id, s->amount, m->now_ms + s->ttl_ms);
-    if (s->action == BUDGET_REVOKE) (void)credit_model_revoke(m, s->id);
+    if (s->action == BUDGET_REVOKE) (void)credit_model_revoke(m, s->id, s->revoke_id ? s->amount : MODEL_EVERYTHING);
     if (s->action == BUDGET_SET) (void)plan_model_set(&t->plans, m, s->set);
     return true;
 }
@@ -459,6 +481,8 @@ static void run_call(struct trial *t, const struct trial_step *s, struct budget_
     if (s->set.start == MODEL_START_AT_RENEWAL) words[ARGUMENT_START] = (struct sum_text){ "renewal" };
     if (s->set.start == MODEL_START_RESTART) words[ARGUMENT_RESTART] = (struct sum_text){ "true" };
     if (s->set.as_of_ms > 0) words[ARGUMENT_AS_OF] = word_of_amount(decimal_make(s->set.as_of_ms, 0));
+    if (s->action == BUDGET_REVOKE && s->revoke_id == 0) words[ARGUMENT_AMOUNT] = (struct sum_text){ 0 };
+    if (s->revoke_id > 0) words[ARGUMENT_REVOKE_ID] = word_of_amount(decimal_make(s->revoke_id, 0));
     if (s->is_to_topups) words[ARGUMENT_TO] = (struct sum_text){ "topups" };
     if (s->set.plan.period_ms == HOUR) words[ARGUMENT_PERIOD] = (struct sum_text){ "hour" };
     if (s->ttl_ms > 0) words[ARGUMENT_TTL] = word_of_amount(decimal_make(s->ttl_ms, 0));
@@ -506,13 +530,18 @@ static void assert_read(struct trial *t, struct model_cap cap)
     budget_call_release(&call);
 }
 
-static void assert_past_periods(struct trial *t)
+static void assert_history(struct trial *t)
 {
     uint32_t left = t->model.past_count;
     struct budget_call call;
     run_call(t, &(struct trial_step){ .action = BUDGET_HISTORY }, &call);
     struct reader rows = reader_of(buffer_view(&call.rows));
     for (struct budget_row row; budget_row_next(&rows, &row);) {
+        int64_t id;
+        if (bytes_equal(row.fields[0].value, bytes_of_text("topup"))) {
+            assert_ok(bytes_to_int64(row.fields[1].value, &id));
+            assert_field(t, &row, "left", word_of_amount(credit_model_topup_left(&t->model, (uint32_t)id)).text);
+        }
         if (!bytes_equal(row.fields[0].value, bytes_of_text("period"))) continue;
         assert_true(left > 0);
         const struct model_period *past = &t->model.past[--left];
@@ -558,8 +587,10 @@ static void run_trial(struct trial *t)
     t->context = (struct command_context){ .service = &service, .peer = &peer };
     command_set_user(&t->context, &user_default);
     random_init(&t->random, t->seed);
-    while (t->steps < TRIAL_STEPS) take_step(t);
-    assert_past_periods(t);
+    while (t->steps < TRIAL_STEPS) {
+        take_step(t);
+        if (t->steps % (TRIAL_STEPS / 4) == 0) assert_history(t);
+    }
     t->context = (struct command_context){ 0 };
     keyspace_free(service.keyspace);
     replicas_free(replicas);
@@ -580,6 +611,7 @@ static void test_late_division_equals_paying_each_cost_at_once(void **state)
     assert_true(e.plan_starts > 200 && e.cancellations > 200 && e.kept_caps > 40);
     assert_true(e.restarts > 50 && e.kept_cycles > 50 && e.repaid_caps > 5 && e.lapsed_refunds > 5 &&
                 e.directed_refunds > 20);
+    assert_true(e.carried_raises > 20 && e.shortened_grants > 20 && e.deductions > 0);
 }
 
 int main(void)
