@@ -10,9 +10,9 @@
 
 #include <stdio.h>
 
-/* The record of the ended request `e`, the mark of the hold `r` and the time of the top-up `t`. Their names contain a
- * hash. */
-static char ended_place[64], mark_place[64], time_place[64];
+/* The record of the ended request `e`, the mark of the hold `r` and the time and revocation of the top-up `t`. Their
+ * names contain a hash. */
+static char ended_place[64], mark_place[64], time_place[64], revocation_place[64];
 
 /* A line starts with the byte of its place, from `a`, and the rest of it is the command's last argument. */
 static const char *const places[] = {
@@ -65,6 +65,12 @@ static const char *const places[] = {
     "QUIPU.BUDGET IMPORT a UPDATE TZ",
     "QUIPU.BUDGET IMPORT b ALLOWANCE 5 PERIOD month BALANCE 2 PERIOD_SPENT",
     "QUIPU.BUDGET IMPORT b BALANCE",
+    "HSET a:sums deducted",
+    revocation_place,
+    "HSET a:request:r raised~2",
+    "QUIPU.BUDGET RENEW a r 9 AMOUNT",
+    "QUIPU.BUDGET TOPUP a y 3 EXPIRES_AT",
+    "QUIPU.BUDGET REVOKE a t REVOKE_ID v AMOUNT",
 };
 #define PLACES (sizeof places / sizeof *places)
 
@@ -78,6 +84,7 @@ static const char *const steps[] = {
     "RENEW a r 9",
     "RESERVE a r 1 9 CAP 2 MAX_HOLDS 99 LIMIT l 5 1s",
     "RESERVE a q 1 9",
+    "RENEW a r 9 AMOUNT 2",
     "RELEASE a r",
     "SETTLE a r 3 LIMIT l 5 1s METER m 3",
     "SETTLE a e 1 METER m 1",
@@ -87,6 +94,9 @@ static const char *const steps[] = {
     "TOPUP a t 4",
     "TOPUP a x 2 TTL_MS 9",
     "SET a 0 day",
+    "REVOKE a x AMOUNT 1 REVOKE_ID v",
+    "REVOKE a t AMOUNT 1 REVOKE_ID v",
+    "TOPUP a n -4",
     "REVOKE a x",
     "REVOKE a t",
     "REFUND a u 2 TO topups",
@@ -218,6 +228,8 @@ static void store_lines(struct caller *c, struct bytes input)
     snprintf(mark_place, sizeof mark_place, "HSET a:sums mark~%lld",
              (long long)request_key_hash(bytes_of_text("a:request:r")));
     snprintf(time_place, sizeof time_place, "HSET a:sums at~topup~%lld",
+             (long long)request_key_hash(bytes_of_text("a:request:t")));
+    snprintf(revocation_place, sizeof revocation_place, "HSET a:sums revocation~%lld",
              (long long)request_key_hash(bytes_of_text("a:request:t")));
     uint8_t room[ENDED_FIELD_BYTES];
     const struct bytes field = ended_field(request_id_of(bytes_of_text("e")), RECORDED_SETTLE, room);

@@ -16,6 +16,7 @@ REVERSAL = "src/command/budget/reversal.c"
 SPENDING = "src/command/budget/spending.c"
 SURVEY = "src/command/budget/survey.c"
 TERMS = "src/command/budget/terms.c"
+TOPUPS = "src/command/budget/topups.c"
 USAGE = "src/command/budget/usage.c"
 
 # name, rule, file, old text, new text
@@ -35,7 +36,7 @@ ORDERED = tuple(Mutant(*fields, scenario="SIM-90") for fields in (
      "    t->have_changed = true;\n    if (credit->end_ms == 0) return;",
      "    if (credit->end_ms == 0) return;\n    t->have_changed = true;"),
     ("budget_checks_first_only", "every budget of a step must have the amount", SPENDING,
-     "if (named->available >= call->amount ||", "if (i > 0 || named->available >= call->amount ||"),
+     "if (named->available >= needed ||", "if (i > 0 || named->available >= needed ||"),
     ("budget_settles_twice", "a resent cost does not count again", SPENDING,
      "    if (!has_step(s, RECORDED_SETTLE)) add_cost(s);\n", "    add_cost(s);\n"),
     ("budget_holds_after_end", "a reservation that arrives after its request's end holds nothing", SPENDING,
@@ -70,17 +71,25 @@ ORDERED = tuple(Mutant(*fields, scenario="SIM-90") for fields in (
     ("budget_topup_spares_cap", "a top-up pays for what the cap has paid beside an allowance", BALANCE,
      "b->terms.exist ? cap_use(b, b->cap_forgiven) : 0;", "b->terms.exist ? cap_use(b, b->cap_paid) : 0;"),
     ("budget_topup_repays_cap", "... but not for what it had paid before the first allowance", BALANCE,
-     "set_cap_paid(b, b->cap_paid, balance_paid_by_cap(b));", "set_cap_paid(b, b->cap_paid, 0);"),
+     "set_cap_paid(b, b->cap_paid, paid_by_cap(b));", "set_cap_paid(b, b->cap_paid, 0);"),
     ("budget_move_skips_renewal", "a small move of the start does not skip a renewal", PLAN_CHANGE,
      "0, 5 * MINUTE_MS, 2 * HOUR_MS, 26 * HOUR_MS,", "0, 0, 0, 0,"),
     ("budget_refund_ignores_to", "a refund to top-ups goes to purchased credit first", BALANCE,
-     "if (is_new && credit->is_to_topups)", "if (!is_new && credit->is_to_topups)"),
+     "if (credit->is_to_topups)", "if (credit->is_to_topups && lacking > 0)"),
     ("budget_import_uses_balance", "imported spending never uses purchased credit", CREDITS,
      "    t->spent += amount;\n    t->covered += amount;", "    t->spent += amount;\n    t->covered += period->used;"),
     ("budget_unreserved_gives_back", "only a request that was reserved gives a cost back to a limit", USAGE,
      " || (mode == USAGE_NEW && *cost < 0)", ""),
     ("budget_cap_takes_back", "a lower cap does not take back what the cap has paid", BALANCE,
      "    cap = effective_cap(b, cap);\n", ""),
+    ("budget_raise_is_free", "a raise needs the credit for its increase", SPENDING,
+     "return !is_raise || check_available(s, amount) ?", "return is_raise || check_available(s, amount) ?"),
+    ("budget_raise_is_carried", "the increase of a hold does not use credit that has ended", CARRIED_HOLDS,
+     "carried_count(c, c->last_number, raised - amount);", "carried_count(c, 0, raised - amount);"),
+    ("budget_left_ignores_revocations", "what is left of a top-up excludes its partial revocations", TOPUPS,
+     "credit.amount - revoked);", "revoked >= REVOKE_ALL ? 0 : credit.amount);"),
+    ("budget_late_topup_pays", "a top-up whose expires_at has passed grants nothing", TERMS,
+     " && credit->end_ms > r->now_ms) add_grant(", ") add_grant("),
 ))
 
 MINORITY = tuple(Mutant(*fields, scenario="SIM-90b") for fields in (
@@ -112,9 +121,18 @@ REVERSALS = tuple(Mutant(*fields, scenario="SIM-90g") for fields in (
     ("budget_cancelled_cut_stays", "replacing a scheduled plan restores the period's end", CREDITS,
      "    if (t->uncut_end_ms > 0) move_period_end(t, t->uncut_end_ms);\n", ""),
     ("budget_revokes_spent_credit", "a revocation takes only what is left", REVERSAL,
-     "b->topups + balance_paid_by_cap(b) - balance_paid_by_lasting_credit(b);", "b->topups;"),
-    ("budget_revokes_later_topup", "a revocation leaves later purchases alone", REVERSAL,
-     "left - terms_sum_later_topups(&b->terms, topup)", "left"),
+     ".rest = balance_revocable(b)", ".rest = b->topups"),
+    ("budget_revokes_later_topup", "a revocation leaves later purchases alone", TOPUPS,
+     "        w->rest -= left;\n", ""),
+))
+
+CORRECTIONS = tuple(Mutant(*fields, scenario="SIM-90t") for fields in (
+    ("budget_correction_unforgives", "a negative top-up leaves the forgiven use of a cap alone", CREDITS,
+     "    t->deducted += amount;\n", ""),
+    ("budget_correction_spares_packs", "a negative top-up takes back expiring credit before the allowance pays",
+     CREDITS, "taken = g->id == 0 ? 0 :", "taken = g->id >= 0 ? 0 :"),
+    ("budget_partial_revokes_all", "a partial revocation takes at most its amount", REVERSAL,
+     "taken = amount_within(asked, share.left)", "taken = share.left"),
 ))
 
 LEAKS = (
@@ -141,5 +159,5 @@ LONG_OUTAGE = tuple(Mutant(*fields, scenario="SIM-90m") for fields in (
            "src/keyspace/meter/void_buckets.c", "scan->existing_bytes + lesser(", "lesser(", scenario="SIM-90n"),
 )
 
-BUDGET_MUTANTS = (ORDERED + MINORITY + PERIOD_ENDS + REVERSALS + LEAKS + LONG_OUTAGE + FORWARDING_MUTANTS
-                  + RESEND_MUTANTS + GUARD_MUTANTS + HOME_MUTANTS)
+BUDGET_MUTANTS = (ORDERED + MINORITY + PERIOD_ENDS + REVERSALS + CORRECTIONS + LEAKS + LONG_OUTAGE
+                  + FORWARDING_MUTANTS + RESEND_MUTANTS + GUARD_MUTANTS + HOME_MUTANTS)

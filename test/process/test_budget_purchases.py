@@ -117,7 +117,109 @@ STORIES = {
         refund y 100 -> 800 spent_since_topup=200
         topup today 1000
         topup correction -50 -> 750 spent_since_topup=200
-        topup pack 10 ttl_ms={DAY} -> 760 spent_since_topup=0"""}
+        topup pack 10 ttl_ms={DAY} -> 760 spent_since_topup=0""",
+    **{f"{step} beside a forgiven cap of {cap} is paid once": f"""
+        charge x 60 cap={cap}
+        set 50 day
+        {line}
+        at 01-16T12:00
+        topup first 20
+        at 01-17T12:00
+        topup second 20
+        at 01-18T12:00
+        topup third 20
+        info cap=0 -> {50 + purchased} purchased={purchased}"""
+       for step, line in [("a negative top-up", "topup back -80"), ("a cost", "settle back 80")]
+       for cap, purchased in [(60, 60), (100, 30)]},
+    "a negative top-up takes back expiring credit before the allowance": f"""
+        set 100 month
+        topup pack 120 ttl_ms={90 * DAY}
+        topup back -50 -> 170 expiring=70 allowance_left=100
+        at 02-02T00:00 -> 170""",
+    "a negative top-up takes the credit that lasts longest, and then counts as a cost": f"""
+        set 100 month
+        topup pay 10
+        topup long 20 ttl_ms={90 * DAY}
+        topup short 30 ttl_ms={DAY}
+        topup back -35 -> 125 purchased=0 expiring=25
+        at 01-17T00:00 -> 100
+        topup more -40 -> 60 spent=0 period_spent=0
+        at 02-02T00:00 -> 100""",
+    "a refund does not restore what a negative top-up took": f"""
+        set 100 month
+        topup pack 120 ttl_ms={90 * DAY}
+        charge x 30
+        topup back -50
+        refund x 30 -> 170 expiring=70 allowance_left=100""",
+    "a negative top-up does not limit later refunds to purchased credit": """
+        set 100 month
+        topup back -50
+        at 02-02T00:00
+        topup pay 100
+        charge x 200
+        at 03-02T00:00
+        refund x 200 to=topups -> 200 purchased=100""",
+    "a negative top-up leaves carried credit to its hold": f"""
+        topup pack 100 ttl_ms={HOUR}
+        reserve job 60 {DAY}
+        at 01-15T14:00
+        topup back -10 -> -10 carried=60
+        settle job 60 -> -10 carried=""",
+    **{f"a refund of {kind} credit that is partly revoked lapses in part": f"""
+        topup pay 100 {ttl}
+        charge x 80
+        revoke pay amount=50 revoke_id=half -> 0
+        refund x 80 -> 50"""
+       for kind, ttl in [("lasting", ""), ("expiring", f"ttl_ms={DAY}")]},
+    **{f"holds keep only what they need of {kind} credit that is partly revoked": f"""
+        topup pay 100 {ttl}
+        reserve job 30 {HOUR}
+        revoke pay amount=50 revoke_id=one -> 20 carried=
+        revoke pay amount=40 revoke_id=two -> 0 carried=20
+        release job -> 10 carried="""
+       for kind, ttl in [("lasting", ""), ("expiring", f"ttl_ms={DAY}")]},
+    "forgiving a cap does not let a refund restore revoked credit": """
+        topup stolen 50
+        charge x 50
+        revoke stolen
+        charge y 30 cap=30
+        set 0 month
+        refund y 30 -> 30 purchased=0
+        info cap=0 -> 0""",
+    "the first allowance does not forgive what revoked credit has paid": """
+        topup stolen 10
+        charge x 10
+        revoke stolen
+        charge y 60 cap=60
+        refund y 40
+        set 0 month
+        info cap=0 -> 0 purchased=0""",
+    "a refund does not take again what a negative top-up and a revocation have both taken": """
+        charge x 30 cap=100
+        topup pay 50
+        topup back -50
+        revoke pay -> 70
+        refund x 30 -> 100""",
+    "a top-up with expires_at is recognized after that time": """
+        topup pack 50 expires_at=01-20 -> 50 expires_at=01-20 reply=
+        at 01-21T00:00 -> 0
+        topup pack 50 expires_at=01-20 -> 0 reply=replayed""",
+    "the increase of a hold does not use credit that has ended": f"""
+        set 100 month
+        reserve x 60 {30 * DAY}
+        reserve y 40 {30 * DAY}
+        at 02-02T00:00 -> 100 carried=100
+        renew x {DAY} amount=100 -> 60 carried=100
+        release y -> 60 carried=60
+        reserve x 60 {DAY} -> 60 held=100
+        settle x 100 -> 60 carried= allowance_left=60""",
+    "a reservation after its raised hold has expired holds its own amount": f"""
+        topup pay 100
+        reserve job 10 {HOUR}
+        renew job {HOUR} amount=70 -> 30
+        at 01-15T14:00 -> 100
+        reserve job 10 {HOUR} -> 90
+        release job -> 100"""}
 
 
 @pytest.fixture

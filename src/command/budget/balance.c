@@ -3,6 +3,7 @@
 
 #include "command/budget/carried_holds.h"
 #include "command/budget/restore.h"
+#include "command/budget/revocations.h"
 #include "command/budget/usage.h"
 
 #include <math.h>
@@ -11,7 +12,7 @@
 #define CACHE_MS_PER_HOLD 10   /* the cached sum expires, in case it was built halfway through a merge */
 #define SWEEP_HOLDS_MAX 1024u  /* in one step */
 
-enum { SUM_VERSION, SUM_CACHE, SUM_CREDITS, SUM_CAP, SUM_CAP_PAID, SUM_TERMS, SUMS };
+enum { SUM_VERSION, SUM_CACHE, SUM_CREDITS, SUM_CAP, SUM_CAP_PAID, SUM_DEDUCTED, SUM_TERMS, SUMS };
 
 /* Valid until the next call. */
 static struct key key_of(struct balance *b, enum budget_part part)
@@ -29,9 +30,21 @@ static decimal lasting_credit(const struct balance *b)
     return b->topups + b->cap;
 }
 
-decimal balance_paid_by_lasting_credit(const struct balance *b)
+/* The entry of a negative top-up has its whole amount, but the deducted part counts as a payment instead. */
+static decimal lasting_topups(const struct balance *b)
 {
-    return b->terms.credits.spent - b->terms.credits.covered;
+    return b->topups + b->terms.credits.deducted;
+}
+
+static decimal lasting_paid(const struct balance *b)
+{
+    return credits_paid_by_lasting(&b->terms.credits);
+}
+
+decimal balance_paid_without_debt(const struct balance *b)
+{
+    const decimal limit = lasting_topups(b) + b->cap;
+    return lasting_paid(b) < limit ? lasting_paid(b) : limit;
 }
 
 void balance_divide(struct balance *b)
@@ -39,11 +52,11 @@ void balance_divide(struct balance *b)
     const struct credits *credits = &b->terms.credits;
     credits_divide(&b->terms.credits, b->cost - b->refunds, lasting_credit(b));
     /* A debt remains only while no grant can pay it. */
-    for (uint32_t i = 0; balance_paid_by_lasting_credit(b) > lasting_credit(b) && i < credits->count; i++)
+    for (uint32_t i = 0; lasting_paid(b) > balance_paid_without_debt(b) && i < credits->count; i++)
         REQUIRE(grant_left(credits, &credits->grants[i]) == 0);
 }
 
-/* Those of the header. They hold whatever a client has written into the keys. */
+/* Those of the header. They hold even if the keys are damaged. */
 static void assert_invariants(const struct balance *b)
 {
     const struct credits *credits = &b->terms.credits;
@@ -58,11 +71,12 @@ static void assert_invariants(const struct balance *b)
 /* What the top-ups do not cover, but at least `earlier`. */
 static decimal cap_use(const struct balance *b, decimal earlier)
 {
-    const decimal paid = balance_paid_by_lasting_credit(b), least = amount_within(earlier, paid);
-    return amount_within(paid - b->topups > least ? paid - b->topups : least, b->cap);
+    const decimal paid = lasting_paid(b), least = amount_within(earlier, paid);
+    return amount_within(paid - lasting_topups(b) > least ? paid - lasting_topups(b) : least, b->cap);
 }
 
-decimal balance_paid_by_cap(const struct balance *b)
+/* Here top-ups pay before the cap, but only for the costs that follow them. */
+static decimal paid_by_cap(const struct balance *b)
 {
     return cap_use(b, b->cap_paid);
 }
@@ -73,17 +87,32 @@ static decimal effective_cap(const struct balance *b, decimal cap)
     return used > cap ? used : cap;
 }
 
+static decimal forgiven_use(const struct balance *b)
+{
+    return amount_within(b->cap_forgiven, lasting_paid(b));
+}
+
 /* What a refund can give back to purchased credit. */
 static decimal paid_without_forgiven(const struct balance *b)
 {
-    const decimal paid = balance_paid_by_lasting_credit(b);
-    return paid - amount_within(b->cap_forgiven, paid);
+    return lasting_paid(b) - forgiven_use(b);
 }
 
 decimal balance_purchased(const struct balance *b)
 {
-    const decimal left = b->topups - paid_without_forgiven(b);
+    const decimal left = lasting_topups(b) - paid_without_forgiven(b);
     return left > 0 ? left : 0;
+}
+
+decimal balance_revocable(const struct balance *b)
+{
+    const decimal left = lasting_topups(b) + paid_by_cap(b) - lasting_paid(b);
+    return left > 0 ? left : 0;
+}
+
+decimal balance_paid_by_topups(const struct balance *b)
+{
+    return lasting_topups(b) - balance_revocable(b);
 }
 
 decimal balance_available(const struct balance *b, decimal cap)
@@ -94,8 +123,7 @@ decimal balance_available(const struct balance *b, decimal cap)
 
 decimal balance_credit(const struct balance *b)
 {
-    const decimal forgiven = balance_paid_by_lasting_credit(b) - paid_without_forgiven(b);
-    return credits_balance(&b->terms.credits, b->topups + forgiven);
+    return credits_balance(&b->terms.credits, b->topups + forgiven_use(b));
 }
 
 bool balance_has_contents(const struct balance *b)
@@ -113,9 +141,27 @@ bool entry_parse(struct bytes member, struct credit *ret_credit)
     return is_valid;
 }
 
+static bool is_in_history(struct balance *b, struct credit credit, const char *kind)
+{
+    credit.kind = kind;
+    history_name_credit(run_text(b->run), &credit);
+    return run_find_member(b->run, key_of(b, PART_HISTORY), buffer_view(&b->run->text)).exists;
+}
+
+/* A revocation has the entry of a top-up. */
+bool balance_parse_undated(struct balance *b, struct bytes member, struct credit *ret_credit)
+{
+    if (!entry_parse(member, ret_credit) || is_in_history(b, *ret_credit, ret_credit->kind) ||
+        is_in_history(b, *ret_credit, "revoke"))
+        return false;
+    ret_credit->hash = request_key_hash(ret_credit->request);
+    return true;
+}
+
 struct summing {
     struct balance *balance;
-    void (*visit)(struct balance *b, const struct credit *entry); /* may be NULL */
+    void (*visit)(struct summing *s, const struct credit *entry); /* may be NULL */
+    struct revoked_sums *taken;                                   /* by revocations, for recount_credit */
     decimal sum;
 };
 
@@ -125,7 +171,7 @@ static void sum_entry(void *context, struct member_value member)
     struct credit entry;
     if (!entry_parse(member.name, &entry))
         run_refuse_stored(s->balance->run, s->balance->name, PART_ENTRIES, member.name, "an amount");
-    if (s->visit) s->visit(s->balance, &entry);
+    if (s->visit) s->visit(s, &entry);
     s->sum += entry.amount;
 }
 
@@ -209,26 +255,50 @@ static void count_hold(struct balance *b, decimal amount, double end_ms, int sig
     b->held += has_ended ? 0 : sign * amount;
 }
 
-void balance_hold(struct balance *b, struct hold hold, int64_t end_ms)
+/* Returns whether the hold was open before. */
+static bool write_hold(struct balance *b, struct hold hold, double end_ms)
 {
     const struct member_value old = find_hold(b, hold);
     const struct member_write write = { .kind = CHANGE_SET, .direction = SCORE_ONLY_UP };
-    (void)run_write_member(b->run, key_of(b, PART_ENTRIES), write, old.name, (double)end_ms);
+    (void)run_write_member(b->run, key_of(b, PART_ENTRIES), write, old.name, end_ms);
     if (old.exists) count_hold(b, hold.amount, old.score, -1);
-    count_hold(b, hold.amount, (double)end_ms, 1);
-    if (!old.exists || old.score <= (double)b->run->now_ms) carried_holds_begin(&b->terms, hold.request, hold.amount);
+    count_hold(b, hold.amount, end_ms, 1);
     b->has_new_entries |= !old.exists;
+    return old.exists && old.score > (double)b->run->now_ms;
+}
+
+/* Returns the member as it was. */
+static struct member_value remove_hold(struct balance *b, struct hold hold)
+{
+    const struct member_value old = find_hold(b, hold);
+    if (!old.exists) return old;
+    (void)run_write_member(b->run, key_of(b, PART_ENTRIES), (struct member_write){ .kind = CHANGE_DELETE }, old.name,
+                           0);
+    count_hold(b, hold.amount, old.score, -1);
+    b->has_new_entries = true;
+    return old;
+}
+
+void balance_hold(struct balance *b, struct hold hold, int64_t end_ms)
+{
+    if (!write_hold(b, hold, (double)end_ms)) carried_holds_begin(&b->terms, hold.request, hold.amount);
+}
+
+void balance_replace_hold(struct balance *b, struct hold hold, decimal amount)
+{
+    const struct member_value old = remove_hold(b, hold);
+    if (!old.exists || old.score <= (double)b->run->now_ms) return;
+    REQUIRE(amount > hold.amount || b->run->err != ERR_OK);
+    if (write_hold(b, (struct hold){ hold.request, amount }, old.score))
+        carried_holds_count(&b->terms, hold.request, hold.amount, -1);
+    else
+        carried_holds_raise(&b->terms, hold.request, hold.amount, amount);
 }
 
 void balance_end_hold(struct balance *b, struct hold hold)
 {
-    const struct member_value old = find_hold(b, hold);
-    if (!old.exists) return;
-    (void)run_write_member(b->run, key_of(b, PART_ENTRIES), (struct member_write){ .kind = CHANGE_DELETE }, old.name,
-                           0);
-    count_hold(b, hold.amount, old.score, -1);
-    carried_holds_end(&b->terms, hold.request, old.score > (double)b->run->now_ms ? hold.amount : 0);
-    b->has_new_entries = true;
+    const struct member_value old = remove_hold(b, hold);
+    if (old.exists) carried_holds_end(&b->terms, hold.request, old.score > (double)b->run->now_ms ? hold.amount : 0);
 }
 
 static void sweep_holds(struct balance *b)
@@ -256,7 +326,6 @@ static void store_holds(struct balance *b)
     word_add_integer(text, (int64_t)b->holds_count + b->credits_count);
     word_add_integer(text, b->summed_ms);
     word_add_amount(text, b->holds_sum);
-    word_add_amount(text, b->topups + b->refunds);
     write_sum(b, "cache");
 }
 
@@ -342,6 +411,7 @@ bool balance_find_credit(struct balance *b, const char *kind, struct bytes reque
     const bool is_known = words.ptr != NULL;
     if (is_known && !word_take_amount(&words, &ret_credit->amount))
         run_refuse_stored(b->run, b->name, PART_SUMS, field.text, "an amount");
+    ret_credit->hash = is_known ? request_key_hash(request) : 0;
     ret_credit->meters = usage_take_digest(&words);
     ret_credit->end_ms = words.len > 0;
     buffer_release(&text);
@@ -380,21 +450,41 @@ static void count_credit(struct balance *b, const struct credit *credit)
     b->has_new_credit_sums = true;
 }
 
-/* Two regions that revoke one top-up may take different amounts. Only that which is stored with the id counts. */
-static bool is_second_revocation(struct balance *b, const struct credit *entry)
+/* Two regions that run one revocation may take different amounts. Only that which is stored with the id counts. */
+static void recount_revocation(struct summing *s, const struct credit *entry, const struct credit *stored)
 {
-    struct credit topup, revocation;
-    return entry->amount < 0 && balance_find_credit(b, "revoke", entry->request, &revocation) &&
-           revocation.amount != entry->amount && balance_find_credit(b, "topup", entry->request, &topup) &&
-           topup.amount != entry->amount;
+    struct balance *b = s->balance;
+    struct buffer room = { 0 };
+    struct credit topup;
+    const struct revocation revocation = revocation_load(b->run, b->name, stored->hash, &room);
+    if (entry->amount == stored->amount) {
+        count_credit(b, entry);
+        revoked_sums_add(s->taken, b->run, revocation.topup, -entry->amount);
+    } else if (revocation.id.len == 0 && balance_find_credit(b, "topup", entry->request, &topup) &&
+               topup.amount == entry->amount) {
+        count_credit(b, entry); /* a negative top-up that was revoked */
+    }
+    buffer_release(&room);
 }
 
-/* The script of release 0.5.0 does not store the ids of its top-ups. */
-static void recount_credit(struct balance *b, const struct credit *credit)
+/* Negative amounts sort before positive ones, so the revocations of a top-up have been counted by now. This also
+ * stores the ids that the script of release 0.5.0 has left out. */
+static void recount_credit(struct summing *s, const struct credit *entry)
 {
-    if (!is_second_revocation(b, credit)) count_credit(b, credit);
-    if (b->run->writes && !balance_find_credit(b, credit->kind, credit->request, &(struct credit){ 0 }))
-        store_credit_id(b, credit, false);
+    struct balance *b = s->balance;
+    struct credit stored;
+    if (entry->amount <= 0 && strcmp(entry->kind, "topup") == 0 &&
+        balance_find_credit(b, "revoke", entry->request, &stored)) {
+        recount_revocation(s, entry, &stored);
+        return;
+    }
+    count_credit(b, entry);
+    if (s->taken->count > 0 && entry->amount > 0) {
+        const decimal taken = revoked_sums_get(s->taken, request_key_hash(entry->request));
+        b->topups += taken - amount_within(taken, entry->amount);
+    }
+    if (b->run->writes && !balance_find_credit(b, entry->kind, entry->request, &stored))
+        store_credit_id(b, entry, false);
 }
 
 static void load_credits(struct balance *b, struct bytes sums)
@@ -406,7 +496,9 @@ static void load_credits(struct balance *b, struct bytes sums)
         b->topups = total - refunds;
         b->refunds = refunds;
     } else {
-        (void)sum_entries((struct summing){ b, recount_credit, 0 }, b->holds_count, b->credits_count);
+        struct revoked_sums taken = { 0 };
+        (void)sum_entries((struct summing){ b, recount_credit, &taken, 0 }, b->holds_count, b->credits_count);
+        revoked_sums_release(&taken);
     }
 }
 
@@ -417,23 +509,30 @@ static void set_cap_paid(struct balance *b, decimal paid, decimal forgiven)
     b->cap_forgiven = forgiven;
 }
 
+/* For a credit that does not expire. */
+static void add_entry(struct balance *b, const struct credit *credit)
+{
+    const struct bytes entry =
+        name_entry(b, strcmp(credit->kind, "refund") == 0 ? "+" : "", credit->amount, credit->request);
+    const struct member_write write = { .kind = CHANGE_SET };
+    if (run_write_member(b->run, key_of(b, PART_ENTRIES), write, entry, INFINITY).exists) return;
+    const decimal lacking = strcmp(credit->kind, "topup") == 0 ? -credit->amount - balance_revocable(b) : 0;
+    b->credits_count++;
+    count_credit(b, credit);
+    if (credit->is_to_topups)
+        credits_refund_lasting(&b->terms.credits, amount_within(credit->amount, paid_without_forgiven(b)));
+    if (lacking > 0) credits_deduct(&b->terms.credits, lacking);
+    b->has_new_deduction |= lacking > 0;
+}
+
 void balance_add_credit(struct balance *b, const struct credit *credit)
 {
-    const decimal cap_paid = balance_paid_by_cap(b);
-    if (credit->end_ms == 0) {
-        const struct bytes entry =
-            name_entry(b, strcmp(credit->kind, "refund") == 0 ? "+" : "", credit->amount, credit->request);
-        const struct member_write write = { .kind = CHANGE_SET };
-        const bool is_new = !run_write_member(b->run, key_of(b, PART_ENTRIES), write, entry, INFINITY).exists;
-        b->credits_count += is_new;
-        if (is_new) count_credit(b, credit);
-        if (is_new && credit->is_to_topups)
-            credits_refund_lasting(&b->terms.credits, amount_within(credit->amount, paid_without_forgiven(b)));
-    }
+    const decimal cap_paid = paid_by_cap(b);
+    if (credit->end_ms == 0) add_entry(b, credit);
     store_credit_id(b, credit, true);
     terms_add_credit(&b->terms, credit);
     balance_divide(b);
-    const decimal paid = balance_paid_by_lasting_credit(b);
+    const decimal paid = lasting_paid(b);
     set_cap_paid(b, amount_within(cap_paid, paid), amount_within(b->cap_forgiven, paid));
     b->has_new_entries = true;
     if (credit->amount <= 0 || strcmp(credit->kind, "topup") != 0) return;
@@ -464,9 +563,14 @@ void balance_set_cap(struct balance *b, decimal cap)
     b->has_new_cap = b->terms.have_changed = true;
 }
 
+void balance_limit_cap_use(struct balance *b, decimal limit)
+{
+    set_cap_paid(b, amount_within(b->cap_paid, limit), amount_within(b->cap_forgiven, limit));
+}
+
 void balance_prepare_allowance(struct balance *b)
 {
-    if (!credits_current_period(&b->terms.credits)) set_cap_paid(b, b->cap_paid, balance_paid_by_cap(b));
+    if (!credits_current_period(&b->terms.credits)) set_cap_paid(b, b->cap_paid, paid_by_cap(b));
     b->has_new_entries |= !b->exists;
 }
 
@@ -475,7 +579,7 @@ static void load_cap_paid(struct balance *b, struct bytes field)
 {
     if (!word_take_amount(&field, &b->cap_paid)) b->cap_paid = 0;
     b->has_stored_forgiven = word_take_amount(&field, &b->cap_forgiven);
-    if (!b->has_stored_forgiven) b->cap_forgiven = b->terms.exist ? balance_paid_by_cap(b) : 0;
+    if (!b->has_stored_forgiven) b->cap_forgiven = b->terms.exist ? paid_by_cap(b) : 0;
 }
 
 static void store_cap_paid(struct balance *b)
@@ -495,22 +599,20 @@ void balance_create(struct balance *b)
     b->has_new_entries = b->run->has_written = true;
 }
 
-/* A client may have deleted the budget's three first keys, as release 0.6.0 advised. */
+/* A step must not find out after its first write. */
 static void check_history(struct balance *b)
 {
     struct budget_run *r = b->run;
     struct read_result history;
-    if (r->err != ERR_OK || !run_note(r, command_peek(r->context, key_of(b, PART_HISTORY), &history))) return;
-    if (history.exists && run_note(r, history.type == KEY_SORTED_SET ? ERR_OK : ERR_WRONG_TYPE) && !b->exists &&
-        b->credits_count == 0 && r->call->level == CONSISTENCY_STRICT)
-        (void)run_delete_key(r, key_of(b, PART_HISTORY));
+    if (r->err == ERR_OK && run_note(r, command_peek(r->context, key_of(b, PART_HISTORY), &history)) && history.exists)
+        (void)run_note(r, history.type == KEY_SORTED_SET ? ERR_OK : ERR_WRONG_TYPE);
 }
 
 void balance_open(struct balance *b, struct budget_run *r, struct bytes name)
 {
     *b = (struct balance){ .run = r, .name = name, .terms = { .run = r, .name = name } };
-    struct field sums[SUMS] = { FIELD("version"), FIELD("cache"),    FIELD("credits"),
-                                FIELD("cap"),     FIELD("cap_paid"), FIELD("terms") };
+    struct field sums[SUMS] = { FIELD("version"),  FIELD("cache"),    FIELD("credits"), FIELD("cap"),
+                                FIELD("cap_paid"), FIELD("deducted"), FIELD("terms") };
     struct buffer text = { 0 };
     int64_t version = 0, entries = 0;
     load_cost(b);
@@ -521,6 +623,8 @@ void balance_open(struct balance *b, struct budget_run *r, struct bytes name)
         run_refuse_stored(b->run, b->name, PART_SUMS, sums[SUM_VERSION].text, "a version");
     if (sums[SUM_CAP].text.ptr && decimal_parse(sums[SUM_CAP].text, &b->cap) != ERR_OK)
         run_refuse_stored(b->run, b->name, PART_SUMS, sums[SUM_CAP].text, "an amount");
+    if (sums[SUM_DEDUCTED].text.ptr && decimal_parse(sums[SUM_DEDUCTED].text, &b->terms.credits.deducted) != ERR_OK)
+        run_refuse_stored(b->run, b->name, PART_SUMS, sums[SUM_DEDUCTED].text, "an amount");
     b->credits_count = run_count_scores(r, key_of(b, PART_ENTRIES), INFINITY, INFINITY, &entries);
     b->holds_count = (uint32_t)entries - b->credits_count;
     if (r->writes) check_history(b);
@@ -539,6 +643,10 @@ void balance_close(struct balance *b)
     if (r->has_written && b->has_new_cap) {
         word_add_amount(run_text(r), b->cap);
         write_sum(b, "cap");
+    }
+    if (r->has_written && b->has_new_deduction) {
+        word_add_amount(run_text(r), b->terms.credits.deducted);
+        write_sum(b, "deducted");
     }
     if (r->has_written && r->err == ERR_OK) {
         store_cap_paid(b);

@@ -24,7 +24,7 @@
  *      allowance was set is forgiven.
  *
  * Below `strict`, or in two regions, nodes can run steps at once and then merge their keys. The following rules keep
- * the balance right. packaging/scripts/holds.lua can share the keys, so it follows them too.
+ * the balance right.
  *
  *  (6) A hold or credit is one member of NAME:entries, so adding or ending it twice changes nothing.
  *  (7) A cost is an increment of NAME:spent with the request's id, so a second copy is a replay or is corrected.
@@ -32,7 +32,7 @@
  *      both match. A step that may outdate the cache increments that field. Increments add up in a merge, but only one
  *      cache survives it, so concurrent steps invalidate the cache.
  *  (9) Credits are never removed, and their cached sum stores how many it covers. So it is rebuilt only if their
- *      number differs: after concurrent credits, or one by the script of release 0.5.0.
+ *      number differs: after concurrent credits. Concurrent revocations of a top-up count for at most its amount.
  * (10) A node that is out of memory refuses new holds, and exceeds its limits to end those that were granted. */
 #ifndef QUIPU_COMMAND_BUDGET_BALANCE_H
 #define QUIPU_COMMAND_BUDGET_BALANCE_H
@@ -52,7 +52,7 @@ struct balance {
     decimal holds_sum;                                /* of all holds, if has_holds_sum */
     decimal cap_paid;                                 /* what the cap had paid at the latest top-up or refund */
     decimal cap_forgiven;                             /* rule (5) */
-    bool has_stored_forgiven, has_new_cap_paid;
+    bool has_stored_forgiven, has_new_cap_paid, has_new_deduction;
     int64_t summed_ms;
     bool has_holds_sum, is_cache_current;
     bool has_new_entries, has_new_credit_sums, has_new_cap;
@@ -77,11 +77,11 @@ void balance_set_cap(struct balance *b, decimal cap);
 decimal balance_purchased(const struct balance *b);
 /* False if no built-in call has added a positive top-up. */
 bool balance_spent_since_topup(const struct balance *b, decimal *ret_spent);
-/* By the top-ups without a TTL and the cap together. What exceeds them is a debt. */
-decimal balance_paid_by_lasting_credit(const struct balance *b);
-/* As a revocation and the first allowance count it: top-ups pay before the cap, but only for the costs that follow
- * them. */
-decimal balance_paid_by_cap(const struct balance *b);
+/* What a revocation or a negative top-up can take of those: also what they have repaid of the cap's use. */
+decimal balance_revocable(const struct balance *b);
+/* What the top-ups without a TTL have paid, and what they and the cap have paid together. */
+decimal balance_paid_by_topups(const struct balance *b);
+decimal balance_paid_without_debt(const struct balance *b);
 
 /* `request` is the name of the request's key. */
 struct hold {
@@ -92,6 +92,8 @@ uint32_t balance_open_holds(const struct balance *b);
 bool balance_is_held(struct balance *b, struct hold hold);
 /* Adds the hold, or extends it. */
 void balance_hold(struct balance *b, struct hold hold, int64_t end_ms);
+/* Replaces the hold by one with this amount, which may exist already. If it is open, the amount must be higher. */
+void balance_replace_hold(struct balance *b, struct hold hold, decimal amount);
 void balance_end_hold(struct balance *b, struct hold hold);
 
 /* Fails if the node has no room for the id of another cost. */
@@ -107,6 +109,8 @@ void balance_add_credit(struct balance *b, const struct credit *credit);
 bool balance_knows_credit(struct budget_run *r, struct bytes name, const char *kind, struct bytes request);
 /* False if there is no such credit. Its end_ms only tells whether it has one. */
 bool balance_find_credit(struct balance *b, const char *kind, struct bytes request, struct credit *ret_credit);
+/* Lowers what counts as paid by the cap, and as forgiven, to at most this. */
+void balance_limit_cap_use(struct balance *b, decimal limit);
 /* Call it before an allowance is set. */
 void balance_prepare_allowance(struct balance *b);
 /* Makes the budget exist, even if it has nothing. */
@@ -116,5 +120,8 @@ void balance_add_imported_cost(struct balance *b, decimal cost);
 
 /* Parses a member of NAME:entries. If it is a hold, the kind means nothing. */
 bool entry_parse(struct bytes member, struct credit *ret_credit);
+/* The same for a credit that the history lacks, as it does those of release 0.6.0 and holds.lua. False for any other.
+ */
+bool balance_parse_undated(struct balance *b, struct bytes member, struct credit *ret_credit);
 
 #endif

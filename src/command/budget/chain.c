@@ -162,7 +162,7 @@ static void add_event(struct chain *chain, const struct credit_event *event)
     append(chain, row);
 }
 
-/* A client has removed its keys without a strict `delete`. */
+/* FLUSHDB, or a `delete` below `strict`, has removed its keys. */
 static bool has_vanished(const struct chain *chain)
 {
     const struct chain_head *head = &chain->heads.latest;
@@ -289,10 +289,12 @@ void chain_add_cost(struct chain *chain)
 void chain_add_credit(struct chain *chain, enum ledger_type type, const struct credit *credit)
 {
     if (!is_writable(chain)) return;
+    const struct budget_call *call = run_of(chain)->call;
     struct ledger_row row = begin_step_row(chain, type);
-    if (row.id.len == 0) row.id = bytes_of_text(run_of(chain)->call->step->name); /* that of an imported balance */
-    row.has_amount = type != LEDGER_REVOKE;
-    row.amount = row.has_amount ? credit->amount : 0;
+    if (row.id.len == 0) row.id = bytes_of_text(call->step->name); /* that of an imported balance */
+    row.has_amount = type != LEDGER_REVOKE || call->arguments[ARGUMENT_AMOUNT].ptr;
+    row.amount = type == LEDGER_REVOKE ? call->amount : credit->amount;
+    add_detail(chain, "revoke_id", call->arguments[ARGUMENT_REVOKE_ID]);
     if (type == LEDGER_TOPUP) add_time_detail(chain, "expires_at", credit->end_ms);
     if (credit->is_to_topups) add_detail(chain, "to", bytes_of_text("topups"));
     append_with_meters(chain, row);

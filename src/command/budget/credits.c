@@ -130,6 +130,17 @@ bool credits_have_grant(const struct credits *t, int64_t id)
     return find_grant(t, id) != NULL;
 }
 
+decimal credits_topup_left(const struct credits *t, int64_t id)
+{
+    const struct grant *g = find_grant(t, id);
+    return g ? grant_left(t, g) : 0;
+}
+
+decimal credits_paid_by_lasting(const struct credits *t)
+{
+    return t->spent + t->deducted - t->covered;
+}
+
 decimal credits_balance(const struct credits *t, decimal lasting)
 {
     decimal balance = lasting + t->covered - t->spent + carried_sum(&t->carried);
@@ -166,7 +177,7 @@ static decimal pay(struct credits *t, decimal amount)
 /* Rule (3). */
 static void refund(struct credits *t, decimal amount)
 {
-    const decimal paid_earlier = t->spent - t->covered - t->recent;
+    const decimal paid_earlier = credits_paid_by_lasting(t) - t->recent;
     t->recent -= take(&amount, t->recent);
     t->covered -= amount;
     for (uint32_t i = t->count; i-- > 0;) t->grants[i].used -= take(&amount, t->grants[i].used);
@@ -186,6 +197,18 @@ void credits_divide(struct credits *t, decimal spent, decimal lasting)
     t->spent = spent;
     if (t->period_base > spent) t->period_base = spent;
     (void)take(&t->recent, pay(t, spent - t->covered - lasting)); /* rule (2) */
+}
+
+void credits_deduct(struct credits *t, decimal amount)
+{
+    t->deducted += amount;
+    for (uint32_t i = t->count; i-- > 0;) {
+        struct grant *g = &t->grants[i];
+        const decimal taken = g->id == 0 ? 0 : take(&amount, grant_left(t, g));
+        g->amount -= taken;
+        t->covered += taken;
+    }
+    t->recent += amount - pay(t, amount);
 }
 
 void credits_refund_lasting(struct credits *t, decimal amount)
@@ -262,7 +285,7 @@ void credits_cut_period(struct credits *t, int64_t cut_ms)
 
 static void insert_period(struct credits *t, struct span_ms period, decimal used)
 {
-    insert_grant(t, (struct grant){ period.end_ms, period.start_ms > 0 ? t->allowance.amount : 0, used, 0 });
+    insert_grant(t, (struct grant){ period.end_ms, period.start_ms > 0 ? t->allowance.amount : 0, .used = used });
     t->uncut_end_ms = 0;
     credits_cut_period(t, t->cut_ms);
 }
@@ -352,14 +375,15 @@ enum err credits_add_grant(struct credits *t, struct grant g)
     return ERR_OK;
 }
 
-decimal credits_revoke_grant(struct credits *t, int64_t id)
+decimal credits_revoke_grant(struct credits *t, int64_t id, decimal amount)
 {
     struct grant *g = find_grant(t, id);
     if (!g) return 0;
-    const decimal left = grant_left(t, g);
-    carried_add(&t->carried, left, false);
-    g->amount = 0;
-    return left;
+    const decimal left = grant_left(t, g), needed = carried_need(&t->carried, left);
+    g->amount -= amount_within(amount, g->amount);
+    g->revoked = g->amount > 0 ? g->revoked + amount : 0;
+    carried_add(&t->carried, needed - grant_left(t, g), false);
+    return left - grant_left(t, g);
 }
 
 enum err credits_set_allowance(struct credits *t, const struct allowance *a, int64_t now_ms,
@@ -426,6 +450,16 @@ bool allowance_decode(struct bytes *text, struct allowance *ret_allowance)
            (!a->start[0] || calendar_parse(bytes_of_text(a->start), &(struct parsed_time){ 0 }));
 }
 
+static void encode_grant(struct grant g, struct buffer *out)
+{
+    word_add_integer(out, g.id);
+    word_add_integer(out, g.end_ms);
+    word_add_amount(out, g.amount);
+    word_add_amount(out, g.used);
+}
+
+/* `revoked` follows its grant as a grant with a negated id and amount, of which nothing is ever left. So release 0.9.0
+ * keeps it without counting it. */
 void credits_encode(const struct credits *t, struct buffer *out)
 {
     const decimal amounts[] = { t->spent, t->covered, t->recent, t->period_base };
@@ -434,10 +468,10 @@ void credits_encode(const struct credits *t, struct buffer *out)
     for (size_t i = 0; i < sizeof integers / sizeof *integers; i++) word_add_integer(out, integers[i]);
     allowance_encode(&t->allowance, out);
     for (uint32_t i = 0; i < t->count; i++) {
-        word_add_integer(out, t->grants[i].id);
-        word_add_integer(out, t->grants[i].id == 0 && t->uncut_end_ms > 0 ? t->uncut_end_ms : t->grants[i].end_ms);
-        word_add_amount(out, t->grants[i].amount);
-        word_add_amount(out, t->grants[i].used);
+        struct grant g = t->grants[i];
+        if (g.id == 0 && t->uncut_end_ms > 0) g.end_ms = t->uncut_end_ms;
+        encode_grant(g, out);
+        if (g.revoked > 0) encode_grant((struct grant){ g.end_ms, -g.revoked, .id = -g.id }, out);
     }
 }
 
@@ -454,7 +488,9 @@ enum err credits_decode(struct bytes text, struct credits *t)
         is_valid = word_take_integer(&text, &g.id) && word_take_time(&text, &g.end_ms) &&
                    word_take_amount(&text, &g.amount) && word_take_amount(&text, &g.used);
         if (reserve_grant(t) != ERR_OK) return ERR_NOMEM;
-        insert_grant(t, g);
+        struct grant *revoked = g.id < 0 && g.id > INT64_MIN ? find_grant(t, -g.id) : NULL;
+        if (revoked) revoked->revoked = -g.amount;
+        if (g.id >= 0) insert_grant(t, g);
         allowances += g.id == 0;
     }
     return is_valid && allowances == (t->allowance.period != PERIOD_NONE) ? ERR_OK : ERR_CORRUPT;

@@ -14,7 +14,9 @@
  *  (5) A time in the period before the current one counts as the current one. Any other time begins its own period.
  *  (6) A jump over a whole period, in either direction, may come from a wrong clock. So if the next jump returns to
  *      the period that was left, that period continues, and counts all that grants have paid meanwhile.
- *  (7) When a grant ends or is lowered, the open holds keep what they need of it (carried.h). */
+ *  (7) When a grant ends or is lowered, the open holds keep what they need of it (carried.h).
+ *  (8) A negative top-up takes back purchased credit: first the lasting top-ups, and then the expiring ones, from the
+ *      one that ends last. The rest is paid like a cost, but is not part of `spent`. */
 #ifndef QUIPU_COMMAND_BUDGET_CREDITS_H
 #define QUIPU_COMMAND_BUDGET_CREDITS_H
 
@@ -58,6 +60,7 @@ struct grant {
     int64_t end_ms;
     decimal amount, used; /* `used` is the larger one after an allowance was lowered, or a revocation */
     int64_t id;           /* a hash of the top-up's; 0: it is the allowance */
+    decimal revoked;      /* the sum of its partial revocations, while it has an amount */
 };
 
 /* The period that the latest jump has left. */
@@ -88,6 +91,7 @@ struct credits {
     uint32_t count, cap;
 
     /* Not encoded with the above. */
+    decimal deducted; /* the sum of the negative top-ups, beyond what they took from lasting ones */
     struct jump_origin origin;
     struct carried carried;
     int64_t cut_ms;        /* the period that contains this time ends there; 0: there is none */
@@ -117,9 +121,13 @@ bool credits_make_room(struct credits *t);
 /* ERR_NOMEM. */
 MUST_USE enum err credits_add_grant(struct credits *t, struct grant g);
 bool credits_have_grant(const struct credits *t, int64_t id);
-/* Ends the grant, if there is one, and returns what was left of it. An empty grant with its id remains, in
- * which the refund of what it has paid lapses. */
-decimal credits_revoke_grant(struct credits *t, int64_t id);
+/* 0 if it has no grant any more. */
+decimal credits_topup_left(const struct credits *t, int64_t id);
+/* Lowers the grant's amount, if there is one, and returns by how much that has lowered what is left. A refund of what
+ * the grant has paid beyond its new amount lapses. */
+decimal credits_revoke_grant(struct credits *t, int64_t id, decimal amount);
+/* Rule (8), for the part that the lasting top-ups lack. The caller lowers the lasting credit by the whole top-up. */
+void credits_deduct(struct credits *t, decimal amount);
 /* Replaces cut_ms, and undoes the former cut. The time must not advance to a cut. */
 void credits_cut_period(struct credits *t, int64_t cut_ms);
 /* The current period keeps its spending, and ends as the new allowance says. ERR_NOMEM. */
@@ -135,6 +143,8 @@ void credits_refund_lasting(struct credits *t, decimal amount);
 /* The current period's spending in another system. The allowance pays for it, and the rest counts as paid. */
 void credits_add_imported_cost(struct credits *t, decimal amount);
 
+/* What lasting credit has paid of the costs and of `deducted`. It includes a debt. */
+decimal credits_paid_by_lasting(const struct credits *t);
 /* The credit that is left, of all kinds. It is negative with a debt. */
 decimal credits_balance(const struct credits *t, decimal lasting);
 /* Also true without an allowance. credits_advance then needs no zone. */

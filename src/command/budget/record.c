@@ -2,10 +2,12 @@
 #include "command/budget/record.h"
 
 #include "command/budget/usage.h"
+#include "command/listing.h"
 
 #include <gnutls/crypto.h>
 
 #define DISTANT_RECORDS_MAX 4096
+#define RAISED_PREFIX "raised "
 #define RECORDS_PER_BLOCK 16 /* about the average */
 
 const char *const recorded_step_names[RECORDED_STEPS] = { "settle", "release", "topup", "reserve" };
@@ -51,7 +53,7 @@ bool record_exists(const struct record *q)
 
 /* --- The budgets of a request --- */
 
-/* Of the keys of the call's first `count` budgets, as the script computes it. */
+/* Of the keys of the call's first `count` budgets. */
 static struct budgets_digest digest_of(const struct record *q, uint32_t count)
 {
     struct key_room room;
@@ -132,20 +134,60 @@ static bool take_others(struct record *q, struct bytes json)
     return others_decode(json, &q->others);
 }
 
-/* A step is "DIGEST [AMOUNT [TIME]]", and `others` is "DIGEST KEYS". */
+static void add_hold_amount(struct record *q, decimal amount)
+{
+    for (uint32_t i = 0; i < q->hold_amounts_count; i++) {
+        if (q->hold_amounts[i] == amount) return;
+    }
+    if (q->hold_amounts_count < HOLD_AMOUNTS_MAX) q->hold_amounts[q->hold_amounts_count++] = amount;
+}
+
+/* The first amount of `reserve` is the one that is held. After a raise or with caps, "RESERVED CAPPED" follows. */
+static bool take_reservation(struct record *q, struct bytes text)
+{
+    decimal *reserved = &q->steps[RECORDED_RESERVE].amount;
+    int64_t capped = 0;
+    add_hold_amount(q, *reserved);
+    if (text.len > 0 && !(word_take_amount(&text, reserved) && word_take_integer(&text, &capped))) return false;
+    add_hold_amount(q, *reserved);
+    q->capped = (uint32_t)capped;
+    return true;
+}
+
+static void load_raises(struct record *q)
+{
+    struct budget_run *r = q->run;
+    struct member_page page = { 0 };
+    decimal amount;
+    (void)run_note(r, command_scan_members(r->context, q->key, KEY_HASH, RECORDED_STEPS + 1 + HOLD_AMOUNTS_MAX, &page,
+                                           &(struct read_result){ 0 }));
+    for (struct member_value field; r->err == ERR_OK && member_page_next(&page, &field);) {
+        if (bytes_starts_with(field.name, RAISED_PREFIX) &&
+            decimal_parse(bytes_after(field.name, strlen(RAISED_PREFIX)), &amount) == ERR_OK)
+            add_hold_amount(q, amount);
+    }
+    buffer_release(&page.bytes);
+}
+
+/* A step is "DIGEST [AMOUNT ...]", and `others` is "DIGEST KEYS". */
 static bool load_hash(struct record *q, struct buffer *room)
 {
     struct field fields[RECORDED_STEPS + 1] = { [RECORDED_STEPS] = FIELD("others") };
     for (size_t i = 0; i < RECORDED_STEPS; i++) fields[i].name = bytes_of_text(recorded_step_names[i]);
     q->hash = run_read_fields(q->run, q->key, fields, RECORDED_STEPS + 1, room);
+    int64_t other_fields = q->hash.value;
     for (size_t i = 0; i <= RECORDED_STEPS; i++) {
         struct bytes text = fields[i].text;
         if (!text.ptr) continue;
+        other_fields--;
         if (!budgets_digest_take(&text, &q->digest)) return false;
-        if (i == RECORDED_STEPS) return take_others(q, text);
+        if (i == RECORDED_STEPS && !take_others(q, text)) return false;
+        if (i == RECORDED_STEPS) break;
         if (i != RECORDED_RELEASE && !word_take_amount(&text, &q->steps[i].amount)) return false;
+        if (i == RECORDED_RESERVE && !take_reservation(q, text)) return false;
         q->steps[i].exists = true;
     }
+    if (other_fields > 0) load_raises(q);
     return true;
 }
 
@@ -173,6 +215,7 @@ static bool take_ended(struct record *q, const struct ended_step *ended)
 {
     take_step(&q->steps[ended->step],
               (struct step_record){ true, ended->is_strict_cost, ended->meters, ended->amount });
+    if (ended->was_reserved) add_hold_amount(q, ended->reserved);
     if (ended->was_reserved)
         take_step(&q->steps[RECORDED_RESERVE], (struct step_record){ true, .amount = ended->reserved });
     if (ended->budgets.text[0]) q->digest = ended->budgets;
@@ -262,11 +305,6 @@ static int64_t ttl_to_last(const struct record *q, const struct read_result *key
     return (int64_t)key->expires_ms < q->run->now_ms + ms ? ms : 0;
 }
 
-void record_retain(struct record *q, int64_t ttl_ms)
-{
-    run_set_ttl(q->run, q->key, ttl_to_last(q, &q->hash, ttl_ms + retention_ms(q)));
-}
-
 /* Starts the value of a field of the hash. */
 static struct buffer *begin_field(struct record *q)
 {
@@ -275,18 +313,56 @@ static struct buffer *begin_field(struct record *q)
     return &q->run->text;
 }
 
-void record_add_reservation(struct record *q, decimal amount, int64_t ttl_ms)
+static void write_reservation(struct record *q, decimal held, decimal reserved, int64_t key_ttl_ms)
 {
-    if (q->steps[RECORDED_RESERVE].exists) {
-        record_retain(q, ttl_ms);
-        return;
+    word_add_amount(begin_field(q), held);
+    if (held != reserved || q->capped != 0) {
+        word_add_amount(&q->run->text, reserved);
+        word_add_integer(&q->run->text, q->capped);
     }
-    word_add_amount(begin_field(q), amount);
-    run_write_field(q->run, q->key, bytes_of_text("reserve"), ttl_to_last(q, &q->hash, ttl_ms + retention_ms(q)));
-    if (q->run->call->count == 1) return;
+    run_write_field(q->run, q->key, bytes_of_text("reserve"), key_ttl_ms);
+}
+
+static void add_reservation(struct record *q, decimal amount, int64_t key_ttl_ms)
+{
+    const struct budget_call *call = q->run->call;
+    for (uint32_t i = 0; i < call->count; i++) q->capped |= (uint32_t)(call->budgets[i].cap.ptr != NULL) << i;
+    write_reservation(q, amount, amount, key_ttl_ms);
+    if (call->count == 1) return;
     buffer_u8(begin_field(q), ' ');
     add_others(q, PART_SUMS + 1, &q->run->text);
     run_write_field(q->run, q->key, bytes_of_text("others"), 0);
+}
+
+static struct bytes raised_field(decimal amount, struct key_room *room)
+{
+    return name_join(bytes_of_text(RAISED_PREFIX), word_of_amount(amount).text, room);
+}
+
+/* Rule (5). It always sets the TTL, since a concurrent end of the request deletes the earlier one with the key. */
+static void replace_raises(struct record *q, decimal amount, int64_t key_ttl_ms)
+{
+    struct budget_run *r = q->run;
+    struct key_room room;
+    const decimal reserved = q->steps[RECORDED_RESERVE].amount;
+    write_reservation(q, amount, reserved, key_ttl_ms > 0 ? key_ttl_ms : (int64_t)q->hash.expires_ms - r->now_ms);
+    for (const decimal *old = q->hold_amounts; old < q->hold_amounts + q->hold_amounts_count; old++) {
+        if (*old != amount && *old != reserved) run_delete_field(r, q->key, raised_field(*old, &room));
+    }
+    if (amount == reserved) return;
+    (void)begin_field(q);
+    run_write_field(r, q->key, raised_field(amount, &room), 0);
+}
+
+void record_hold(struct record *q, decimal amount, int64_t ttl_ms)
+{
+    const int64_t key_ttl_ms = ttl_to_last(q, &q->hash, ttl_ms + retention_ms(q));
+    if (!q->steps[RECORDED_RESERVE].exists)
+        add_reservation(q, amount, key_ttl_ms);
+    else if (q->hold_amounts_count > 1 || amount != q->steps[RECORDED_RESERVE].amount)
+        replace_raises(q, amount, key_ttl_ms);
+    else
+        run_set_ttl(q->run, q->key, key_ttl_ms);
 }
 
 /* Rule (2): the key that lasts longest, or a new one if that would end too soon. If a key lasts far too long, either

@@ -1,17 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* record: the steps that a request has taken, by which a retry is recognized. Private to this folder.
  *
- *  (1) An open request is the hash NAME:request:ID, as the script stores it, with one field for each step.
+ *  (1) An open request is the hash NAME:request:ID, with one field for each step.
  *  (2) The step that ends a request replaces that hash by an ended step in a key NAME:entries:ended:N. Each of those
  *      keys takes new steps for a quarter of the retention, and then expires as a whole.
  *  (3) The record is the union of both, and each step is stored separately, so a merge loses none.
  *  (4) A key of ended requests lasts a little longer than its records count. A deletion can therefore void a large one
- *      by making it expire, also on the nodes whose clocks are behind. */
+ *      by making it expire, also on the nodes whose clocks are behind.
+ *  (5) A hold's entry is named by its amount, so a raise replaces it. The raised amount has a field of its own, which
+ *      each step that writes the entry writes too. So after a merge, the record still names all entries of the hold. */
 #ifndef QUIPU_COMMAND_BUDGET_RECORD_H
 #define QUIPU_COMMAND_BUDGET_RECORD_H
 
 #include "command/budget/ended_step.h"
 #include "command/budget/run.h"
+
+#define HOLD_AMOUNTS_MAX 8u /* more than two take concurrent raises */
 
 extern const char *const recorded_step_names[RECORDED_STEPS];
 
@@ -29,6 +33,9 @@ struct record {
     struct step_record steps[RECORDED_STEPS];
     struct budgets_digest digest; /* of the budgets that the steps have named */
     struct buffer others;         /* the further budgets of a reservation that is not settled, for reader_string */
+    decimal hold_amounts[HOLD_AMOUNTS_MAX]; /* rule (5); they include that of the reservation */
+    uint32_t hold_amounts_count;
+    uint32_t capped; /* a bit for each budget for which the reservation has passed a cap */
 
     /* Private to record.c. */
     struct key_room room;
@@ -49,10 +56,9 @@ bool record_exists(const struct record *q);
 /* Whether the call names the budgets that the recorded steps have named. */
 bool record_has_budgets(const struct record *q);
 
-/* Keeps an open request's record until the retention after this TTL has passed. */
-void record_retain(struct record *q, int64_t ttl_ms);
-/* These do nothing for a step that is recorded already. */
-void record_add_reservation(struct record *q, decimal amount, int64_t ttl_ms);
+/* Records that the request holds this amount, and only that, and keeps the record for the retention after this TTL. */
+void record_hold(struct record *q, decimal amount, int64_t ttl_ms);
+/* Does nothing for a step that is recorded already. */
 void record_end(struct record *q, struct ended_step ended); /* it adds the meters, budgets and reservation */
 
 /* Appends the budgets whose key NAME:spent is in this JSON array, as buffer_strings. False if it is malformed. */

@@ -3,6 +3,7 @@
 
 #include "command/budget/home.h"
 #include "command/budget/plan_order.h"
+#include "command/budget/topups.h"
 #include "command/meter/calendar.h"
 
 #include <float.h>
@@ -127,7 +128,7 @@ void report_error(struct budget_call *call, struct bytes name, const char *error
     end_row(call);
 }
 
-/* --- The history. A member that a client has written there is left out, unless it parses. --- */
+/* --- The history. A damaged member is left out. --- */
 
 static void add_credit(struct budget_call *call, const struct credit *credit, double at_ms, double end_ms)
 {
@@ -136,41 +137,48 @@ static void add_credit(struct budget_call *call, const struct credit *credit, do
     add_amount(call, "amount", credit->amount);
     add_time(call, "at", at_ms);
     add_time(call, "expires_at", end_ms);
+}
+
+static void report_hold(struct topup_walk *walk, struct member_value member)
+{
+    struct budget_call *call = walk->balance->run->call;
+    struct credit hold;
+    if (!entry_parse(member.name, &hold)) return;
+    add_credit(call, &(struct credit){ "hold", request_key_id(hold.request), .amount = hold.amount }, 0, member.score);
     end_row(call);
 }
 
-static void report_hold(struct budget_run *r, struct member_value member)
+static void add_revoke_id(struct balance *b, int64_t hash)
 {
-    struct credit hold;
-    if (!entry_parse(member.name, &hold)) return;
-    add_credit(r->call, &(struct credit){ "hold", request_key_id(hold.request), .amount = hold.amount }, 0,
-               member.score);
+    struct buffer room = { 0 };
+    const struct bytes id = revocation_load(b->run, b->name, hash, &room).id;
+    if (id.len > 0) add_field(b->run->call, "revoke_id", id);
+    buffer_release(&room);
 }
 
-static void report_credit(struct budget_run *r, struct member_value member)
+static void add_credit_row(struct topup_walk *walk, const struct credit *credit, double at_ms)
+{
+    struct budget_call *call = walk->balance->run->call;
+    add_credit(call, credit, at_ms, (double)credit->end_ms);
+    if (strcmp(credit->kind, "topup") == 0) add_amount(call, "left", topup_walk_left(walk, credit));
+    if (strcmp(credit->kind, "revoke") == 0) add_revoke_id(walk->balance, credit->hash);
+    end_row(call);
+}
+
+static void report_credit(struct topup_walk *walk, struct member_value member)
 {
     struct credit credit;
-    if (!history_parse_credit(member.name, &credit)) return;
-    add_credit(r->call, &credit, history_credit_ms(r, r->call->budgets[0].name, &credit, member.score),
-               (double)credit.end_ms);
+    if (history_parse_credit(member.name, &credit))
+        add_credit_row(walk, &credit,
+                       history_credit_ms(walk->balance->run, walk->balance->name, &credit, member.score));
 }
 
-static bool is_in_history(struct budget_run *r, struct credit credit, const char *kind)
-{
-    credit.kind = kind;
-    history_name_credit(run_text(r), &credit);
-    return run_find_member(r, run_key(r, r->call->budgets[0].name, PART_HISTORY), buffer_view(&r->text)).exists;
-}
-
-/* The script does not write the history, so its credits have no time. A revocation has the entry of a top-up. */
-static void report_undated_credit(struct budget_run *r, struct member_value member)
+static void report_undated_credit(struct topup_walk *walk, struct member_value member)
 {
     struct credit credit;
-    if (!entry_parse(member.name, &credit) || is_in_history(r, credit, credit.kind) ||
-        is_in_history(r, credit, "revoke"))
-        return;
+    if (!balance_parse_undated(walk->balance, member.name, &credit)) return;
     credit.request = request_key_id(credit.request);
-    add_credit(r->call, &credit, 0, 0);
+    add_credit_row(walk, &credit, 0);
 }
 
 static void add_period(struct budget_call *call, const struct past_period *period)
@@ -183,13 +191,13 @@ static void add_period(struct budget_call *call, const struct past_period *perio
     end_row(call);
 }
 
-static void report_period(struct budget_run *r, struct member_value member)
+static void report_period(struct topup_walk *walk, struct member_value member)
 {
     struct past_period period;
     (void)word_take(&member.name);
     if (word_take_integer(&member.name, &period.start_ms) && word_take_integer(&member.name, &period.end_ms) &&
         word_take_amount(&member.name, &period.allowance) && word_take_amount(&member.name, &period.spent))
-        add_period(r->call, &period);
+        add_period(walk->balance->run->call, &period);
 }
 
 enum { HOLDS, CREDITS, UNDATED_CREDITS, LATEST_PERIOD, PERIODS, SECTIONS };
@@ -198,7 +206,7 @@ enum { HOLDS, CREDITS, UNDATED_CREDITS, LATEST_PERIOD, PERIODS, SECTIONS };
 static const struct {
     enum budget_part part;
     double low, high;
-    void (*report)(struct budget_run *r, struct member_value member);
+    void (*report)(struct topup_walk *walk, struct member_value member);
 } sections[SECTIONS] = {
     [HOLDS] = { PART_ENTRIES, 0, DBL_MAX, report_hold },
     [CREDITS] = { PART_HISTORY, 1, DBL_MAX, report_credit },
@@ -223,8 +231,10 @@ static bool position_parse(struct bytes text, struct position *ret_at)
 }
 
 /* Reports at most `count` members. Returns how many it has read. */
-static uint32_t read_section(struct budget_run *r, struct bytes name, struct position *at, uint32_t count)
+static uint32_t read_section(struct topup_walk *walk, struct position *at, uint32_t count)
 {
+    struct budget_run *r = walk->balance->run;
+    const struct bytes name = walk->balance->name;
     const double low = at->section == HOLDS ? (double)r->now_ms + 1 : sections[at->section].low;
     const double high = at->skip > 0 && at->section != UNDATED_CREDITS ? (double)at->score : sections[at->section].high;
     const struct sorted_range range = { RANGE_BY_SCORE,      .low.score = low,   .high.score = high,
@@ -237,19 +247,10 @@ static uint32_t read_section(struct budget_run *r, struct bytes name, struct pos
     for (struct member_value member; r->err == ERR_OK && scored_page_next(&page, &member); read++) {
         const int64_t score = fabs(member.score) < 0x1p62 ? (int64_t)ceil(member.score) : INT64_MAX;
         *at = (struct position){ at->section, score == at->score ? at->skip + 1 : 1, score };
-        sections[at->section].report(r, member);
+        sections[at->section].report(walk, member);
     }
     scored_page_release(&page);
     return read;
-}
-
-/* A period that has ended is stored only by the next step that writes. */
-static void report_latest_period(struct budget_run *r, struct bytes name)
-{
-    struct balance b;
-    balance_open(&b, r, name);
-    if (b.terms.past.end_ms > 0) add_period(r->call, &b.terms.past);
-    balance_close(&b);
 }
 
 void report_history(struct budget_run *r, struct bytes name)
@@ -260,13 +261,19 @@ void report_history(struct budget_run *r, struct bytes name)
     if (cursor.len > 0 && !position_parse(cursor, &at))
         (void)run_refuse(r, REFUSAL_INVALID, "the cursor is invalid; pass that of the previous page, or none");
     uint32_t reads = 0;
+    struct balance b;
+    balance_open(&b, r, name);
+    struct topup_walk walk = { &b, .rest = balance_purchased(&b) };
     while (r->err == ERR_OK && at.section < SECTIONS && call->rows_count < call->limit && reads < HISTORY_READS_MAX) {
-        if (at.section == LATEST_PERIOD) report_latest_period(r, name);
+        /* A period that has ended is stored only by the next step that writes. */
+        if (at.section == LATEST_PERIOD && b.terms.past.end_ms > 0) add_period(call, &b.terms.past);
         const uint32_t read =
-            at.section == LATEST_PERIOD ? 0 : read_section(r, name, &at, (uint32_t)call->limit - call->rows_count);
+            at.section == LATEST_PERIOD ? 0 : read_section(&walk, &at, (uint32_t)call->limit - call->rows_count);
         if (read == 0) at = (struct position){ .section = at.section + 1 };
         reads += read;
     }
+    topup_walk_release(&walk);
+    balance_close(&b);
     if (at.section < SECTIONS)
         buffer_printf(&call->cursor, "%d_%lld_%lld", (int)at.section, (long long)at.skip, (long long)at.score);
 }

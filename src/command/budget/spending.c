@@ -34,14 +34,41 @@ static bool has_step(const struct spending *s, enum recorded_step step)
     return s->record.steps[step].exists;
 }
 
-static struct hold hold_of(const struct spending *s)
+#define FOR_EACH_HOLD_AMOUNT(s, amount)                                                                                \
+    for (const decimal *amount = (s)->record.hold_amounts;                                                             \
+         amount < (s)->record.hold_amounts + (s)->record.hold_amounts_count; amount++)
+
+#define NOT_HELD ((decimal)-1)
+
+static struct hold hold_of(const struct spending *s, decimal amount)
 {
-    return (struct hold){ s->record.key.name, s->record.steps[RECORDED_RESERVE].amount };
+    return (struct hold){ s->record.key.name, amount };
+}
+
+/* The amount of the request's open hold, or NOT_HELD. If a merge has left several, the highest counts. */
+static decimal held_in(const struct spending *s, struct balance *b)
+{
+    decimal held = NOT_HELD;
+    FOR_EACH_HOLD_AMOUNT (s, amount) {
+        if (*amount > held && balance_is_held(b, hold_of(s, *amount))) held = *amount;
+    }
+    return held;
 }
 
 static bool is_held_in(const struct spending *s, struct balance *b)
 {
-    return has_step(s, RECORDED_RESERVE) && balance_is_held(b, hold_of(s));
+    return held_in(s, b) != NOT_HELD;
+}
+
+/* No step lowers an open hold. */
+static decimal amount_to_hold(struct spending *s)
+{
+    decimal amount = s->call->amount;
+    FOR_EACH_BALANCE (s, b) {
+        const decimal held = held_in(s, b);
+        if (held > amount) amount = held;
+    }
+    return amount;
 }
 
 /* --- Checks --- */
@@ -97,19 +124,21 @@ static void admit_request(struct spending *s)
     admit_cost(s);
 }
 
-/* False if a budget refuses the amount. A step without a cap may use none of it, but a step of 0 only asks whether the
- * budget is overdrawn, as a read shows it. */
-static bool check_available(struct spending *s)
+/* False if a budget lacks what the request does not hold of the amount yet. A step without a cap may use none of it,
+ * but a step of 0 only asks whether the budget is overdrawn, as a read shows it. A raise has its reservation's caps. */
+static bool check_available(struct spending *s, decimal amount)
 {
     struct budget_call *call = s->call;
+    const uint32_t capped = budget_step_follows_hold(call->step) ? s->record.capped : 0;
     for (uint32_t i = 0; i < call->count; i++) {
         struct balance *b = &s->balances[i];
         struct named_budget *named = &call->budgets[i];
+        const decimal held = held_in(s, b), needed = held == NOT_HELD ? amount : amount - held;
         /* A resend is not checked, so its cap must not take away the credit of later holds. */
-        const bool is_outdated = b->terms.exist && named->cap_amount < b->cap && is_held_in(s, b);
-        if (named->cap.ptr && !is_outdated) caps_apply(b, named, is_held_in(s, b));
-        named->available = balance_available(b, named->cap.ptr || call->amount == 0 ? caps_in_effect(b, named) : 0);
-        if (named->available >= call->amount || is_held_in(s, b)) continue;
+        const bool is_outdated = b->terms.exist && named->cap_amount < b->cap && held != NOT_HELD;
+        if (named->cap.ptr && !is_outdated) caps_apply(b, named, held != NOT_HELD);
+        named->available = balance_available(b, named->cap.ptr || capped >> i & 1 || amount == 0 ? caps_in_effect(b, named) : 0);
+        if (named->available >= needed || held >= amount) continue;
         call->refused_by = i;
         return false;
     }
@@ -137,9 +166,9 @@ static void check_marks(struct spending *s)
 }
 
 /* Returns `granted`, or the refusal. That for credit comes first, since the others tell the client to wait. */
-static enum budget_state decide(struct spending *s, enum budget_state granted)
+static enum budget_state decide(struct spending *s, decimal amount, enum budget_state granted)
 {
-    if (!check_available(s)) return BUDGET_IS_REFUSED;
+    if (!check_available(s, amount)) return BUDGET_IS_REFUSED;
     if (s->call->batch.is_rejected) return BUDGET_IS_LIMITED;
     if (!check_max_holds(s)) return BUDGET_IS_BUSY;
     check_marks(s);
@@ -158,36 +187,70 @@ static enum budget_state ended_state(const struct spending *s)
     return has_step(s, RECORDED_SETTLE) ? BUDGET_IS_SETTLED : BUDGET_IS_RELEASED;
 }
 
+/* Leaves the request no hold with another amount than this one. */
+static void replace_holds(struct spending *s, struct balance *b, decimal amount)
+{
+    FOR_EACH_HOLD_AMOUNT (s, old) {
+        if (*old != amount) balance_replace_hold(b, hold_of(s, *old), amount);
+    }
+}
+
+static enum budget_state hold(struct spending *s, decimal amount)
+{
+    record_hold(&s->record, amount, s->call->ttl_ms);
+    FOR_EACH_BALANCE (s, b) {
+        replace_holds(s, b, amount);
+        balance_hold(b, hold_of(s, amount), s->run->now_ms + s->call->ttl_ms);
+    }
+    return BUDGET_IS_HELD;
+}
+
 static enum budget_state reserve(struct spending *s)
 {
-    const struct budget_call *call = s->call;
-    const struct hold hold = { s->record.key.name, call->amount };
     check_same_amount(s, RECORDED_RESERVE);
     if (has_ended(s)) return ended_state(s);
     if (!is_held_in(s, s->balances)) admit_request(s);
-    const enum budget_state state = decide(s, BUDGET_IS_HELD);
-    if (state != BUDGET_IS_HELD) return state;
-    record_add_reservation(&s->record, call->amount, call->ttl_ms);
-    FOR_EACH_BALANCE (s, b) balance_hold(b, hold, s->run->now_ms + call->ttl_ms);
-    return BUDGET_IS_HELD;
+    const decimal amount = amount_to_hold(s);
+    const enum budget_state state = decide(s, amount, BUDGET_IS_HELD);
+    return state == BUDGET_IS_HELD ? hold(s, amount) : state;
+}
+
+/* Unlike other steps that follow a hold, a raise grants credit. So it needs what a reservation needs. */
+static void admit_raise(struct spending *s)
+{
+    admit_request(s);
+    FOR_EACH_BALANCE (s, b) {
+        const struct grant *period = credits_current_period(&b->terms.credits);
+        if (b->terms.exist) spending_require_terms(s->run);
+        if (period && period->end_ms <= s->run->now_ms)
+            (void)run_refuse(s->run, REFUSAL_NO_ZONE,
+                             "this node's tzdata lacks the budget's time zone %s; use another node",
+                             b->terms.credits.allowance.zone);
+    }
 }
 
 static enum budget_state renew(struct spending *s)
 {
     if (has_ended(s)) return ended_state(s);
+    const decimal amount = amount_to_hold(s);
+    bool is_raise = false;
     FOR_EACH_BALANCE (s, b) {
-        if (!is_held_in(s, b)) return BUDGET_IS_EXPIRED;
+        const decimal held = held_in(s, b);
+        if (held == NOT_HELD) return BUDGET_IS_EXPIRED;
+        is_raise |= held < amount;
     }
-    record_retain(&s->record, s->call->ttl_ms);
-    FOR_EACH_BALANCE (s, b) balance_hold(b, hold_of(s), s->run->now_ms + s->call->ttl_ms);
-    return BUDGET_IS_HELD;
+    if (is_raise) admit_raise(s);
+    return !is_raise || check_available(s, amount) ? hold(s, amount) : BUDGET_IS_REFUSED;
 }
 
 /* A retry does this too, since the first attempt may have run on a node that lacked the hold. */
 static void end_holds(struct spending *s)
 {
-    if (!has_step(s, RECORDED_RESERVE)) return;
-    FOR_EACH_BALANCE (s, b) balance_end_hold(b, hold_of(s));
+    FOR_EACH_BALANCE (s, b) {
+        const decimal held = s->record.hold_amounts_count > 1 ? held_in(s, b) : NOT_HELD;
+        if (held != NOT_HELD) replace_holds(s, b, held); /* they share one mark (carried_holds.h) */
+        FOR_EACH_HOLD_AMOUNT (s, amount) balance_end_hold(b, hold_of(s, *amount));
+    }
 }
 
 static enum budget_state release(struct spending *s)
@@ -247,25 +310,26 @@ static enum budget_state charge(struct spending *s)
     check_same_amount(s, RECORDED_SETTLE);
     if (has_step(s, RECORDED_SETTLE)) return BUDGET_IS_CHARGED;
     admit_request(s);
-    const enum budget_state state = decide(s, BUDGET_IS_CHARGED);
+    const enum budget_state state = decide(s, s->call->amount, BUDGET_IS_CHARGED);
     if (state == BUDGET_IS_CHARGED) add_cost(s);
     return state;
 }
 
 /* --- Credits --- */
 
+/* A webhook may arrive after its top-up's expires_at. It succeeds without granting anything, so its sender stops. */
 static enum budget_state topup(struct spending *s)
 {
     struct budget_run *r = s->run;
     const int64_t ttl_ms = s->call->ttl_ms;
     const struct credit credit = { "topup", s->record.key.name, s->call->amount,
-                                   .end_ms = ttl_ms > 0 ? r->now_ms + ttl_ms : 0 };
+                                   .end_ms = ttl_ms > 0 ? r->now_ms + ttl_ms : s->call->end_ms };
     check_same_amount(s, RECORDED_TOPUP);
-    if (ttl_ms > 0) spending_require_terms(r);
+    if (credit.end_ms > 0) spending_require_terms(r);
     FOR_EACH_BALANCE (s, b) {
         if (balance_has_credit(b, &credit)) continue;
         run_require_memory(r);
-        if (ttl_ms > 0 && !credits_make_room(&b->terms.credits))
+        if (credit.end_ms > r->now_ms && !credits_make_room(&b->terms.credits))
             (void)run_refuse(r, REFUSAL_INVALID, "the budget %.*s has %u expiring top-ups, which is the limit",
                              SHOWN(b->name, 245), GRANTS_MAX);
     }
@@ -313,10 +377,12 @@ static enum budget_state revoke_topup(struct spending *s)
         (void)run_refuse(s->run, REFUSAL_INVALID, "revoke needs the level strict");
     FOR_EACH_BALANCE (s, b) {
         if (!balance_find_credit(b, "topup", s->record.key.name, &topups[b - s->balances])) return BUDGET_IS_ABSENT;
+        reversal_check_id(b, s->record.key.name);
     }
+    if (s->call->arguments[ARGUMENT_AMOUNT].ptr && !s->call->is_replayed) run_require_memory(s->run);
     FOR_EACH_BALANCE (s, b) {
-        if (balance_find_credit(b, "revoke", s->record.key.name, &(struct credit){ 0 })) continue;
-        reversal_revoke(b, topups[b - s->balances]);
+        if (reversal_is_revoked(s->run, b->name, s->record.key.name)) continue;
+        reversal_revoke(b, &topups[b - s->balances]);
         note_effect(s, b);
     }
     return BUDGET_IS_REVOKED;
@@ -332,8 +398,11 @@ static bool is_replay(struct budget_run *r, const struct record *record)
     if (action == BUDGET_RELEASE) return record->steps[RECORDED_RELEASE].exists;
     if (action == BUDGET_SETTLE || action == BUDGET_CHARGE) return record->steps[RECORDED_SETTLE].exists;
     bool is_known = action != BUDGET_RENEW;
-    for (uint32_t i = 0; i < r->call->count && is_known; i++)
-        is_known = balance_knows_credit(r, r->call->budgets[i].name, r->call->step->name, record->key.name);
+    for (uint32_t i = 0; i < r->call->count && is_known; i++) {
+        const struct bytes name = r->call->budgets[i].name;
+        is_known = action == BUDGET_REVOKE ? reversal_is_revoked(r, name, record->key.name)
+                                           : balance_knows_credit(r, name, r->call->step->name, record->key.name);
+    }
     return is_known;
 }
 
@@ -388,15 +457,16 @@ static void run_step(struct spending *s)
     }
 }
 
-/* Adds the further budgets of the reservation to a call that has left them out. Their names are views of *names. */
-static bool add_others(struct spending *s, struct buffer *names)
+/* Adds the further budgets of the reservation to a call that has left them out. */
+static bool add_others(struct spending *s)
 {
     struct budget_call *call = s->call;
     if (s->run->err != ERR_OK || call->count > 1 || !budget_step_follows_hold(call->step) || s->record.others.len == 0)
         return false;
-    *names = s->record.others;
+    buffer_release(&call->others);
+    call->others = s->record.others;
     s->record.others = (struct buffer){ 0 };
-    for (struct reader r = reader_of(buffer_view(names)); reader_left(&r) > 0;)
+    for (struct reader r = reader_of(buffer_view(&call->others)); reader_left(&r) > 0;)
         call->budgets[call->count++] = (struct named_budget){ .name = reader_string(&r, BUDGET_NAME_BYTES_MAX) };
     return true;
 }
@@ -410,7 +480,7 @@ static lock_set budget_locks(const struct budget_run *r, const struct record *re
 }
 
 /* A section locks its keys at the start, so it starts again once the record has named more. */
-static void begin(struct spending *s, struct buffer *names)
+static void begin(struct spending *s)
 {
     struct budget_run *r = s->run;
     do {
@@ -418,7 +488,7 @@ static void begin(struct spending *s, struct buffer *names)
         record_init(&s->record, r);
         run_begin(r, budget_locks(r, &s->record) | usage_locks(r), true);
         record_load(&s->record);
-    } while (add_others(s, names));
+    } while (add_others(s));
 }
 
 enum err spending_run(struct budget_run *r)
@@ -426,13 +496,12 @@ enum err spending_run(struct budget_run *r)
     struct budget_call *call = r->call;
     const enum budget_action action = budget_action_of(call->step);
     const uint32_t named = call->count;
-    struct buffer names = { 0 };
     struct spending s; /* most of the balances stay unused */
     s.run = r;
     s.call = call;
     s.credit = (struct credit){ 0 };
     s.affected = 0;
-    begin(&s, &names);
+    begin(&s);
     bool lacks_home[BUDGETS_MAX];
     for (uint32_t i = 0; i < call->count; i++) lacks_home[i] = home_require(r, call->budgets[i].name);
     if (action != BUDGET_CHARGE && action != BUDGET_RESERVE) check_marks(&s); /* those two do it in `decide` */
@@ -451,6 +520,5 @@ enum err spending_run(struct budget_run *r)
     caps_store_limits(r);
     call->count = named;
     record_close(&s.record);
-    buffer_release(&names);
     return run_end(r);
 }

@@ -4,10 +4,10 @@
 #include "command/budget/carried_holds.h"
 #include "command/budget/carried_list.h"
 #include "command/budget/plan.h"
+#include "command/budget/revocations.h"
 
 #include <math.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #define PAST_PERIODS_MAX 100u
 #define SEARCHED_CREDITS_MAX 256
@@ -104,43 +104,6 @@ double history_credit_ms(struct budget_run *r, struct bytes name, const struct c
     return is_stored ? (double)ms : score;
 }
 
-static void add_later_topup(void *later, struct member_value member)
-{
-    struct credit credit;
-    if (history_parse_credit(member.name, &credit) && credit.end_ms == 0 && strcmp(credit.kind, "refund") != 0)
-        buffer_bytes(later, bytes_of(&credit, sizeof credit));
-}
-
-static int compare_hashes(const void *a, const void *b)
-{
-    const struct credit *first = a, *second = b;
-    return (first->hash > second->hash) - (first->hash < second->hash);
-}
-
-/* A revoked top-up has two members with one hash. One of the script has none, and counts as the oldest. */
-decimal terms_sum_later_topups(struct terms *t, const struct credit *topup)
-{
-    struct budget_run *r = t->run;
-    const struct key history = run_key(r, t->name, PART_HISTORY);
-    history_name_credit(run_text(r), topup);
-    const struct member_value own = run_find_member(r, history, buffer_view(&r->text));
-    const struct sorted_range range = { RANGE_BY_SCORE,
-                                        .low = { .score = own.exists ? own.score : 0, .kind = BOUND_EXCLUSIVE },
-                                        .high.score = INFINITY };
-    struct buffer later = { 0 };
-    run_visit(r, history, &range, add_later_topup, &later);
-    struct credit *items = (void *)later.ptr;
-    const size_t count = run_note(r, buffer_end(&later)) ? later.len / sizeof *items : 0;
-    decimal sum = 0;
-    if (count > 0) qsort(items, count, sizeof *items, compare_hashes);
-    for (size_t i = 0, end = 0; i < count; i = end) {
-        while (end < count && items[end].hash == items[i].hash) end++;
-        if (end == i + 1 && items[i].amount > 0) sum += items[i].amount;
-    }
-    buffer_release(&later);
-    return sum;
-}
-
 /* --- Expiring top-ups --- */
 
 static void add_grant(struct terms *t, int64_t id, const struct credit *credit)
@@ -156,7 +119,7 @@ void terms_add_credit(struct terms *t, const struct credit *credit)
     t->have_changed = true;
     if (credit->end_ms == 0) return;
     t->exist = true;
-    if (!is_revocation(credit)) add_grant(t, request_key_hash(credit->request), credit);
+    if (!is_revocation(credit) && credit->end_ms > r->now_ms) add_grant(t, request_key_hash(credit->request), credit);
     t->credits.topups_added = run_count_field(r, run_key(r, t->name, PART_SUMS), "expiring");
 }
 
@@ -192,18 +155,35 @@ static void restore_grant(void *context, struct member_value member)
         add_grant(t, credit.hash, &credit);
 }
 
-static void restore_revocation(void *context, struct member_value member)
-{
-    struct terms *t = context;
-    struct credit credit;
-    if (history_parse_credit(member.name, &credit) && is_revocation(&credit))
-        (void)credits_revoke_grant(&t->credits, credit.hash);
-}
-
-static void visit_credits(struct terms *t, member_visitor *visit)
+static void visit_credits(struct terms *t, member_visitor *visit, void *context)
 {
     const struct sorted_range credits = { RANGE_BY_SCORE, .low.score = 1, .high.score = INFINITY };
-    run_visit(t->run, run_key(t->run, t->name, PART_HISTORY), &credits, visit, t);
+    run_visit(t->run, run_key(t->run, t->name, PART_HISTORY), &credits, visit, context);
+}
+
+struct revocation_tally {
+    struct terms *terms;
+    struct revoked_sums sums;
+};
+
+static void tally_revocation(void *context, struct member_value member)
+{
+    struct revocation_tally *tally = context;
+    struct credit credit;
+    if (history_parse_credit(member.name, &credit) && is_revocation(&credit))
+        revoked_sums_add_revocation(&tally->sums, tally->terms->run, tally->terms->name, credit.hash);
+}
+
+static void restore_revocations(struct terms *t)
+{
+    struct revocation_tally tally = { .terms = t };
+    visit_credits(t, tally_revocation, &tally);
+    for (uint32_t i = 0; i < t->credits.count; i++) {
+        const struct grant *g = &t->credits.grants[i];
+        const decimal missing = revoked_sums_get(&tally.sums, g->id) - g->revoked;
+        if (g->id != 0 && missing > 0) (void)credits_revoke_grant(&t->credits, g->id, missing);
+    }
+    revoked_sums_release(&tally.sums);
 }
 
 /* --- Loading and storing --- */
@@ -278,19 +258,21 @@ static void add_carried_event(struct terms *t, decimal change)
 /* By rule (2), the other region's costs may have been paid by a restored top-up, and before its revocation. */
 void terms_load(struct terms *t, struct bytes state, decimal spent, decimal lasting, decimal held)
 {
+    const decimal deducted = t->credits.deducted;
     t->exist = state.ptr != NULL;
     const enum err err = t->exist ? credits_decode(state, &t->credits) : ERR_OK;
     if (err == ERR_CORRUPT) run_refuse_stored(t->run, t->name, PART_SUMS, state, "an allowance");
     if (!run_note(t->run, err)) return;
+    t->credits.deducted = deducted;
     t->credits.carried = (struct carried){ .counted_ms = t->run->now_ms, .held = held };
     const bool is_incomplete = t->exist && load_fields(t);
-    if (is_incomplete) visit_credits(t, restore_grant);
+    if (is_incomplete) visit_credits(t, restore_grant, t);
     if (t->run->ledger.is_enabled) t->credits.events = &t->events;
     const decimal stored_credit = t->had_carry_overs ? gross_credit(&t->credits) : 0;
     if (t->had_carry_overs) count_holds(t, lasting, held);
     credits_divide(&t->credits, spent, lasting);
     if (t->had_carry_overs) add_carried_event(t, gross_credit(&t->credits) - stored_credit);
-    if (is_incomplete) visit_credits(t, restore_revocation);
+    if (is_incomplete) restore_revocations(t);
     plan_advance(t, lasting);
     t->credits.events = NULL;
     (void)run_note(t->run, buffer_end(&t->events));

@@ -19,7 +19,7 @@ struct credit {
     struct bytes request; /* the name of its key */
     decimal amount;
     int64_t end_ms;    /* 0: it does not expire */
-    int64_t hash;      /* of the request; only history_parse_credit sets it */
+    int64_t hash;      /* of the request; only the functions that parse or find a credit set it */
     uint32_t meters;   /* their digest (usage.h); only balance_find_credit sets it */
     bool is_to_topups; /* a refund that goes to purchased credit first */
 };
@@ -47,14 +47,12 @@ struct terms {
     struct buffer events; /* struct credit_event since the terms were stored, by time; only if the run has a ledger */
 };
 
-/* `state` is the field `terms`. Call terms_close also after an error. */
+/* `state` is the field `terms`. Set t->credits.deducted first. Call terms_close also after an error. */
 void terms_load(struct terms *t, struct bytes state, decimal spent, decimal lasting, decimal held);
 void terms_close(struct terms *t);
 
 /* For a new credit of any kind. A revocation has an end_ms if its top-up has. */
 void terms_add_credit(struct terms *t, const struct credit *credit);
-/* Of the lasting top-ups that are later than this one, positive and not revoked. It reads the later history. */
-decimal terms_sum_later_topups(struct terms *t, const struct credit *topup);
 
 /* The client's id of a top-up among the latest credits, as a view of *room. Empty if it is not found. */
 struct bytes terms_find_topup_id(struct terms *t, int64_t grant, struct key_room *room);
