@@ -46,9 +46,9 @@ static bool is_purchase(const struct credit *credit)
 }
 
 /* A revocation is newer than its top-up, so the walk meets it first. */
-struct topup_share topup_walk_share(struct topup_walk *w, const struct credit *topup)
+static struct topup_share walk_to(struct topup_walk *w, const struct credit *topup, bool needs_unrevoked)
 {
-    for (struct credit credit; is_purchase(topup) && next_credit(w, &credit);) {
+    for (struct credit credit; is_purchase(topup) && (w->rest > 0 || needs_unrevoked) && next_credit(w, &credit);) {
         if (strcmp(credit.kind, "revoke") == 0)
             revoked_sums_add_revocation(&w->revoked, w->balance->run, w->balance->name, credit.hash);
         if (!is_purchase(&credit)) continue;
@@ -61,10 +61,15 @@ struct topup_share topup_walk_share(struct topup_walk *w, const struct credit *t
     return (struct topup_share){ 0 };
 }
 
+struct topup_share topup_walk_share(struct topup_walk *w, const struct credit *topup)
+{
+    return walk_to(w, topup, true);
+}
+
 decimal topup_walk_left(struct topup_walk *w, const struct credit *topup)
 {
     if (topup->end_ms > 0) return credits_topup_left(&w->balance->terms.credits, topup->hash);
-    return w->rest > 0 ? topup_walk_share(w, topup).left : 0;
+    return walk_to(w, topup, false).left;
 }
 
 void topup_walk_release(struct topup_walk *w)

@@ -29,7 +29,7 @@ struct topup_share {
 
 /* These two need the top-up's hash, and must be asked for lasting top-ups from the newest to the oldest. */
 
-/* For any top-up. It reads nothing once the newer ones account for all that is left. */
+/* For any top-up. It stops reading once the newer ones account for all that is left. */
 decimal topup_walk_left(struct topup_walk *w, const struct credit *topup);
 /* For a lasting top-up. */
 struct topup_share topup_walk_share(struct topup_walk *w, const struct credit *topup);
