@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What is left of each top-up, partial revocations, expires_at, and raising a hold."""
+from itertools import accumulate
+
 import pytest
 
 from cluster import wait_digests, wait_mesh
@@ -38,6 +40,12 @@ def run_lines(api, name, story):
         run_line(api, name, line)
 
 
+def restart_as(node, program):
+    node.stop()
+    node.program = program
+    return HttpBudgets(wait_strict([node.start()])[0])
+
+
 # --- What is left
 
 def test_the_history_shows_what_is_left_of_each_topup(api, clock):  # noqa: F811
@@ -67,12 +75,28 @@ def test_a_topup_that_has_repaid_the_cap_has_only_the_rest_left(api):
 
 
 def test_every_page_of_thousands_of_topups_is_right(node):
-    api, count, spent = RespBudgets(node), 3000, 1001
-    run_many(node, [("TOPUP", "first", number, 3, "BUDGET", "a") for number in range(count)])
+    api, amounts, spent = RespBudgets(node), [2 if number % 20 == 0 else 3 for number in range(2000)], 1001
+    run_many(node, [("TOPUP", "first", number, 3, "BUDGET", "a") for number in range(len(amounts))])
     run_many(node, [("REVOKE", "first", number, "AMOUNT", 1, "REVOKE_ID", "part", "BUDGET", "a")
-                    for number in range(count)])
+                    for number, amount in enumerate(amounts) if amount == 2])
     api.charge("a", "x", spent)
-    assert left(api, limit=700) == {str(number): min(2, max(0, 2 * (number + 1) - spent)) for number in range(count)}
+    assert left(api, limit=700) == {str(number): min(amount, max(0, total - spent))
+                                    for number, (amount, total) in enumerate(zip(amounts, accumulate(amounts)))}
+
+
+def test_topups_without_a_time_count_as_the_oldest(cluster):
+    """Release 0.6.0 has no history. The one that is listed last pays first."""
+    node = cluster.new(*FLAGS)
+    current, node.program = node.program, release("0.6.0")
+    api = RespBudgets(wait_strict([node.start()])[0])
+    for id in "one", "two":
+        api.topup("a", id, 30)
+    api = restart_as(node, current)
+    api.topup("a", "new", 50)
+    api.charge("a", "x", 40)
+    assert left(api) == left(api, limit=1) == {"new": 50, "two": 20, "one": 0}
+    api.revoke("a", "two", amount=5, revoke_id="part")
+    assert left(api) == {"new": 50, "two": 15, "one": 0}
 
 
 # --- Partial revocations
@@ -243,12 +267,6 @@ def test_two_regions_count_a_revocation_once_and_end_all_copies_of_a_hold(start_
         home = second
     assert home.balance("held") == (0, 50, 50)
     assert (home.settle("held", "job", 5), home.balance("held")) == ("settled", (5, 0, 95))
-
-
-def restart_as(node, program):
-    node.stop()
-    node.program = program
-    return HttpBudgets(wait_strict([node.start()])[0])
 
 
 def test_release_0_9_0_and_this_one_agree_on_each_other_s_budgets(cluster, clock):  # noqa: F811
