@@ -256,6 +256,15 @@ class Model:
             cost, credit[1], self.used = cost - paid, credit[1] - paid, self.used + paid * (credit is period)
         self.bought -= cost
 
+    def take_back(self, amount):
+        """A negative top-up takes purchased credit, that which lasts longest first. The rest is like a cost."""
+        taken = min(amount, max(self.bought, 0))
+        amount, self.bought = amount - taken, self.bought - taken
+        for credit in reversed(sorted(self.expiring, key=lambda credit: credit[0])):
+            taken = min(amount, credit[1])
+            amount, credit[1] = amount - taken, credit[1] - taken
+        self.pay(amount)
+
     def pass_hour(self):
         self.hour += 1
         self.expiring = [credit for credit in self.expiring if credit[0] > self.hour]
@@ -274,7 +283,8 @@ def test_random_histories_follow_a_model(api, clock):  # noqa: F811
             model.allowance = int(api.set("a", amount, "day")["allowance"])
         elif step == "topup":
             api.topup("a", id, amount - 15)
-            model.bought += amount - 15
+            model.bought += max(amount - 15, 0)
+            model.take_back(max(15 - amount, 0))
         elif step == "expiring":
             api.topup("a", id, amount, ttl_ms=hours * HOUR - 30 * MINUTE)
             model.expiring.append([model.hour + hours - 0.5, amount])
