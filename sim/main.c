@@ -12,6 +12,7 @@
 #include "sim/application/stalled_disk.h"
 #include "sim/application/stuck_disks.h"
 #include "sim/application/transfers.h"
+#include "sim/budgets/corrections.h"
 #include "sim/budgets/forwarding.h"
 #include "sim/budgets/homes.h"
 #include "sim/budgets/long_outage.h"
@@ -130,6 +131,7 @@ static uint64_t run_once(const struct sim_arguments *a, uint64_t seed, const str
     if (budgets_have_seed(seed)) scenario_budget_availability(seed, tally);
     if (budgets_have_seed(seed)) scenario_forwarding_faults(seed, tally);
     if (subscriptions_have_seed(seed)) scenario_subscriptions(seed, tally);
+    if (subscriptions_have_seed(seed)) scenario_corrections(seed, tally);
     if (long_outage_has_seed(seed)) scenario_long_outage(seed, tally);
     if (homes_have_seed(seed)) scenario_budget_homes(seed, tally);
     if (listings_have_seed(seed)) scenario_listings(seed, tally);

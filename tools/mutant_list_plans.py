@@ -31,9 +31,9 @@ PLAN_MUTANTS = tuple(Mutant(*fields, scenario="SIM-90i") for fields in (
     ("refund_restores_revoked", "the refund of what a revoked top-up has paid lapses", REVERSAL,
      "if (lapsed == 0) return;", "if (lapsed >= 0) return;"),
     ("refund_lapses_first", "a refund first restores what has been paid since the latest revocation", REVERSAL,
-     "lasting_paid_up_to(b, revoked.lasting_paid);", "balance_paid_by_lasting_credit(b);"),
+     "paid < revoked.lasting_paid ? paid : revoked.lasting_paid;", "paid;"),
     ("refund_ignores_topups", "a refund to top-ups goes to purchased credit first", BALANCE,
-     "if (is_new && credit->is_to_topups)", "if (!is_new && credit->is_to_topups)"),
+     "if (credit->is_to_topups)", "if (credit->is_to_topups && lacking > 0)"),
     ("topups_ordered_by_clock", "top-ups are ordered by their steps", TERMS,
      "nextafter(score, INFINITY) : 0);", "score : 0);"),
 ))

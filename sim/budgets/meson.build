@@ -4,6 +4,7 @@ sim_sources += files(
   'budget_clients.c',
   'budget_model.c',
   'budget_step.c',
+  'corrections.c',
   'credit_model.c',
   'customer.c',
   'footprint.c',

@@ -97,6 +97,7 @@ static void read_budget(const struct budget_call *call, struct budget_reading *r
     reading->available = read_number(&row, "available");
     reading->spent = read_number(&row, "spent");
     reading->purchased = read_number(&row, "purchased");
+    reading->expiring = read_number(&row, "expiring");
     reading->allowance = read_number(&row, "allowance");
     reading->next_allowance = read_number(&row, "next_allowance");
     reading->period_end_ms = read_number(&row, "period_end");
@@ -127,6 +128,7 @@ static bool run_call(struct retrying_client *c, struct sim_session *session, str
     snprintf(name, sizeof name, BUDGET_NAME_FORMAT, sent->budget);
     struct budget_call call = { .step = &budget_steps[sent->action], .level = CONSISTENCY_STRICT };
     if (call.step->names != NAMES_NONE) call.budgets[call.count++].name = bytes_of_text(name);
+    if (sent->cap[0]) call.budgets[0].cap = bytes_of_text(sent->cap);
     for (enum budget_argument i = 0; i < ARGUMENT_COUNT; i++) {
         if (sent->arguments[i][0]) call.arguments[i] = bytes_of_text(sent->arguments[i]);
     }

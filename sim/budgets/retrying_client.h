@@ -23,6 +23,7 @@ struct text_call {
     enum budget_action action;
     uint32_t budget;
     char arguments[ARGUMENT_COUNT][CALL_TEXT_BYTES]; /* empty if missing */
+    char cap[CALL_TEXT_BYTES];                       /* likewise */
 
     /* The results. */
     enum budget_state state;
@@ -33,7 +34,7 @@ struct text_call {
 /* Some fields of a read. A missing number is -1. */
 struct budget_reading {
     int64_t sent_ms, ran_ms; /* the latter by its node's clock */
-    int64_t available, spent, purchased, allowance, next_allowance, period_end_ms;
+    int64_t available, spent, purchased, expiring, allowance, next_allowance, period_end_ms;
     char period[CALL_TEXT_BYTES], next_period[CALL_TEXT_BYTES];
 };
 

@@ -9,6 +9,7 @@
 #include "sim/application/stalled_disk.h"
 #include "sim/application/stuck_disks.h"
 #include "sim/application/transfers.h"
+#include "sim/budgets/corrections.h"
 #include "sim/budgets/forwarding.h"
 #include "sim/budgets/homes.h"
 #include "sim/budgets/leaks.h"
@@ -350,6 +351,7 @@ static const struct scenario scenarios[] = {
     { "SIM-90g", "refunds, revocations, replaced plans and deletions follow the reference", scenario_budget_reversals },
     { "SIM-90h", "an incomplete replica keeps only its own records of requests in memory", scenario_pinned_records },
     { "SIM-90i", "plans and purchases follow a payment provider's late and repeated webhooks", scenario_subscriptions },
+    { "SIM-90t", "... and negative top-ups and partial chargebacks take only what they should", scenario_corrections },
     { "SIM-90m", "paid traffic is never refused and its memory levels off, also with a member down",
       scenario_long_outage },
     { "SIM-90n", "... and the ids of events outside steps never stop a charge", scenario_long_outage_with_events },

@@ -97,7 +97,7 @@ def test_each_page_of_the_history_may_come_from_another_node(cluster, protocol):
         row for id in ids for row in (f"topup pay {id} 2", f"refund fee {id} 1"))
     assert column(whole[60:180], "at") == sorted(column(whole[60:180], "at"), key=datetime.fromisoformat, reverse=True)
     assert sorted(whole[180:], key=str) == sorted(
-        ({"type": "topup", "id": f"old {id}", "amount": "3"} for id in ids[:20]), key=str)
+        ({"type": "topup", "id": f"old {id}", "amount": "3", "left": "3"} for id in ids[:20]), key=str)
     for limit in 1, 7, 60, 100:
         assert read_pages(apis, "history", "a", limit=limit) == whole
 

@@ -229,11 +229,15 @@ def ask_about_budgets(http: Http) -> None:
         assert http.post(f"/v1/budgets/b/{step}?db=9", {**body, **other}).status == 422
     for step in "reserve", "charge":
         assert http.post(f"/v1/budgets/empty/{step}", BUDGET_STEPS[step]).status == 402
+    assert [http.post(f"/v1/budgets/empty/{step}", {"id": "raised", "amount": amount, "ttl_ms": 60_000}).status
+            for step, amount in (("reserve", 0), ("renew", 1))] == [200, 402]
     assert [http.get(f"/v1/budgets?db={db}").status for db in (9, 16)] == [200, 400]
     ask_about_admission(http)
     ask_about_imports(http)
     ask_about_repetitions(http)
     assert [ask_to_revoke(http, f"db={db}") for db in (9, 8, 10, 16)] == [200, 404, 409, 400]
+    assert [http.post("/v1/budgets/b/revoke?db=9", {"id": "pay", "amount": amount, "revoke_id": "part"}).status
+            for amount in (1, 2)] == [200, 422]
     assert ask_to_revoke(http, "db=9", If_Match='"x"') == 412
     for method, body in ("PUT", ALLOWANCE), ("DELETE", None):
         assert http(method, "/v1/budgets/b?db=9", body, {"If-None-Match": "*"}).status == 412
@@ -378,8 +382,10 @@ def ask_without_room(cluster: Cluster, contract: Contract) -> None:
 def ask_without_memory(cluster: Cluster, contract: Contract) -> None:
     [node] = wait_strict(cluster.start(1, "--data-dir", "none", "--max-memory", 16 << 20))
     http = Http(node.host, node.port, 30, contract)
+    assert http.post("/v1/budgets/paid/topup", {"id": "pay", "amount": 5}).status == 200
     fill_keys(node.redis())
     assert http("PUT", "/v1/budgets/b", ALLOWANCE).status == ask_to_import(http, "") == 507
+    assert http.post("/v1/budgets/paid/revoke", {"id": "pay", "amount": 1, "revoke_id": "part"}).status == 507
 
 
 def ask_another_region(cluster: Cluster, contract: Contract) -> None:

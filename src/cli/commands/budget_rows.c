@@ -14,16 +14,17 @@
 #define BALANCE_COLUMNS 0x1eu /* spent to cap */
 #define SCRIPT_COLUMNS 0x7ffu /* name to expires_at */
 #define PURCHASED_COLUMN 0x800u
-#define LIST_CSV_COLUMNS 0x7efffu /* all but carried and home */
-#define CSV_ONLY_COLUMNS 0x26000u /* tz, start and next_tz */
+#define LIST_CSV_COLUMNS 0x7efffu     /* all but carried and home */
+#define CSV_ONLY_COLUMNS 0x26000u     /* tz, start and next_tz */
+#define HISTORY_SCRIPT_COLUMNS 0x1ffu /* of history_columns: type to spent */
 
 static const char *const budget_columns[COLUMNS_MAX] = { "name",        "spent",     "held",       "available",
                                                          "cap",         "allowance", "period",     "period_spent",
                                                          "period_end",  "expiring",  "expires_at", "purchased",
                                                          "carried",     "tz",        "start",      "next_allowance",
                                                          "next_period", "next_tz",   "next_start", "home" };
-static const char *const history_columns[COLUMNS_MAX] = { "type",  "id",  "amount",    "at",   "expires_at",
-                                                          "start", "end", "allowance", "spent" };
+static const char *const history_columns[COLUMNS_MAX] = { "type", "id",        "amount", "at",   "expires_at", "start",
+                                                          "end",  "allowance", "spent",  "left", "revoke_id" };
 
 struct listed_row {
     struct bytes name, text; /* the name only in a list */
@@ -74,7 +75,8 @@ static void put_cell(struct output *out, struct sheet *sheet, const struct json_
     struct bytes text = { 0 };
     const bool exists = json_row_get(row, member, &text) && text.len <= NAME_BYTES_MAX;
     const bool is_name = strcmp(member, "name") == 0;
-    const bool is_user_text = exists && (is_name || strcmp(member, "id") == 0 || needs_guard(member, text));
+    const bool is_user_text = exists && (is_name || strcmp(member, "id") == 0 || strcmp(member, "revoke_id") == 0 ||
+                                         needs_guard(member, text));
     if (sheet && is_user_text) report_add_text_cell(sheet, out, text);
     if (sheet && !is_user_text) sheet_cell(sheet, exists ? text : bytes_of_text("-"), COLOUR_NONE);
     if (!sheet && exists) (is_name ? put_csv_name : is_user_text ? report_put_csv_text : output_shown)(out, text);
@@ -155,6 +157,7 @@ bool budget_rows_print(const struct budget_step *step, struct bytes rows, enum r
     if (is_one || is_list) used &= out->table ? ~CSV_ONLY_COLUMNS : SCRIPT_COLUMNS;
     if (format == REPORT_CSV || !(out->table || used == BALANCE_COLUMNS)) used = SCRIPT_COLUMNS;
     if (format == REPORT_CSV && is_list) used = LIST_CSV_COLUMNS;
+    if (format != REPORT_CSV && !out->table && !is_one && !is_list) used = HISTORY_SCRIPT_COLUMNS;
     for (uint32_t c = is_one, shown = 0; c < COLUMNS_MAX; c++) {
         if (used >> c & 1) members[shown++] = columns[c];
     }

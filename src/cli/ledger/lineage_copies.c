@@ -47,6 +47,7 @@ static struct row_digest step_key(const struct lineage_row *row)
     struct row_digest key = { .low = row->summary.type };
     key = row_digest_add(key, bytes_of_text(row->id ? row->id : ""));
     key = row_digest_add(key, bytes_of_text(lineage_row_detail(row, is_timed ? "of" : "first_budget")));
+    key = row_digest_add(key, bytes_of_text(lineage_row_detail(row, "revoke_id")));
     return add_number(key, is_timed ? row->summary.at_ms : row->amount);
 }
 

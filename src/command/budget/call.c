@@ -255,6 +255,7 @@ bool budget_transfer_run(const struct service *service, struct bytes step, struc
 void budget_call_release(struct budget_call *call)
 {
     survey_free(call->survey);
+    buffer_release(&call->others);
     buffer_release(&call->rows);
     buffer_release(&call->cursor);
     call->survey = NULL;

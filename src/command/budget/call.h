@@ -101,7 +101,10 @@ struct budget_call {
     bool is_replayed;    /* the step, or the plan with this `as_of`, had already taken effect */
     bool is_outdated;    /* the plan was ignored, because the budget has had a later one */
     uint32_t refused_by; /* the index of the budget, with BUDGET_IS_REFUSED or BUDGET_IS_BUSY */
-    struct buffer rows;  /* for budget_row_next */
+    /* The names of a reservation's budgets that the call has left out, as strings. They follow the first `count`
+     * budgets, and one of them may refuse a raise. */
+    struct buffer others;
+    struct buffer rows; /* for budget_row_next */
     uint32_t rows_count;
     struct buffer cursor;        /* of the next page; empty after the last */
     enum budget_refusal refusal; /* these two explain ERR_INVALID */

@@ -42,7 +42,9 @@ void caps_apply(struct balance *b, const struct named_budget *named, bool is_hel
 
 decimal caps_in_effect(const struct balance *b, const struct named_budget *named)
 {
-    return named->cap.ptr && named->cap_amount < b->cap && !is_writer(b->run) ? named->cap_amount : b->cap;
+    if (is_writer(b->run)) return b->cap;
+    if (budget_action_of(b->run->call->step) == BUDGET_RENEW) return read_caps(b->run, b->name).limit;
+    return named->cap.ptr && named->cap_amount < b->cap ? named->cap_amount : b->cap;
 }
 
 static void store_limit(struct budget_run *r, const struct named_budget *named)

@@ -13,7 +13,7 @@
 /* For a step that has a cap for this budget, before its amount is checked. A hold that is still open has been granted
  * already, so its resend does not fail. */
 void caps_apply(struct balance *b, const struct named_budget *named, bool is_held);
-/* The cap that the step's available amount includes. */
+/* The cap that the step's available amount includes. A spender's raise passes none, and is bound by rule (2). */
 decimal caps_in_effect(const struct balance *b, const struct named_budget *named);
 /* Rule (2). Call it after the step has closed its balances, also if it was refused. */
 void caps_store_limits(struct budget_run *r);

@@ -11,17 +11,50 @@ static struct bytes mark_field(struct bytes request, struct key_room *room)
     return name_join(bytes_of_text("mark "), int128_text(request_key_hash(request), digits), room);
 }
 
+/* The hold's mark. Each raise under a later carry-over adds the amount before it, and the mark of the increase. */
+static struct bytes read_marks(struct terms *t, struct bytes request, struct buffer *text)
+{
+    if (t->credits.carried.last_number == 0) return bytes_of(NULL, 0);
+    struct key_room room;
+    struct field field = { .name = mark_field(request, &room) };
+    (void)run_read_fields(t->run, run_key(t->run, t->name, PART_SUMS), &field, 1, text);
+    return field.text;
+}
+
+static int64_t take_mark(struct bytes *marks)
+{
+    int64_t mark;
+    return word_take_integer(marks, &mark) ? mark : 0;
+}
+
 int64_t carried_holds_mark(struct terms *t, struct bytes request)
 {
-    if (t->credits.carried.last_number == 0) return 0;
-    struct key_room room;
     struct buffer text = { 0 };
-    struct field field = { .name = mark_field(request, &room) };
-    int64_t mark;
-    (void)run_read_fields(t->run, run_key(t->run, t->name, PART_SUMS), &field, 1, &text);
-    if (!word_take_integer(&field.text, &mark)) mark = 0;
+    struct bytes marks = read_marks(t, request, &text);
+    const int64_t mark = take_mark(&marks);
     buffer_release(&text);
     return mark;
+}
+
+/* Returns the last mark. */
+static int64_t count_parts(struct carried *c, struct bytes marks, decimal amount, int sign)
+{
+    int64_t mark = take_mark(&marks);
+    decimal counted = 0;
+    for (decimal before; word_take_amount(&marks, &before); mark = take_mark(&marks)) {
+        const decimal part = amount_within(before, amount) - counted;
+        carried_count(c, mark, sign * part);
+        counted += part;
+    }
+    carried_count(c, mark, sign * (amount - counted));
+    return mark;
+}
+
+void carried_holds_count(struct terms *t, struct bytes request, decimal amount, int sign)
+{
+    struct buffer text = { 0 };
+    (void)count_parts(&t->credits.carried, read_marks(t, request, &text), amount, sign);
+    buffer_release(&text);
 }
 
 struct tally {
@@ -33,9 +66,7 @@ static void tally_hold(void *context, struct member_value member)
 {
     const struct tally *tally = context;
     decimal amount;
-    if (word_take_amount(&member.name, &amount))
-        carried_count(&tally->terms->credits.carried, carried_holds_mark(tally->terms, member.name),
-                      tally->sign * amount);
+    if (word_take_amount(&member.name, &amount)) carried_holds_count(tally->terms, member.name, amount, tally->sign);
 }
 
 /* Counts the holds that end after counted_ms, and up to this time. */
@@ -81,12 +112,30 @@ void carried_holds_begin(struct terms *t, struct bytes request, decimal amount)
     run_write_field(t->run, run_key(t->run, t->name, PART_SUMS), mark_field(request, &room), 0);
 }
 
+void carried_holds_raise(struct terms *t, struct bytes request, decimal amount, decimal raised)
+{
+    struct carried *c = &t->credits.carried;
+    struct key_room room;
+    struct buffer text = { 0 };
+    const struct bytes marks = read_marks(t, request, &text);
+    carried_count(c, c->last_number, raised - amount);
+    if (c->items.len > 0 && count_parts(c, marks, 0, 0) < c->last_number) {
+        word_add(run_text(t->run), marks.ptr ? marks : bytes_of_text("0"));
+        word_add_amount(&t->run->text, amount);
+        word_add_integer(&t->run->text, c->last_number);
+        run_write_field(t->run, run_key(t->run, t->name, PART_SUMS), mark_field(request, &room), 0);
+    }
+    buffer_release(&text);
+}
+
 void carried_holds_end(struct terms *t, struct bytes request, decimal amount)
 {
     struct key_room room;
-    const int64_t mark = carried_holds_mark(t, request);
-    carried_count(&t->credits.carried, mark, -amount);
-    if (mark != 0) run_delete_field(t->run, run_key(t->run, t->name, PART_SUMS), mark_field(request, &room));
+    struct buffer text = { 0 };
+    const struct bytes marks = read_marks(t, request, &text);
+    (void)count_parts(&t->credits.carried, marks, amount, -1);
+    if (marks.ptr) run_delete_field(t->run, run_key(t->run, t->name, PART_SUMS), mark_field(request, &room));
+    buffer_release(&text);
 }
 
 static void unmark_hold(void *terms, struct member_value member)

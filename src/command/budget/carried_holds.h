@@ -20,6 +20,10 @@ void carried_holds_expire(struct terms *t, int64_t until_ms, decimal lasting);
 void carried_holds_verify(struct terms *t, decimal held);
 
 void carried_holds_begin(struct terms *t, struct bytes request, decimal amount);
+/* The increase counts as a new hold, so it cannot use the credit that is carried already. */
+void carried_holds_raise(struct terms *t, struct bytes request, decimal amount, decimal raised);
+/* Counts an open hold once more or once less. */
+void carried_holds_count(struct terms *t, struct bytes request, decimal amount, int sign);
 /* For each hold that is removed. The amount is 0 if it has expired. */
 void carried_holds_end(struct terms *t, struct bytes request, decimal amount);
 /* Before the first `count` holds are removed, which have expired. */

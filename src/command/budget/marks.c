@@ -20,6 +20,8 @@ void marks_add(const struct command_context *c, const struct budget_call *call)
 {
     if (budget_step_has_id(call->step)) step_marks_add(call->marks, id_mark(c, call));
     if (has_left_record(call)) return;
+    for (struct reader others = reader_of(buffer_view(&call->others)); reader_left(&others) > 0;)
+        step_marks_add(call->marks, command_hash(c, reader_string(&others, SIZE_MAX)));
     for (uint32_t i = 0; i < call->count; i++) step_marks_add(call->marks, command_hash(c, call->budgets[i].name));
     for (uint32_t i = 0; i < call->limits_count; i++)
         step_marks_add(call->marks, command_hash(c, call->limits[i].name));

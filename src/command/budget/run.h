@@ -95,7 +95,7 @@ struct field {
     {                                                                                                                  \
         .name = {(const uint8_t *)(text), sizeof(text) - 1 }                                                           \
     }
-#define RUN_FIELDS_MAX 6u
+#define RUN_FIELDS_MAX 7u
 /* Replaces the contents of *room. Returns the hash's state. */
 struct read_result run_read_fields(struct budget_run *r, struct key key, struct field *fields, uint32_t count,
                                    struct buffer *room);

@@ -137,7 +137,8 @@ static bool check_available(struct spending *s, decimal amount)
         /* A resend is not checked, so its cap must not take away the credit of later holds. */
         const bool is_outdated = b->terms.exist && named->cap_amount < b->cap && held != NOT_HELD;
         if (named->cap.ptr && !is_outdated) caps_apply(b, named, held != NOT_HELD);
-        named->available = balance_available(b, named->cap.ptr || capped >> i & 1 || amount == 0 ? caps_in_effect(b, named) : 0);
+        named->available =
+            balance_available(b, named->cap.ptr || capped >> i & 1 || amount == 0 ? caps_in_effect(b, named) : 0);
         if (named->available >= needed || held >= amount) continue;
         call->refused_by = i;
         return false;

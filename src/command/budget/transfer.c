@@ -149,6 +149,22 @@ void transfer_write_result(const struct budget_call *call, struct buffer *out)
         buffer_signed(out, l->result.reset_ms);
     }
     if (call->reports_replay) buffer_u8(out, call->is_replayed);
+    if (call->refused_by < call->count) return;
+    buffer_string(out, call->budgets[call->refused_by].name);
+    buffer_signed(out, call->budgets[call->refused_by].available);
+}
+
+/* For a raise that was refused by a budget that the call has left out. */
+static bool read_refusing_budget(struct reader *r, struct budget_call *call)
+{
+    if (call->refused_by >= BUDGETS_MAX) return false;
+    struct named_budget *budget = &call->budgets[call->refused_by];
+    buffer_clear(&call->others);
+    buffer_string(&call->others, reader_string(r, reader_left(r)));
+    struct reader others = reader_of(buffer_view(&call->others));
+    budget->name = reader_string(&others, SIZE_MAX);
+    budget->available = reader_signed(r);
+    return !call->others.failed && budget->name.len > 0;
 }
 
 static bool read_row(struct bytes result, struct budget_call *call)
@@ -181,6 +197,6 @@ bool transfer_read_result(struct bytes result, struct budget_call *call)
     }
     call->is_replayed = call->reports_replay && reader_u8(&r);
     const bool names_limit = call->batch.count > 0 || call->batch.is_rejected;
-    return reader_end(&r) == ERR_OK && call->refused_by < call->count &&
+    return (call->refused_by < call->count || read_refusing_budget(&r, call)) && reader_end(&r) == ERR_OK &&
            (!names_limit || call->batch.decisive < call->batch.count);
 }
