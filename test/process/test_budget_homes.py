@@ -47,6 +47,9 @@ def test_only_the_home_runs_steps_and_both_regions_serve_reads(cluster):
     refusal = west.http.post("/v1/budgets/acme/charge", {"id": "new", "amount": 1})
     assert (refusal.status, refusal.json["home"], west.digest()) == (421, "east", digest)
     assert homes(west) == {"acme": "east", "own": "west"}
+    rows = output_at(west, "export", "--match", "acme")
+    for words, stdin in (("import", "--set"), rows), (("budget", "delete", "--match", "a*"), ""):
+        assert "region east" in output_at(west, *words, stdin=stdin, status=1) and west.digest() == digest
 
     assert RespBudgets(west).charge("unused", "refused", 1) == "refused"
     assert home.topup("unused", "paid", 1) == "credited" and home.delete("acme") == "deleted"

@@ -20,7 +20,7 @@ START_MS = (int(time.time() * 1000) // DAY_MS - 1) * DAY_MS  # yesterday
 SAMPLES = {"db": 10, "ack": 0, "ipv6_prefix": 60, "status": 403, "cost": 80, "ttl_ms": 600_000, "lower": -900,
            "upper": 900, "at": START_MS, "start": START_MS, "as_of": START_MS, "from": START_MS,
            "to": START_MS + DAY_MS, "window": "1h", "period": "day", "amount": 0, "allowance": 5, "type": "hash",
-           "id": "a", "consumer": "a"}
+           "id": "a", "consumer": "a", "expires_at": START_MS + 9 * DAY_MS}
 TIMES = "from", "to"  # they are declared as strings, but may be Unix milliseconds
 # What an operation needs besides the fields and parameters that openapi.json requires.
 NEEDED = {"/v1/limits": ["limits"], "/v1/increments": ["name"], "/v1/records": ["name"], "/v1/meters": ["from"],

@@ -395,7 +395,7 @@ def ask_another_region(cluster: Cluster, contract: Contract) -> None:
     wait_digests(nodes)
     assert ask_budget_steps(west, "") + [ask_to_revoke(west, ""), ask_to_import(west, "")] == [421] * 9
     assert west("PUT", "/v1/budgets/b", ALLOWANCE).status == west("DELETE", "/v1/budgets/b").status == 421
-    for http, fields, status in [(west, {}, 421), (east, {"to": "up"}, 400), (west, {"checkpoint": 1}, 503),
+    for http, fields, status in [(west, {}, 421), (east, {"to": "up"}, 400), (west, {"checkpoint": "1"}, 503),
                                  (east, {}, 200)]:
         assert http.post("/v1/budget-take-over", {"from": "east", "to": "west", **fields}).status == status
 

@@ -243,6 +243,14 @@ def test_a_refused_writer_lowers_the_cap_and_resends_still_succeed(users):
     assert_highest_cap(spender, 50)
 
 
+def test_a_raise_stays_within_the_cap_that_a_writer_last_passed(users):
+    spender, writer = users
+    assert [writer.charge("a", "x", 20, cap=50), spender.reserve("a", "job", 5, DAY, cap=50)] == ["charged", "held"]
+    assert [spender.renew("a", "job", DAY, amount=amount) for amount in (31, 10)] == ["refused", "held"]
+    assert writer.charge("a", "lower", 99, cap=35) == "refused"
+    assert [spender.renew("a", "job", DAY, amount=amount) for amount in (16, 15)] == ["refused", "held"]
+
+
 def test_a_lowered_cap_stays_low_after_its_use_is_paid_back(users):
     spender, writer = users
     writer.set("a", 0, "month")

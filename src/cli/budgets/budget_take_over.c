@@ -34,10 +34,10 @@ struct shard_move {
     const struct options *options;
     struct take_over *all;
     struct site old_home, new_home;
-    bool is_connected;      /* the contacted node reaches a member of the old home */
-    const char *old_member; /* one that is still on release 0.9.0, or NULL */
-    int64_t checkpoint;     /* the latest that the old home has returned */
-    struct request last;    /* explains a failure */
+    bool is_connected;                  /* the contacted node reaches a member of the old home */
+    const char *old_member;             /* one that is still on release 0.9.0, or NULL */
+    char checkpoint[INT128_TEXT_BYTES]; /* the latest that the old home has returned, or empty */
+    struct request last;                /* explains a failure */
 };
 
 /* --- The regions --- */
@@ -131,7 +131,8 @@ static bool move_database(struct shard_move *m, struct site *site, uint32_t db, 
         page = post(m, site, db, body, clock_ms() + PAGE_PATIENCE_MS);
         int64_t moved = 0;
         if (ask_integer(page, "moved", &moved)) *count += (uint64_t)moved;
-        (void)ask_integer(page, "checkpoint", &m->checkpoint);
+        const char *checkpoint = ask_text(page, "checkpoint");
+        if (checkpoint) snprintf(m->checkpoint, sizeof m->checkpoint, "%s", checkpoint);
     } while (ask_text(page, "cursor"));
     json_decref(page);
     return page != NULL;
@@ -151,12 +152,11 @@ static bool move_budgets(struct shard_move *m, struct site *site, uint64_t *coun
 static bool await_arrival(struct shard_move *m)
 {
     const uint64_t deadline_ms = clock_ms() + (m->options->flags.force ? PAGE_PATIENCE_MS : ARRIVAL_PATIENCE_MS);
-    bool has_arrived = m->checkpoint == 0;
-    for (size_t i = 0; i < site_size(&m->new_home) && m->checkpoint > 0; i++, m->new_home.current++) {
+    bool has_arrived = m->checkpoint[0] == '\0';
+    for (size_t i = 0; i < site_size(&m->new_home) && m->checkpoint[0] != '\0'; i++, m->new_home.current++) {
         struct site node = { 0 };
         site_add(&node, site_node(&m->new_home));
-        json_t *body =
-            json_pack("{s:s,s:s,s:I}", "from", m->all->from, "to", m->all->to, "checkpoint", (json_int_t)m->checkpoint);
+        json_t *body = json_pack("{s:s,s:s,s:s}", "from", m->all->from, "to", m->all->to, "checkpoint", m->checkpoint);
         json_t *response =
             post(m, &node, 0, body, has_arrived ? lesser(deadline_ms, clock_ms() + PAGE_PATIENCE_MS) : deadline_ms);
         has_arrived |= response != NULL;

@@ -110,7 +110,7 @@ static void answer_take_over(struct exchange *x, const struct budget_call *call)
 {
     struct buffer *body = &x->answer->body;
     buffer_printf(body, "{\"moved\":%u", call->moved);
-    if (call->checkpoint > 0) buffer_printf(body, ",\"checkpoint\":%lld", (long long)call->checkpoint);
+    if (call->checkpoint > 0) buffer_printf(body, ",\"checkpoint\":\"%lld\"", (long long)call->checkpoint);
     buffer_u8(body, '}');
     if (call->cursor.len > 0) extend_body(x, "cursor", buffer_view(&call->cursor));
 }
