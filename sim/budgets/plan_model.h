@@ -21,12 +21,17 @@ struct plan_model {
     int64_t restart_ms, next_restart_ms, as_of_ms;
     struct model_plan_call calls[MODEL_CALLS_MAX]; /* those with that as_of */
     uint32_t calls_count;
+    struct model_start_record {
+        int64_t period_ms;  /* the start of the period that this describes */
+        int64_t renewal_ms; /* later than that, if an import has moved the start */
+        enum { BEGUN_BY_RENEWAL, BEGUN_AND_CONFIRMED, BEGUN_BY_CALL } cause;
+    } start;
 };
 
 enum plan_outcome { PLAN_UNCHANGED, PLAN_CHANGED, PLAN_REPLAYED, PLAN_OUTDATED, PLAN_SKIPPED };
 
 enum plan_outcome plan_model_set(struct plan_model *p, struct credit_model *m, struct model_plan_call call);
-/* For an import that updates. It leaves a scheduled change alone. */
+/* For an import. It leaves a scheduled change alone. */
 enum plan_outcome plan_model_update(struct plan_model *p, struct credit_model *m, struct model_plan_call call,
                                     bool is_dry_run);
 

@@ -224,7 +224,88 @@ RENEWALS = {
         charge x 100
         set 900 month restart start=02-10 as_of=02-10 -> 800"""}
 
-STORIES = RESTARTS | EVENT_TIMES | RENEWALS
+LAGS = {
+    "the provider starts each period 2 s after the renewal": """
+        set 100 month restart start=01-15T12:00 as_of=01-15T12:00
+        charge january 100
+        at 02-15T12:01
+        charge february 100
+        set 100 month restart start=2031-02-15T12:00:02Z as_of=2031-02-15T12:00:02Z -> 0 period_spent=100
+        at 03-15T12:01
+        charge march 100
+        set 100 month restart start=2031-03-15T12:00:04Z as_of=2031-03-15T12:00:04Z -> 0
+        at 04-15T12:01
+        charge april 100
+        set 100 month restart start=2031-04-15T12:00:06Z -> 0 spent=400 period_end=2031-05-15T12:00:06Z""",
+    "lags of 5 minutes do not add up, and a longer one begins a period": """
+        set 100 month restart start=01-15T12:00
+        at 02-15T12:06
+        charge february 60
+        set 100 month restart start=02-15T12:05 -> 40 period_start=02-15T12:00 period_end=03-15T12:05
+        at 03-15T12:11
+        charge march 60
+        set 100 month restart start=03-15T12:10 -> 40
+        at 04-15T12:16
+        charge april 60
+        set 100 month restart start=2031-04-15T12:15:01Z -> 100""",
+    "an hourly plan starts late": """
+        set 100 hour restart start=01-15T12:00
+        at 01-15T13:03
+        charge x 60
+        set 100 hour restart start=01-15T13:02 -> 40 period_end=01-15T14:02""",
+    "a trial converts just after it has renewed": """
+        set 50 month restart start=01-15T12:00
+        at 02-15T12:02
+        charge x 50
+        set 9000 year restart start=02-15T12:01 -> 8950 period_end=2032-02-15T12:01:00Z""",
+    "a trial converts minutes after its start": """
+        set 500 month restart start=01-15T12:06
+        charge x 500
+        set 500 month restart start=01-15T12:08 -> 500""",
+    "a trial without a restart converts minutes after its start": """
+        set 500 month start=01-15T12:06
+        charge x 500
+        set 500 month restart start=01-15T12:08 -> 500""",
+    "an upgrade follows the webhook of a renewal by minutes": """
+        set 100 month restart start=01-15T12:00 as_of=01-15T12:00
+        at 02-15T12:04
+        set 100 month restart start=02-15T12:01 as_of=02-15T12:01
+        charge x 100
+        set 100 month restart start=02-15T12:02 as_of=02-15T12:02 -> 0
+        set 500 month restart start=02-15T12:03 as_of=02-15T12:03 -> 500""",
+    "a webhook arrives between the renewal and the provider's start": """
+        set 100 month restart start=01-15T12:00
+        at 02-15T12:01
+        charge x 60
+        set 100 month restart start=02-15T12:04 -> 40 next_start= period_end=03-15T12:04
+        set 200 month restart start=02-15T12:04 -> 140
+        at 02-15T12:05 -> 140
+        at 03-15T12:05 -> 200""",
+    "a scheduled downgrade starts late": """
+        set 100 month restart start=01-15T12:00 as_of=01-15T12:05
+        set 50 month restart start=02-15T12:00 as_of=01-15T12:05
+        at 02-15T12:02
+        charge x 50
+        set 50 month restart start=02-15T12:01 as_of=02-15T12:01 -> 0 period_end=03-15T12:01""",
+    "a cancellation is scheduled for just after a later renewal": """
+        set 100 month restart start=01-15T12:00
+        set 0 month restart start=04-15T12:04 -> 100 next_start=04-15T12:00
+        at 04-15T12:01 -> 0
+        set 0 month restart start=04-15T12:04 -> 0""",
+    "a late start in February does not move the 31st": """
+        at 01-31T10:00
+        set 500 month restart start=01-31T09:00
+        at 02-28T09:03
+        charge x 100
+        set 500 month restart start=02-28T09:02 -> 400 start=01-31T09:02 period_end=03-31T09:02
+        at 03-29T00:00 -> 400""",
+    "nor does an early one": """
+        at 01-31T10:00
+        set 500 month restart start=01-31T09:00
+        at 02-28T09:03
+        set 500 month restart start=02-28T08:58 -> 500 period_end=03-31T08:58"""}
+
+STORIES = RESTARTS | EVENT_TIMES | RENEWALS | LAGS
 
 
 @pytest.fixture
@@ -269,6 +350,19 @@ def test_how_much_earlier_a_start_may_be_to_renew(api, period, old_start, minute
         api.charge(name, "x", 500)
         begin = datetime(2031, 1, 15, 12, 12) - timedelta(minutes=early)
         assert int(api.set(name, 500, period, start=f"{begin.isoformat()}Z")["available"]) == available
+
+
+@pytest.mark.parametrize("imported", ["2031-01-10T09:00:00Z", "2029-06-10T09:00:00Z"], ids=["current", "anchor"])
+def test_a_restart_just_after_an_imported_start_continues_the_period(api, imported):
+    for begin, available in ("09:00:00", 100), ("09:00:02", 100), ("09:05:00", 100), ("09:05:01", 500):
+        new, moved = f"new {begin}", f"moved {begin}"
+        api.call("import", new, allowance=500, period="month", start=imported, period_spent=400)
+        api.set(moved, 500, "month")
+        api.charge(moved, "x", 400)
+        assert api.call("import", moved, start=imported, update=True) == "updated"
+        for name in new, moved:
+            row = api.set(name, 500, "month", restart=True, start=f"2031-01-10T{begin}Z")
+            assert (int(row["available"]), row["period_end"]) == (available, f"2031-02-10T{begin}Z"), name
 
 
 def test_events_in_any_order_leave_the_latest_plan(api):

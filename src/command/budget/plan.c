@@ -1,11 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/budget/plan.h"
 
+#include "command/budget/plan_versions.h"
 #include "command/meter/usage_range.h"
-
-#define KEPT_CYCLE_WORD "renewal"
-
-static const char *const stage_names[] = { [PLAN_SCHEDULED] = "next", [PLAN_SWITCHED] = "previous" };
 
 /* A stored zone that is missing is this node's fault. A granted request then goes on in the stored period. */
 bool plan_load_zone(struct budget_run *r, const char *name, bool is_stored, struct buffer *file,
@@ -41,34 +38,101 @@ static void set_stage(struct terms *t, enum plan_stage stage)
 
 /* --- Storage --- */
 
-/* The allowance differs from that of the credits by rule (2) of terms.h. */
+/* A period that begins inside the credits' own has been begun by another region, unless a wrong clock has left it. */
+static bool follows_plan(const struct credits *credits, const struct plan_state *s)
+{
+    if (!allowance_equal(&s->allowance, &credits->allowance)) return false;
+    const int64_t start_ms = s->stamp.start.ms;
+    return start_ms <= credits->period_start_ms || start_ms >= credits_renewal_ms(credits) ||
+           start_ms == credits->origin.start_ms;
+}
+
+static void adopt(struct terms *t, const struct plan_state *s, enum plan_sync sync)
+{
+    t->plan = s->plan;
+    t->stamp = s->stamp;
+    t->plan_sync = sync;
+    t->have_changed |= sync == PLAN_MERGED;
+    set_stage(t, s->plan.stage);
+}
+
 void plan_load(struct terms *t, struct bytes field)
 {
-    struct allowance a;
-    if (!allowance_decode(&field, &a) || a.period == PERIOD_NONE) return;
-    const struct grant *period = credits_current_period(&t->credits);
-    if (period && period->end_ms <= t->run->now_ms) t->credits.allowance = a; /* for the renewal */
-    if (!allowance_equal(&a, &t->credits.allowance)) (void)apply_allowance(t, &a);
-    const bool is_scheduled = bytes_equal(word_take(&field), bytes_of_text(stage_names[PLAN_SCHEDULED]));
-    if (word_take_time(&field, &t->plan.switch_ms) && allowance_decode(&field, &t->plan.other) &&
-        t->plan.other.period != PERIOD_NONE && credits_current_period(&t->credits))
-        set_stage(t, is_scheduled ? PLAN_SCHEDULED : PLAN_SWITCHED);
-    t->plan.keeps_cycle = bytes_equal(word_take(&field), bytes_of_text(KEPT_CYCLE_WORD));
-    t->plan.stored_stage = t->plan.stage;
+    struct plan_merge merge;
+    const struct plan_state *s = &merge.result.state;
+    if (!plan_state_decode(&field, &merge.result.state)) return;
+    const bool is_merged = plan_versions_merge(t, &s->stamp, &merge);
+    if (follows_plan(&t->credits, s) && (!is_merged || merge.allowance_max <= s->allowance.amount))
+        adopt(t, s, is_merged ? PLAN_MERGED : PLAN_AS_STORED);
+    else
+        t->plan_sync = PLAN_UNRESTORED;
 }
 
 void plan_store(struct terms *t)
 {
-    struct buffer *text = run_text(t->run);
-    allowance_encode(&t->credits.allowance, text);
-    if (t->plan.stage != PLAN_STEADY) {
-        word_add(text, bytes_of_text(stage_names[t->plan.stage]));
-        word_add_integer(text, t->plan.switch_ms);
-        allowance_encode(&t->plan.other, text);
-        if (t->plan.keeps_cycle) word_add(text, bytes_of_text(KEPT_CYCLE_WORD));
+    if (t->plan_sync == PLAN_MERGED) {
+        const struct plan_merge merge = plan_versions_read(t);
+        plan_versions_store(t, &merge.result.order);
+    } else if (t->plan.stage != t->plan.stored_stage) {
+        plan_versions_store_stage(t);
     }
-    run_write_field(t->run, run_key(t->run, t->name, PART_SUMS), bytes_of_text("allowance"), 0);
-    t->plan.stored_stage = t->plan.stage;
+}
+
+/* --- Restoring, by rule (4) --- */
+
+/* Makes the current allowance the one that applies in the period with this start. */
+static void choose_stage(struct plan_state *s, int64_t period_ms)
+{
+    const enum plan_stage stage = period_ms < s->plan.switch_ms ? PLAN_SCHEDULED : PLAN_SWITCHED;
+    if (s->plan.stage == PLAN_STEADY || s->plan.stage == stage) return;
+    const struct allowance former = s->allowance;
+    s->allowance = s->plan.other;
+    s->plan.other = former;
+    s->plan.stage = stage;
+}
+
+/* When the plan was set. Any later time would let a read move the period's end, and so skip a renewal. */
+static int64_t change_time_ms(const struct terms *t, const struct plan_stamp *stamp)
+{
+    const struct grant *period = credits_current_period(&t->credits);
+    const int64_t ms = stamp->changed_ms > 0 ? stamp->changed_ms : period ? period->end_ms - 1 : INT64_MAX;
+    return later_ms(ms < t->run->now_ms ? ms : t->run->now_ms, later_ms(t->credits.period_start_ms, stamp->start.ms));
+}
+
+static bool restore_credits(struct terms *t, const struct plan_merge *merge, const struct time_zone *zone,
+                            decimal spent, decimal lasting)
+{
+    struct credits *credits = &t->credits;
+    const struct allowance *a = &merge->result.state.allowance;
+    const struct plan_stamp *stamp = &merge->result.state.stamp;
+    const int64_t at_ms = change_time_ms(t, stamp), own_ms = credits->period_start_ms;
+    if (!credits_current_period(credits)) {
+        if (!run_note(t->run, credits_set_allowance(credits, a, at_ms, zone))) return false;
+    } else if (stamp->start.ms > own_ms && allowance_period_start_ms(a, zone, at_ms) > own_ms) {
+        const decimal earlier_costs = amount_within(stamp->period_base - credits->spent, spent - credits->spent);
+        credits_divide(credits, credits->spent + earlier_costs, lasting);
+        t->past = credits_restart(credits, a, at_ms, zone);
+        credits->period_start_ms = stamp->start.ms;
+    }
+    struct grant *period = credits_current_period(credits);
+    const decimal highest = merge->allowance_max > a->amount ? merge->allowance_max : a->amount;
+    if (credits->period_start_ms > 0 && period->amount < highest) period->amount = highest;
+    credits_divide(credits, spent, lasting);
+    return run_note(t->run, credits_set_allowance(credits, a, at_ms, zone));
+}
+
+void plan_restore(struct terms *t, decimal spent, decimal lasting)
+{
+    if (t->plan_sync != PLAN_UNRESTORED) return;
+    struct plan_merge merge = plan_versions_read(t);
+    struct plan_state *s = &merge.result.state;
+    struct buffer file = { 0 };
+    struct time_zone zone;
+    choose_stage(s, later_ms(t->credits.period_start_ms, s->stamp.start.ms));
+    if (t->run->err == ERR_OK && plan_load_zone(t->run, s->allowance.zone, true, &file, &zone) &&
+        restore_credits(t, &merge, &zone, spent, lasting))
+        adopt(t, s, PLAN_MERGED);
+    buffer_release(&file);
 }
 
 /* --- Advancing --- */
@@ -142,18 +206,12 @@ void plan_advance(struct terms *t, decimal lasting)
 
 /* --- Setting --- */
 
-static void store_change(struct terms *t)
-{
-    t->exist = t->have_changed = true;
-    plan_store(t);
-}
-
 void plan_schedule(struct terms *t, const struct allowance *a, int64_t switch_ms, bool keeps_cycle)
 {
     REQUIRE(switch_ms > t->run->now_ms && credits_current_period(&t->credits));
     t->plan = (struct plan){ .switch_ms = switch_ms, .keeps_cycle = keeps_cycle, .other = *a };
     set_stage(t, PLAN_SCHEDULED);
-    store_change(t);
+    t->have_changed = true;
 }
 
 void plan_replace(struct terms *t, const struct allowance *a, const struct time_zone *zone, int64_t now_ms,
@@ -163,8 +221,10 @@ void plan_replace(struct terms *t, const struct allowance *a, const struct time_
     if (begins_period) {
         const struct past_period past = credits_restart(&t->credits, a, now_ms, zone);
         if (past.end_ms > 0) t->past = past;
-    } else if (!run_note(t->run, credits_set_allowance(&t->credits, a, now_ms, zone))) {
-        return;
+    } else {
+        /* An allowance whose start is ahead of the period's would count as not having started. */
+        if (now_ms > t->run->now_ms) t->credits.period_start_ms = later_ms(t->credits.period_start_ms, now_ms);
+        (void)run_note(t->run, credits_set_allowance(&t->credits, a, now_ms, zone));
     }
-    store_change(t);
+    t->exist = t->have_changed = true;
 }

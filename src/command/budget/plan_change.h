@@ -6,7 +6,11 @@
  *      that begins then. A restart that undoes a scheduled change of the period may return to the former cycle.
  *  (3) A new restart begins a period, unless the current one began no earlier. All its spending then belongs to the
  *      new allowance.
- *  (4) Any other change begins a period only if it moves the coming renewal a little, and into the past. */
+ *  (4) Any other change begins a period only if it moves the coming renewal a little, and into the past.
+ *  (5) A provider may start its period up to 5 minutes after a renewal, a scheduled change or an imported start. Such a
+ *      restart continues the period, and the cycle moves to its start, so that the differences do not add up. Once a
+ *      restart has confirmed the period, one with another allowance or period is a new purchase.
+ *  (6) A restart that is scheduled for up to 5 minutes after a renewal takes the place of that renewal. */
 #ifndef QUIPU_COMMAND_BUDGET_PLAN_CHANGE_H
 #define QUIPU_COMMAND_BUDGET_PLAN_CHANGE_H
 
@@ -24,6 +28,10 @@ struct plan_change {
     enum start_kind start_kind;
     bool has_zone;    /* the client has named one */
     int64_t as_of_ms; /* 0: there is none */
+    bool is_import;
+
+    /* The current period's. The caller sets it before resolving a restart, and plan_change_apply updates it. */
+    struct period_start period;
 
     /* Set by plan_change_resolve. */
     int64_t start_ms; /* when it takes effect */
@@ -45,7 +53,7 @@ void plan_change_release(struct plan_change *c);
 
 bool plan_change_begins_period(const struct terms *t, const struct plan_change *c);
 bool plan_change_has_effect(const struct terms *t, const struct plan_change *c);
-/* Stores and logs the change, if it has an effect. */
-void plan_change_apply(struct balance *b, const struct plan_change *c);
+/* Makes and logs the change, if it has an effect. The caller stores the plan. */
+void plan_change_apply(struct balance *b, struct plan_change *c);
 
 #endif

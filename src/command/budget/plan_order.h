@@ -8,22 +8,11 @@
  *  (3) Once a budget has had a restart, a scheduled change counts as one when it takes effect. So a repeated webhook
  *      does not undo a cancellation.
  *
- * The state is the field `plan_order` of NAME:sums. Only a call with `restart` or `as_of` creates it. */
+ * The state is a struct plan_order. Only a call with `restart` or `as_of` creates it. */
 #ifndef QUIPU_COMMAND_BUDGET_PLAN_ORDER_H
 #define QUIPU_COMMAND_BUDGET_PLAN_ORDER_H
 
 #include "command/budget/plan_change.h"
-
-#define PLAN_ORDER_CALLS_MAX 32u
-
-/* A time is 0 if there is none. */
-struct plan_order {
-    int64_t restart_ms;      /* the latest that has begun */
-    int64_t next_restart_ms; /* one that is still ahead */
-    int64_t as_of_ms;
-    int64_t calls[PLAN_ORDER_CALLS_MAX]; /* the digests of the latest calls with that `as_of` */
-    uint32_t calls_count;
-};
 
 struct plan_order plan_order_load(const struct terms *t);
 /* Applies the change, unless it is outdated or repeated, which it notes in the run's call. */

@@ -122,11 +122,12 @@ static void read_row(struct balance *b, struct imported_row *row)
                              budget_argument_names[i]);
     }
     row->plan.keeps_scheduled = b->terms.plan.stage == PLAN_SCHEDULED;
+    row->plan.is_import = true;
     row->request = row->plan;
     (void)plan_change_resolve(&b->terms, &row->plan);
 }
 
-static enum budget_state create(struct balance *b, const struct imported_row *row)
+static enum budget_state create(struct balance *b, struct imported_row *row)
 {
     struct budget_run *r = b->run;
     if (row->period_spent > 0 && (!row->has_plan || row->plan.start_ms > r->now_ms))
@@ -134,7 +135,7 @@ static enum budget_state create(struct balance *b, const struct imported_row *ro
     run_require_memory(r);
     if (r->err != ERR_OK || row->is_dry_run) return BUDGET_IS_CREATED;
     balance_create(b);
-    if (row->has_plan) plan_change_apply(b, &row->plan);
+    if (row->has_plan) plan_order_apply(b, &row->request);
     chain_add_plan(row->chain);
     if (row->period_spent > 0) balance_add_imported_cost(b, row->period_spent);
     chain_add_unlisted(row->chain);
