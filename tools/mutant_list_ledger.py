@@ -7,6 +7,7 @@ CREDITS = "src/command/budget/credits.c"
 HEADS = "src/command/ledger/heads.c"
 QUEUE = "src/command/ledger/queue.c"
 SPENDING = "src/command/budget/spending.c"
+TIMELINE = "src/command/budget/timeline.c"
 
 # scenario, name, rule, file, old text, new text
 LEDGER_MUTANTS = tuple(Mutant(name, rule, file, old, new, scenario=scenario)
@@ -21,6 +22,8 @@ LEDGER_MUTANTS = tuple(Mutant(name, rule, file, old, new, scenario=scenario)
      "is_writable(chain) && run_of(chain)->has_written", "is_writable(chain)"),
     ("SIM-92", "ledger_dates_events_at_step", "a renewal or expiry has the time at which it took effect", CHAIN,
      "    row.at_ms = event->at_ms;\n", ""),
+    ("SIM-92", "ledger_lapses_before_hold", "carried credit lapses when its hold expires", TIMELINE,
+     "if (r->err == ERR_OK && ends.count > 0) replay(", "if (r->err != ERR_OK && ends.count > 0) replay("),
     ("SIM-92", "ledger_summary_counts_one", "a summary has the number of its costs", CHAIN,
      "{ costs->count + 1,", "{ 1,"),
     ("SIM-92", "ledger_refuses_settlement", "a full ledger refuses only new charges and holds", SPENDING,

@@ -3,7 +3,7 @@
 
 #include <float.h>
 
-#define MANY_HOLDS 1024u /* if more have expired, reading the open ones may be faster */
+#define MANY_HOLDS 128u /* if more have expired, reading the open ones may be faster */
 
 static struct bytes mark_field(struct bytes request, struct key_room *room)
 {
@@ -69,18 +69,32 @@ static void tally_hold(void *context, struct member_value member)
     if (word_take_amount(&member.name, &amount)) carried_holds_count(tally->terms, member.name, amount, tally->sign);
 }
 
+static void tally_unmarked_hold(void *context, struct member_value member)
+{
+    const struct tally *tally = context;
+    decimal amount;
+    if (word_take_amount(&member.name, &amount)) carried_count(&tally->terms->credits.carried, 0, tally->sign * amount);
+}
+
+/* Marks matter only if some of the counted holds have begun after the oldest carry-over. */
+static member_visitor *tally_for(const struct carried *c)
+{
+    const struct carry_over *oldest = (const void *)c->items.ptr;
+    return c->items.len > 0 && oldest->held != c->held ? tally_hold : tally_unmarked_hold;
+}
+
 /* Counts the holds that end after counted_ms, and up to this time. */
-static void tally_holds(struct terms *t, double until_ms, int sign)
+static void tally_holds(struct terms *t, member_visitor *tally, double until_ms, int sign)
 {
     const struct sorted_range range = { RANGE_BY_SCORE, .low.score = (double)t->credits.carried.counted_ms + 1,
                                         .high.score = until_ms };
-    run_visit(t->run, run_key(t->run, t->name, PART_ENTRIES), &range, tally_hold, &(struct tally){ t, sign });
+    run_visit(t->run, run_key(t->run, t->name, PART_ENTRIES), &range, tally, &(struct tally){ t, sign });
 }
 
-static void recount_holds(struct terms *t)
+static void recount_holds(struct terms *t, member_visitor *tally)
 {
     carried_forget_holds(&t->credits.carried);
-    tally_holds(t, DBL_MAX, 1);
+    tally_holds(t, tally, DBL_MAX, 1);
 }
 
 void carried_holds_expire(struct terms *t, int64_t until_ms, decimal lasting)
@@ -90,15 +104,16 @@ void carried_holds_expire(struct terms *t, int64_t until_ms, decimal lasting)
     const uint32_t expired = run_count_scores(t->run, entries, (double)c->counted_ms + 1, (double)until_ms, NULL);
     const bool recounts =
         expired > MANY_HOLDS && expired > run_count_scores(t->run, entries, (double)until_ms + 1, DBL_MAX, NULL);
-    if (expired > 0 && !recounts) tally_holds(t, (double)until_ms, -1);
+    member_visitor *tally = tally_for(c);
+    if (expired > 0 && !recounts) tally_holds(t, tally, (double)until_ms, -1);
     c->counted_ms = until_ms;
-    if (recounts) recount_holds(t);
+    if (recounts) recount_holds(t, tally);
     credits_divide(&t->credits, t->credits.spent, lasting);
 }
 
 void carried_holds_verify(struct terms *t, decimal held)
 {
-    if (t->credits.carried.held != held) recount_holds(t);
+    if (t->credits.carried.held != held) recount_holds(t, tally_hold);
     t->credits.carried.held = held; /* even if a client has written a malformed hold */
 }
 

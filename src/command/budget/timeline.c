@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/budget/timeline.h"
 
-#define HOLDS_MAX 128u /* each takes a read of the budget */
+#include "command/budget/carried_holds.h"
+#include "command/budget/plan.h"
+
+#define HOLDS_MAX 128u /* each may add a row to the step's commit */
 
 struct hold_ends {
     int64_t ms[HOLDS_MAX]; /* distinct, and the latest first */
@@ -15,6 +18,12 @@ static void note_end(void *context, struct member_value hold)
     if (ends->count == 0 || ends->ms[ends->count - 1] != end_ms) ends->ms[ends->count++] = end_ms;
 }
 
+static void add_amount(void *sum, struct member_value hold)
+{
+    decimal amount;
+    if (word_take_amount(&hold.name, &amount)) *(decimal *)sum += amount;
+}
+
 static decimal sum_events(const struct buffer *list)
 {
     const struct credit_event *events = (const void *)list->ptr;
@@ -23,62 +32,86 @@ static decimal sum_events(const struct buffer *list)
     return sum;
 }
 
-/* Adds the events that a read has found from from_ms on. The rest of its difference has lapsed with the holds that
- * expired at that time. False if that is a gain, which only another writer can have caused. */
-static bool extend(struct buffer *timeline, const struct buffer *found, int64_t from_ms)
+/* The earliest end of a hold that may have kept credit since the terms were stored. */
+static int64_t first_relevant_ms(const struct balance *b, struct bytes stored_carried)
 {
-    struct credits sink = { .events = timeline };
-    const struct credit_event *events = (const void *)found->ptr;
-    for (size_t i = 0; i < found->len / sizeof *events; i++) {
-        if (from_ms == 0 || (events[i].at_ms >= from_ms && events[i].kind != EVENT_CARRIED_EXPIRY))
-            credits_add_event(&sink, events[i]);
-    }
-    const decimal lapse = sum_events(found) - sum_events(timeline);
-    credits_add_event(&sink, (struct credit_event){ EVENT_CARRIED_EXPIRY, from_ms, .change = lapse });
-    return lapse <= 0;
+    if (!b->terms.had_carry_overs) return ((const struct credit_event *)(const void *)b->terms.events.ptr)->at_ms;
+    struct carried stored = { 0 };
+    const bool is_valid = carried_decode(stored_carried, &stored);
+    buffer_release(&stored.items);
+    return is_valid ? stored.counted_ms + 1 : b->run->now_ms;
 }
 
-/* A run of its own keeps the read from changing the caller's. */
-static bool extend_until(struct buffer *timeline, const struct balance *b, int64_t from_ms, int64_t until_ms)
+static void advance(struct terms *t, int64_t ms, decimal lasting)
 {
-    const struct budget_run *r = b->run;
+    t->run->now_ms = ms;
+    plan_advance(t, lasting);
+}
+
+/* Ends the credits that are due before this time, and then the holds that expire at it. */
+static void expire_holds(struct terms *t, int64_t end_ms, decimal lasting)
+{
+    advance(t, end_ms - 1, lasting);
+    const decimal before = credits_balance(&t->credits, lasting);
+    carried_holds_expire(t, end_ms, lasting);
+    const decimal change = credits_balance(&t->credits, lasting) - before;
+    credits_add_event(&t->credits, (struct credit_event){ EVENT_CARRIED_EXPIRY, end_ms, .change = change });
+}
+
+/* Loads the terms as they were before the first of these holds expired, and moves them to the present. A run of its
+ * own keeps that from changing the caller's. */
+static void replay(struct balance *b, struct bytes stored_terms, const struct hold_ends *ends)
+{
+    struct budget_run *r = b->run;
+    const int64_t first_ms = ends->ms[ends->count - 1];
+    const struct sorted_range expired = { RANGE_BY_SCORE, .low.score = (double)first_ms,
+                                          .high.score = (double)r->now_ms };
+    const decimal lasting = b->topups + b->cap;
+    decimal held = b->held;
+    run_visit(r, run_key(r, b->name, PART_ENTRIES), &expired, add_amount, &held);
+
     struct budget_call call = { .step = r->call->step, .level = r->call->level };
     struct budget_run run = { .context = r->context,
                               .call = &call,
-                              .now_ms = until_ms - 1,
+                              .now_ms = first_ms - 1,
                               .has_all_locks = r->has_all_locks,
                               .ledger = r->ledger };
-    struct balance earlier;
-    balance_open(&earlier, &run, b->name);
-    const bool is_extended = run.err == ERR_OK && extend(timeline, &earlier.terms.events, from_ms);
-    balance_close(&earlier);
+    /* Loading replaces the copied credits, except for what the balance has passed to them. */
+    struct terms t = { .run = &run, .name = b->name, .credits = b->terms.credits };
+    REQUIRE(stored_terms.ptr);
+    terms_load(&t, stored_terms, b->terms.credits.spent, lasting, held);
+    t.credits.events = &t.events;
+    for (uint32_t i = ends->count; run.err == ERR_OK && i-- > 0;) expire_holds(&t, ends->ms[i], lasting);
+    if (run.err == ERR_OK) advance(&t, r->now_ms, lasting);
+
+    /* Only another writer can have caused a difference. A loss counts as credit that has lapsed. */
+    const decimal difference = sum_events(&b->terms.events) - sum_events(&t.events);
+    credits_add_event(&t.credits, (struct credit_event){ EVENT_CARRIED_EXPIRY, ends->ms[0], .change = difference });
+    if (run.err == ERR_OK && difference <= 0 && run_note(r, buffer_end(&t.events))) {
+        buffer_clear(&b->terms.events);
+        buffer_move(&b->terms.events, &t.events);
+        (void)run_note(r, buffer_end(&b->terms.events));
+    }
+    terms_close(&t);
     buffer_release(&run.text);
-    return is_extended;
 }
 
 void timeline_follow_holds(struct balance *b)
 {
     struct budget_run *r = b->run;
     if (b->terms.events.len == 0 || balance_open_holds(b) == b->holds_count) return;
-    const struct credit_event *first = (const void *)b->terms.events.ptr;
-    const struct sorted_range expired = { RANGE_BY_SCORE,
-                                          .low.score = b->terms.had_carry_overs ? 1 : (double)first->at_ms,
-                                          .high.score = (double)r->now_ms,
-                                          .is_reversed = true,
-                                          .is_limited = true,
-                                          .limit = HOLDS_MAX };
+    enum { TERMS, CARRIED, FIELDS };
+    struct field fields[FIELDS] = { FIELD("terms"), FIELD("carried") };
+    struct buffer text = { 0 };
+    (void)run_read_fields(r, run_key(r, b->name, PART_SUMS), fields, FIELDS, &text);
+    const struct sorted_range latest = { RANGE_BY_SCORE,
+                                         .low.score = (double)first_relevant_ms(b, fields[CARRIED].text),
+                                         .high.score = (double)r->now_ms,
+                                         .is_reversed = true,
+                                         .is_limited = true,
+                                         .limit = HOLDS_MAX };
     struct hold_ends ends = { 0 };
-    run_visit(r, run_key(r, b->name, PART_ENTRIES), &expired, note_end, &ends);
-
-    struct buffer timeline = { 0 };
-    int64_t from_ms = 0;
-    bool is_whole = true;
-    for (uint32_t i = ends.count; is_whole && i-- > 0; from_ms = ends.ms[i])
-        is_whole = extend_until(&timeline, b, from_ms, ends.ms[i]);
-    if (is_whole && extend(&timeline, &b->terms.events, from_ms) && run_note(r, buffer_end(&timeline))) {
-        buffer_clear(&b->terms.events);
-        buffer_move(&b->terms.events, &timeline);
-        (void)run_note(r, buffer_end(&b->terms.events));
-    }
-    buffer_release(&timeline);
+    run_visit(r, run_key(r, b->name, PART_ENTRIES), &latest, note_end, &ends);
+    if (r->err == ERR_OK && ends.count > 0) replay(b, fields[TERMS].text, &ends);
+    buffer_release(&text);
 }

@@ -9,7 +9,8 @@
 #include "command/budget/balance.h"
 
 /* Replaces terms.events with what reads would have shown before each of the latest holds expired. The sum of the
- * changes stays the same. Call it directly after balance_open. */
+ * changes stays the same. It loads the terms once more, and then follows each of those holds without reading the
+ * others. Call it before the step has changed the balance. */
 void timeline_follow_holds(struct balance *b);
 
 #endif

@@ -1,0 +1,56 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What the ledger adds to the steps of a budget whose plan has renewed under many holds, counted in reads of keys."""
+from decimal import Decimal
+
+import pytest
+
+from support.budgets import HOUR, MINUTE, RespBudgets, run_many, start
+from support.budgets import clock  # noqa: F401 (fixture)
+from support.ledger_consumer import Consumer, due, enable
+
+HOLDS, SHARES = 3000, 3
+DATED_HOLDS = 128
+
+
+@pytest.fixture
+def node(cluster, clock):  # noqa: F811
+    """The plan has renewed. A third of the holds expires in each of the next three minutes."""
+    node = start(cluster, 1, environment=clock.environment)[0]
+    enable(node)
+    RespBudgets(node).set("a", HOLDS + 100, "hour")
+    run_many(node, (("RESERVE", "a", number, 1, HOUR + (number % SHARES + 1) * MINUTE) for number in range(HOLDS)))
+    clock.advance(HOUR + 40_000)
+    return node
+
+
+def count_reads(node, action):
+    def reads():
+        stats = node.redis().info("stats")
+        return stats["keyspace_hits"] + stats["keyspace_misses"]
+    before = reads()
+    action()
+    return reads() - before
+
+
+def test_the_reads_of_a_step_do_not_grow_with_the_holds(node, clock):  # noqa: F811
+    api = RespBudgets(node)
+    for minute in range(SHARES):
+        clock.advance(MINUTE)
+        assert 0 < count_reads(node, lambda: api.charge("a", "too much", 10 * HOLDS)) < 40
+        assert count_reads(node, lambda: due(node)) < 4 * DATED_HOLDS
+        assert count_reads(node, lambda number=minute: api.charge("a", f"fee {number}", 1)) < 1024 + 4 * DATED_HOLDS
+
+
+def test_the_rows_follow_the_holds(node, clock):  # noqa: F811
+    api, consumer = RespBudgets(node), Consumer()
+    api.charge("a", "first", 1)
+    consumer.drain(node)
+    for minute in range(SHARES):
+        clock.advance(MINUTE)
+        provisional = due(node)["a"]["rows"]
+        assert api.charge("a", "too much", 10 * HOLDS) == "refused" and api.charge("a", f"fee {minute}", 1) == "charged"
+        *lapses, charge = consumer.drain(node)
+        assert [(row["at_ms"], row["change"]) for row in lapses] == [(row["at_ms"], row["change"]) for row in provisional]
+        assert {(row["type"], row["detail"]["of"]) for row in lapses} == {("expiry", "carried")}
+        assert sum(Decimal(row["change"]) for row in lapses) == -HOLDS // SHARES
+        assert float(charge["balance"]) == sum(api.fields("a", "available", "held"))
