@@ -5,6 +5,8 @@
 #include "keyspace/meter/bucket.h"
 #include "sim/world/world.h"
 
+#include <stdlib.h>
+
 #define DAY ((int64_t)DAY_MS)
 #define FREE_ALLOWANCE 20
 
@@ -35,13 +37,19 @@ int64_t provider_draw_change_ms(const struct provider *p, int64_t now_ms)
 {
     struct sim *s = p->sim;
     const int64_t end_ms = p->latest.end_ms;
-    const uint32_t kind = sim_random(s, 7);
+    const uint32_t kind = sim_random(s, 8);
     if (p->latest.number == 0 || kind == 0)
         return add_months(now_ms, 1, 29 + (int)sim_random(s, 2)) + provider_draw_ms(s, HOUR_MS);
     if (kind == 1) return now_ms;
     if (kind == 2) return now_ms + provider_draw_ms(s, 10 * MINUTE_MS);
     if (kind == 3 && end_ms < now_ms + 40 * DAY) return end_ms - provider_draw_ms(s, sim_random(s, 2) * HOUR_MS);
+    if (kind == 4 && end_ms < now_ms + 40 * DAY) return end_ms + provider_draw_ms(s, 6 * MINUTE_MS);
     return now_ms + provider_draw_ms(s, 60 * DAY_MS);
+}
+
+bool provider_may_pass_for_renewal(const struct provider *p, int64_t start_ms, uint32_t handled)
+{
+    return handled < p->renewal_event && start_ms <= p->renewed_ms + PROVIDER_LAG_MS_MAX;
 }
 
 bool provider_is_in_short_month(const struct provider *p)
@@ -66,18 +74,27 @@ static void begin_period(struct provider *p, int64_t start_ms)
 static void begin_cycle(struct provider *p, int64_t start_ms)
 {
     /* A budget takes February 28 for a renewal of its cycle of the 31st, until the next period corrects that. */
-    const bool is_like_renewal =
-        (start_ms == p->latest.start_ms || start_ms == p->latest.end_ms) && day_of(start_ms + DAY) == 1;
+    const bool is_near_renewal = start_ms - p->latest.start_ms <= PROVIDER_LAG_MS_MAX ||
+                                 llabs(start_ms - p->latest.end_ms) <= PROVIDER_LAG_MS_MAX;
+    const bool is_like_renewal = is_near_renewal && day_of(start_ms + DAY) == 1;
     p->anchor_ms = start_ms;
     p->periods = 0;
     begin_period(p, start_ms);
     p->is_end_implied &= !is_like_renewal;
 }
 
+/* The cycle stays on its day. */
+static int64_t lag_after(const struct provider *p, int64_t end_ms)
+{
+    return day_of(end_ms + p->lag_ms) == day_of(end_ms) ? p->lag_ms : 0;
+}
+
 static void add_event(struct provider *p, const struct subscription_event *previous, int64_t at_ms, bool is_news)
 {
     p->latest.number++;
     p->latest.at_ms = at_ms;
+    p->latest.next_start_ms = p->latest.end_ms;
+    if (p->announces_lag && p->is_end_implied) p->latest.next_start_ms += lag_after(p, p->latest.end_ms);
     p->latest.is_ambiguous = at_ms == previous->at_ms && p->latest.start_ms == previous->start_ms;
     if (is_news) p->latest_news = p->latest.number;
 }
@@ -88,8 +105,13 @@ bool provider_renew(struct provider *p, int64_t now_ms)
     if (old.number == 0 || now_ms < old.end_ms) return false;
     const bool is_news = !old.has_next_plan && !p->is_end_implied;
     if (old.has_next_plan) p->latest.plan = old.next_plan;
-    (p->is_trial || p->latest.plan.interval != old.plan.interval ? begin_cycle : begin_period)(p, old.end_ms);
-    add_event(p, &old, old.end_ms, is_news);
+    const int64_t lag_ms = lag_after(p, old.end_ms);
+    const int64_t start_ms = old.end_ms + lag_ms;
+    p->anchor_ms += lag_ms;
+    (p->is_trial || p->latest.plan.interval != old.plan.interval ? begin_cycle : begin_period)(p, start_ms);
+    add_event(p, &old, start_ms, is_news);
+    p->renewal_event = p->latest.number;
+    p->renewed_ms = old.end_ms;
     return true;
 }
 
@@ -133,7 +155,7 @@ bool provider_change(struct provider *p, int64_t now_ms)
 {
     const struct subscription_event old = p->latest;
     const int64_t at_ms = now_ms - now_ms % 1000;
-    if (old.has_next_plan && at_ms == old.at_ms) return false;
+    if (at_ms < old.at_ms || (old.has_next_plan && at_ms == old.at_ms)) return false;
     if (!p->has_as_of && at_ms <= old.at_ms + INT64_C(1000) * PROVIDER_LEAD_S_MAX) return false;
     if (old.number == 0)
         sign_up(p, at_ms);

@@ -6,6 +6,7 @@
 #include "sim/budgets/customer.h"
 #include "sim/ledger/consumer.h"
 #include "sim/ledger/statement.h"
+#include "sim/scenarios/scenario_common.h"
 #include "sim/world/world.h"
 
 #include <stdio.h>
@@ -15,12 +16,16 @@
 #define RUN_MS (520 * (int64_t)DAY_MS)
 #define IDLE_MONTHS 4u
 #define PIPELINED_MAX 2u
+#define FAILOVER_EVENTS 3u
+#define RECONNECT_MS 5000u
+#define CONVERGE_MS_MAX 60000u
 
 enum task_kind {
     TASK_CHANGE, /* of the subscription */
     TASK_RENEWAL,
     TASK_PAYMENT, /* a purchase or a refund */
     TASK_VISIT,
+    TASK_FAILOVER,
     WEBHOOK_EVENT,
     WEBHOOK_NEXT_PLAN, /* the second call of a handler that has stalled */
     WEBHOOK_PURCHASE,
@@ -71,7 +76,8 @@ static void add_task(struct run *r, struct task task, int64_t due_ms)
 
 static void add_within(struct run *r, struct task task, uint64_t max_ms)
 {
-    add_task(r, task, now_ms(r, task.account) + provider_draw_ms(r->client.sim, max_ms));
+    const int64_t first_ms = now_ms(r, task.account) > task.event.at_ms ? now_ms(r, task.account) : task.event.at_ms;
+    add_task(r, task, first_ms + provider_draw_ms(r->client.sim, max_ms));
 }
 
 /* Within seconds, or up to the three days for which a provider retries. */
@@ -168,6 +174,19 @@ static struct budget_reading check_budget(struct run *r, struct account *a)
     return reading;
 }
 
+/* Returns whether the charge was refused, and updates the reading. */
+static bool charge(struct run *r, struct account *a, int64_t amount, struct budget_reading *reading)
+{
+    struct text_call call = call_of(a, BUDGET_CHARGE, r->ids++, amount);
+    retrying_client_send(&r->client, &call, 1);
+    const struct budget_reading after = read_budget(r, a);
+    customer_note_charge(&a->customer, amount, call.state == BUDGET_IS_REFUSED, reading, &after);
+    customer_check(&a->customer, &after);
+    a->refundable += after.spent - reading->spent;
+    *reading = after;
+    return call.state == BUDGET_IS_REFUSED;
+}
+
 /* Spends a part of the credit, or all of it until a charge is refused. */
 static void visit(struct run *r, struct account *a)
 {
@@ -176,14 +195,7 @@ static void visit(struct run *r, struct account *a)
     for (bool goes_on = true; goes_on;) {
         const int64_t part = 1 + sim_random(r->client.sim, (uint32_t)before.available);
         const int64_t amount = spends_all && before.available > 0 ? before.available : part;
-        struct text_call call = call_of(a, BUDGET_CHARGE, r->ids++, amount);
-        retrying_client_send(&r->client, &call, 1);
-        const struct budget_reading after = read_budget(r, a);
-        customer_note_charge(&a->customer, amount, call.state == BUDGET_IS_REFUSED, &before, &after);
-        customer_check(&a->customer, &after);
-        a->refundable += after.spent - before.spent;
-        before = after;
-        goes_on = spends_all && call.state != BUDGET_IS_REFUSED;
+        goes_on = !charge(r, a, amount, &before) && spends_all;
     }
 }
 
@@ -212,7 +224,7 @@ static bool handle_event(struct run *r, const struct task *webhook)
     if (e->has_next_plan && occurs(r, 4))
         add_soon(r, (struct task){ WEBHOOK_NEXT_PLAN, webhook->account, .event = *e });
     else if (e->has_next_plan)
-        set_plan(r, webhook, e->next_plan, e->end_ms, true);
+        set_plan(r, webhook, e->next_plan, e->next_start_ms, true);
     return true;
 }
 
@@ -254,7 +266,7 @@ static void deliver(struct run *r, struct task webhook)
         is_handled = handle_event(r, &webhook);
         break;
     case WEBHOOK_NEXT_PLAN:
-        set_plan(r, &webhook, webhook.event.next_plan, webhook.event.end_ms, true);
+        set_plan(r, &webhook, webhook.event.next_plan, webhook.event.next_start_ms, true);
         break;
     case WEBHOOK_PURCHASE:
         handle_purchase(r, &webhook);
@@ -269,6 +281,105 @@ static void deliver(struct run *r, struct task webhook)
     (is_handled ? maybe_repeat : add_soon)(r, webhook);
 }
 
+/* --- A failover --- */
+
+static uint32_t other_region(uint32_t first_node)
+{
+    return REGION_NODES - first_node;
+}
+
+/* The region with this first node takes over all budgets by force, while the other one is unreachable. */
+static void take_over(struct run *r, uint32_t first_node)
+{
+    r->client.first_node = first_node;
+}
+
+static void connect_regions(struct run *r)
+{
+    retrying_client_repair(&r->client);
+    sim_run_ms(r->client.sim, RECONNECT_MS);
+    scenario_converge(r->client.sim, CONVERGE_MS_MAX);
+}
+
+/* Handles some of the events, in any order. A top-up may then store the division of the credits. */
+static void handle_some(struct run *r, struct account *a, const struct subscription_event *events, uint32_t count)
+{
+    for (uint32_t i = sim_random(r->client.sim, count); i > 0; i--)
+        (void)handle_event(r,
+                           &(struct task){ WEBHOOK_EVENT, a, .event = events[sim_random(r->client.sim, count - 1)] });
+    struct text_call call = call_of(a, BUDGET_TOPUP, r->ids++, 0);
+    snprintf(call.arguments[ARGUMENT_AMOUNT], CALL_TEXT_BYTES, "0");
+    if (occurs(r, 2)) retrying_client_send(&r->client, &call, 1);
+}
+
+/* The region that is cut off spends only its allowance, because a merge may divide costs in another way. */
+static void spend_allowance(struct run *r, struct account *a)
+{
+    struct budget_reading reading = check_budget(r, a);
+    const int64_t left = reading.available - reading.purchased;
+    if (left > 0) (void)charge(r, a, 1 + sim_random(r->client.sim, (uint32_t)left - 1), &reading);
+}
+
+/* Returns the number of events. The first is the latest one before the changes. */
+static uint32_t change_repeatedly(struct run *r, struct account *a, struct subscription_event *ret_events)
+{
+    struct provider *p = &a->customer.provider;
+    uint32_t count = 0;
+    ret_events[count++] = p->latest;
+    for (uint32_t i = 0; i < FAILOVER_EVENTS; i++) {
+        retrying_client_wait_until(&r->client, retrying_client_now_ms(&r->client) + (int64_t)MINUTE_MS);
+        if (!provider_change(p, now_ms(r, a))) continue;
+        publish_event(r, a);
+        ret_events[count++] = p->latest;
+    }
+    return count;
+}
+
+static void check_every_node(struct run *r, struct account *a)
+{
+    const uint32_t home = r->client.first_node;
+    r->client.nodes_count = 1;
+    for (r->client.first_node = 0; r->client.first_node < 2 * REGION_NODES; r->client.first_node++)
+        (void)check_budget(r, a);
+    r->client.first_node = home;
+    r->client.nodes_count = REGION_NODES;
+}
+
+/* The old home may go on until the regions reconnect, so either of them may write last. */
+static void fail_over(struct run *r, struct account *a)
+{
+    struct sim *s = r->client.sim;
+    const uint32_t old_home = r->client.first_node, new_home = other_region(old_home);
+    struct subscription_event events[1 + FAILOVER_EVENTS];
+    connect_regions(r);
+    r->client.adds_no_faults = true;
+    for (uint32_t i = 0; i < REGION_NODES * REGION_NODES; i++)
+        sim_partition(s, old_home + i / REGION_NODES, new_home + i % REGION_NODES);
+    const uint32_t count = change_repeatedly(r, a, events);
+    handle_some(r, a, events, count);
+    spend_allowance(r, a);
+    take_over(r, new_home);
+    handle_some(r, a, events, count);
+    r->client.first_node = old_home;
+    if (occurs(r, 2)) handle_some(r, a, events, count);
+    r->client.first_node = new_home;
+    connect_regions(r);
+    check_every_node(r, a);
+    r->client.adds_no_faults = false;
+    s->tally->checks[CHECK_PLAN_MERGED] += count > 1;
+}
+
+/* It avoids the time around a renewal, across which a merge may move the other region's costs. */
+static void maybe_fail_over(struct run *r, struct task task)
+{
+    const struct provider *p = &task.account->customer.provider;
+    const int64_t ms = now_ms(r, task.account), margin_ms = (int64_t)HOUR_MS;
+    const int64_t end_ms = read_budget(r, task.account).period_end_ms;
+    if (end_ms > ms + margin_ms && p->latest.end_ms > ms + margin_ms && p->renewed_ms < ms - margin_ms)
+        fail_over(r, task.account);
+    add_within(r, task, 150 * DAY_MS);
+}
+
 /* --- The run --- */
 
 static void run_task(struct run *r, struct task task)
@@ -278,6 +389,7 @@ static void run_task(struct run *r, struct task task)
     if (task.kind == TASK_PAYMENT) make_payment(r, task);
     if (task.kind == TASK_VISIT) visit(r, task.account);
     if (task.kind == TASK_VISIT && task.is_repeated) add_within(r, task, 25 * DAY_MS);
+    if (task.kind == TASK_FAILOVER) maybe_fail_over(r, task);
     if (task.kind >= WEBHOOK_EVENT) deliver(r, task);
 }
 
@@ -286,6 +398,11 @@ static void add_customer(struct run *r, uint32_t budget)
     struct account *a = &r->accounts[budget];
     a->customer = (struct customer){ budget, .provider = { r->client.sim, .has_as_of = budget + 1 < CUSTOMERS } };
     a->lead_ms = occurs(r, 2) ? 0 : sim_random(r->client.sim, 1000 * PROVIDER_LEAD_S_MAX);
+    const int64_t lags_ms[] = { 0, 2000, provider_draw_ms(r->client.sim, PROVIDER_LAG_MS_MAX), PROVIDER_LAG_MS_MAX };
+    a->customer.provider.lag_ms = lags_ms[sim_random(r->client.sim, 3)];
+    a->customer.provider.announces_lag = occurs(r, 2);
+    if (r->client.sim->options.nodes > REGION_NODES)
+        add_within(r, (struct task){ TASK_FAILOVER, .account = a }, 150 * DAY_MS);
     add_task(r, (struct task){ TASK_CHANGE, .account = a },
              provider_draw_change_ms(&a->customer.provider, now_ms(r, a)));
     add_within(r, (struct task){ TASK_PAYMENT, .account = a }, 60 * DAY_MS);
@@ -306,6 +423,13 @@ static void run_tasks(struct run *r)
 void scenario_subscriptions(uint64_t seed, struct tally *tally)
 {
     struct run r = { .client = retrying_client_start(seed, tally) };
+    run_tasks(&r);
+    sim_free(r.client.sim);
+}
+
+void scenario_subscriptions_in_two_regions(uint64_t seed, struct tally *tally)
+{
+    struct run r = { .client = retrying_client_start_regions(seed, 2, tally) };
     run_tasks(&r);
     sim_free(r.client.sim);
 }

@@ -13,6 +13,8 @@ static inline bool subscriptions_have_seed(uint64_t seed)
 }
 
 void scenario_subscriptions(uint64_t seed, struct tally *tally);
+/* The same with failovers, during which both regions handle webhooks. */
+void scenario_subscriptions_in_two_regions(uint64_t seed, struct tally *tally);
 /* The same with a consumer of the ledger, whose rows must explain the customers' reads (sim/ledger/statement.h). */
 void scenario_ledger_with_subscriptions(uint64_t seed, struct tally *tally);
 
