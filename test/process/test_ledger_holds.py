@@ -54,3 +54,17 @@ def test_the_rows_follow_the_holds(node, clock):  # noqa: F811
         assert {(row["type"], row["detail"]["of"]) for row in lapses} == {("expiry", "carried")}
         assert sum(Decimal(row["change"]) for row in lapses) == -HOLDS // SHARES
         assert float(charge["balance"]) == sum(api.fields("a", "available", "held"))
+
+
+def test_reads_follow_old_and_new_holds_as_they_expire(node, clock):  # noqa: F811
+    """Only the old holds keep carried credit. No step stores anything between the reads."""
+    api, share = RespBudgets(node), HOLDS // SHARES
+    ttls_ms = [minute * MINUTE + 40_000 for minute in range(SHARES)]
+    run_many(node, (("RESERVE", "a", f"new {number}", "0.5", ttls_ms[number % SHARES]) for number in range(HOLDS)))
+    api.reserve("a", "long", 7, HOUR)
+    for left in range(SHARES, -1, -1):
+        for _ in range(2):
+            row = api.info("a")
+            assert (float(row["held"]), int(row.get("carried", 0))) == (1.5 * left * share + 7, left * share)
+        assert count_reads(node, lambda: api.charge("a", "too much", 10 * HOLDS)) < 40
+        clock.advance(MINUTE)

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/budget/carried_holds.h"
 
+#include "command/budget/hold_sums.h"
+
 #include <float.h>
 
 #define MANY_HOLDS 128u /* if more have expired, reading the open ones may be faster */
@@ -69,32 +71,77 @@ static void tally_hold(void *context, struct member_value member)
     if (word_take_amount(&member.name, &amount)) carried_holds_count(tally->terms, member.name, amount, tally->sign);
 }
 
-static void tally_unmarked_hold(void *context, struct member_value member)
+static size_t count_carry_overs(const struct carried *c)
 {
-    const struct tally *tally = context;
-    decimal amount;
-    if (word_take_amount(&member.name, &amount)) carried_count(&tally->terms->credits.carried, 0, tally->sign * amount);
+    return c->items.len / sizeof(struct carry_over);
 }
 
-/* Marks matter only if some of the counted holds have begun after the oldest carry-over. */
-static member_visitor *tally_for(const struct carried *c)
+/* The sum of all holds, and then that of each carry-over. */
+static decimal *held_at(struct carried *c, size_t index)
 {
-    const struct carry_over *oldest = (const void *)c->items.ptr;
-    return c->items.len > 0 && oldest->held != c->held ? tally_hold : tally_unmarked_hold;
+    return index == 0 ? &c->held : &((struct carry_over *)(void *)c->items.ptr)[index - 1].held;
 }
 
-/* Counts the holds that end after counted_ms, and up to this time. */
-static void tally_holds(struct terms *t, member_visitor *tally, double until_ms, int sign)
+/* What counting these holds would add to each of those sums. */
+static struct hold_sums sum_by_marks(const struct hold_summer *summer, const struct sorted_range *holds)
 {
-    const struct sorted_range range = { RANGE_BY_SCORE, .low.score = (double)t->credits.carried.counted_ms + 1,
+    struct terms *t = summer->context;
+    struct carried *c = &t->credits.carried;
+    struct hold_sums sums = { 0 };
+    for (size_t i = 0; i <= count_carry_overs(c); i++) sums.items[i] = -*held_at(c, i);
+    run_visit(t->run, run_key(t->run, t->name, PART_ENTRIES), holds, tally_hold, &(struct tally){ t, 1 });
+    for (size_t i = 0; i <= count_carry_overs(c); i++) {
+        sums.items[i] += *held_at(c, i);
+        *held_at(c, i) -= sums.items[i];
+    }
+    return sums;
+}
+
+/* Replication may bring a mark after its hold. The stored sum of the holds then changes with it. */
+static uint64_t kind_of_marks(const struct carried *c)
+{
+    const struct carry_over *items = (const void *)c->items.ptr;
+    struct request_id id = request_id_of(bytes_of(&c->held, sizeof c->held));
+    for (size_t i = 0; i < count_carry_overs(c); i++) {
+        const uint64_t words[] = { id.low, (uint64_t)items[i].number };
+        id = request_id_of(bytes_of(words, sizeof words));
+    }
+    return id.low | 2;
+}
+
+/* 0 unless some of the counted holds have begun after the oldest carry-over, since only then do marks matter. */
+static uint64_t kind_of_counted_marks(struct carried *c)
+{
+    return count_carry_overs(c) > 0 && *held_at(c, 1) != c->held ? kind_of_marks(c) : 0;
+}
+
+/* Counts the holds that end after counted_ms, and up to this time. With a `kind` of 0, it reads no marks. */
+static void tally_holds(struct terms *t, uint64_t kind, double until_ms, int sign)
+{
+    struct budget_run *r = t->run;
+    struct carried *c = &t->credits.carried;
+    const struct key entries = run_key(r, t->name, PART_ENTRIES);
+    const struct sorted_range range = { RANGE_BY_SCORE, .low.score = (double)c->counted_ms + 1,
                                         .high.score = until_ms };
-    run_visit(t->run, run_key(t->run, t->name, PART_ENTRIES), &range, tally, &(struct tally){ t, sign });
+    struct rank_span span = { 0 };
+    if (r->err != ERR_OK ||
+        !run_note(r, command_range_locate(r->context, entries, &range, &span, &(struct read_result){ 0 })))
+        return;
+    if (kind == 0) {
+        carried_count(c, 0, sign * hold_sums_valid_total(r, t->name, span.first, span.count));
+    } else if (count_carry_overs(c) < HOLD_SUMS_MAX) {
+        const struct hold_summer summer = { r, t->name, kind, sum_by_marks, t };
+        const struct hold_sums sums = hold_sums_of(&summer, span.first, span.count);
+        for (size_t i = 0; i <= count_carry_overs(c); i++) *held_at(c, i) += sign * sums.items[i];
+    } else {
+        run_visit(r, entries, &range, tally_hold, &(struct tally){ t, sign });
+    }
 }
 
-static void recount_holds(struct terms *t, member_visitor *tally)
+static void recount_holds(struct terms *t, uint64_t kind)
 {
     carried_forget_holds(&t->credits.carried);
-    tally_holds(t, tally, DBL_MAX, 1);
+    tally_holds(t, kind, DBL_MAX, 1);
 }
 
 void carried_holds_expire(struct terms *t, int64_t until_ms, decimal lasting)
@@ -104,16 +151,16 @@ void carried_holds_expire(struct terms *t, int64_t until_ms, decimal lasting)
     const uint32_t expired = run_count_scores(t->run, entries, (double)c->counted_ms + 1, (double)until_ms, NULL);
     const bool recounts =
         expired > MANY_HOLDS && expired > run_count_scores(t->run, entries, (double)until_ms + 1, DBL_MAX, NULL);
-    member_visitor *tally = tally_for(c);
-    if (expired > 0 && !recounts) tally_holds(t, tally, (double)until_ms, -1);
+    const uint64_t kind = kind_of_counted_marks(c);
+    if (expired > 0 && !recounts) tally_holds(t, kind, (double)until_ms, -1);
     c->counted_ms = until_ms;
-    if (recounts) recount_holds(t, tally);
+    if (recounts) recount_holds(t, kind);
     credits_divide(&t->credits, t->credits.spent, lasting);
 }
 
 void carried_holds_verify(struct terms *t, decimal held)
 {
-    if (t->credits.carried.held != held) recount_holds(t, tally_hold);
+    if (t->credits.carried.held != held) recount_holds(t, kind_of_marks(&t->credits.carried));
     t->credits.carried.held = held; /* even if a client has written a malformed hold */
 }
 

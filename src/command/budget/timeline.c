@@ -2,6 +2,7 @@
 #include "command/budget/timeline.h"
 
 #include "command/budget/carried_holds.h"
+#include "command/budget/hold_sums.h"
 #include "command/budget/plan.h"
 
 #define HOLDS_MAX 128u /* each may add a row to the step's commit */
@@ -16,12 +17,6 @@ static void note_end(void *context, struct member_value hold)
     struct hold_ends *ends = context;
     const int64_t end_ms = (int64_t)hold.score;
     if (ends->count == 0 || ends->ms[ends->count - 1] != end_ms) ends->ms[ends->count++] = end_ms;
-}
-
-static void add_amount(void *sum, struct member_value hold)
-{
-    decimal amount;
-    if (word_take_amount(&hold.name, &amount)) *(decimal *)sum += amount;
 }
 
 static decimal sum_events(const struct buffer *list)
@@ -64,11 +59,11 @@ static void replay(struct balance *b, struct bytes stored_terms, const struct ho
 {
     struct budget_run *r = b->run;
     const int64_t first_ms = ends->ms[ends->count - 1];
-    const struct sorted_range expired = { RANGE_BY_SCORE, .low.score = (double)first_ms,
-                                          .high.score = (double)r->now_ms };
     const decimal lasting = b->topups + b->cap;
-    decimal held = b->held;
-    run_visit(r, run_key(r, b->name, PART_ENTRIES), &expired, add_amount, &held);
+    const uint32_t first_open = b->holds_count - balance_open_holds(b);
+    const uint32_t expired =
+        run_count_scores(r, run_key(r, b->name, PART_ENTRIES), (double)first_ms, (double)r->now_ms, NULL);
+    const decimal held = b->held + hold_sums_valid_total(r, b->name, first_open - expired, expired);
 
     struct budget_call call = { .step = r->call->step, .level = r->call->level };
     struct budget_run run = { .context = r->context,
