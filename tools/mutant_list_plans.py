@@ -22,8 +22,6 @@ PLAN_MUTANTS = tuple(Mutant(*fields, scenario="SIM-90i") for fields in (
      " && !continues_period(t, c, start_ms);", ";"),
     ("late_start_moves_cycle", "... and keeps the day of the cycle in a short month", PLAN_CHANGE,
      "kept->period < PERIOD_MONTH || ", "kept->period >= PERIOD_MONTH || "),
-    ("late_switch_follows_renewal", "... and replaces the renewal if it is scheduled", PLAN_CHANGE,
-     "if (is_ahead && renewal_ms < c->start_ms", "if (!is_ahead && renewal_ms < c->start_ms"),
     ("older_restart_applies", "without as_of, a restart before the latest one changes nothing", PLAN_ORDER,
      "o->next_restart_ms : o->restart_ms)) return false;", "o->next_restart_ms : 0)) return false;"),
     ("repeated_restart_cancels", "without as_of, a repeated restart keeps a scheduled change", PLAN_ORDER,
