@@ -2,15 +2,15 @@
 """The row ledger-holds: what the ledger adds to the steps of a budget whose plan has renewed under many holds."""
 import contextlib
 import http.client
-import itertools
 import json
 import struct
 import tempfile
 from pathlib import Path
 from typing import Callable
 
+import redis
+
 from ledger_export import run_ledger
-from load import spread
 from servers import HOST, TIMEOUT_S, Config, Product, Server, helper
 from workloads import Results, Size, Workload
 
@@ -48,11 +48,15 @@ class SkippingNode:
         return (self.server.cpu_seconds() - before) * 1e6 / count
 
     def renew_under_holds(self, budget: str, holds: int) -> None:
-        """Afterwards, an equal share of the holds expires in each of the next CHARGES minutes."""
+        """Afterwards, the holds expire one by one over CHARGES minutes."""
         self.step("SET", budget, 2 * holds + CHARGES, "hour")
-        for minute, share in enumerate(range(first, holds, CHARGES) for first in range(CHARGES)):
-            ttl_ms = (HOUR_S + minute * MINUTE_S + MINUTE_S // 2) * 1000
-            spread([self.server], f"QUIPU.BUDGET RESERVE {budget} {{n}} 1 {ttl_ms}", share, 100, 1)
+        with redis.Redis(HOST, self.server.port, socket_timeout=TIMEOUT_S) as client:
+            pipeline = client.pipeline(transaction=False)
+            for number in range(holds):
+                ttl_ms = (HOUR_S + MINUTE_S // 2) * 1000 + (CHARGES - 1) * MINUTE_S * 1000 * number // holds
+                pipeline.execute_command("QUIPU.BUDGET", "RESERVE", budget, number, 1, ttl_ms)
+            if any(reply != [b"held"] for reply in pipeline.execute()):
+                raise self.server.failure("refused a reservation")
         self.skip(HOUR_S)
 
     def charge(self, budget: str, request: int, amount: int, state: bytes) -> None:
@@ -71,40 +75,42 @@ class SkippingNode:
                     raise self.server.failure(f"answered a read of the due rows with {response.status}")
                 cursor = json.load(response).get("cursor")
 
-    def measure(self, budget: str, holds: int) -> dict[str, float]:
+    def measure(self, holds: int) -> dict[str, float]:
         """CPU microseconds."""
         def skip_and_charge(number: int) -> None:
             self.skip(MINUTE_S)
-            self.charge(budget, number, 1, b"charged")
+            self.charge(expiring, number, 1, b"charged")
 
-        self.renew_under_holds(budget, holds)
-        costs = {"charge": self.cpu_us(CHARGES, skip_and_charge)}
-        self.step("DELETE", budget)
-        self.renew_under_holds(budget, min(holds, FEW_HOLDS))
+        few, half, expiring = "few", "half", "expiring"
+        self.renew_under_holds(few, min(holds, FEW_HOLDS))
         self.skip(CHARGES * MINUTE_S)
-        costs["refusal, 1,000 expired"] = self.refusal_us(budget)
-        self.step("DELETE", budget)
-        self.renew_under_holds(budget, holds)
-        self.charge(budget, 0, 1, b"charged")  # stores the carried credit
+        costs = {"refusal, 1,000 expired": self.refusal_us(few)}
+        self.renew_under_holds(half, holds)
+        self.charge(half, 0, 1, b"charged")  # stores the carried credit
+        costs["due, none expired"] = self.cpu_us(READS, lambda _: self.read_due_rows())
         self.skip(CHARGES // 2 * MINUTE_S)
-        costs["refusal, half expired"] = self.refusal_us(budget)
-        costs["read"] = self.cpu_us(READS, lambda _: self.step("GET", budget))
-        costs["due"] = self.cpu_us(READS, lambda _: self.read_due_rows())
-        self.step("DELETE", budget)
+        costs["refusal, half expired"] = self.refusal_us(half)
+        costs["due, half expired"] = self.cpu_us(READS, lambda _: self.read_due_rows())
+        self.renew_under_holds(expiring, holds)
+        costs["charge"] = self.cpu_us(CHARGES, skip_and_charge)
         return costs
 
 
 class ExpiredHolds(Workload):
-    """A budget has a twentieth of --counters holds. Two nodes run the same steps, and one of them has the ledger."""
+    """A budget has a twentieth of --counters holds. Each run starts a node without the ledger, and one with it."""
 
     def columns(self, products: list[Product]) -> list[Product]:
         return [product for product in products if product.is_quipu]
 
     def start(self, product: Product, size: Size, stack: contextlib.ExitStack) -> Results:
-        nodes = [SkippingNode(product, self.config, has_ledger, stack) for has_ledger in (False, True)]
-        for run in itertools.count():
-            off, on = (node.measure(f"budget:{run}", max(CHARGES, size.counters // 20)) for node in nodes)
-            results = {"due rows / a read": on["due"] / off["read"]}
+        def measure(has_ledger: bool) -> dict[str, float]:
+            with contextlib.ExitStack() as own:
+                costs = SkippingNode(product, self.config, has_ledger, own).measure(max(CHARGES, size.counters // 20))
+            return costs
+
+        while True:
+            off, on = measure(False), measure(True)
+            results = {"due rows: half expired / none": on["due, half expired"] / on["due, none expired"]}
             for step in "charge", "refusal, 1,000 expired", "refusal, half expired":
                 results |= {f"{step}: CPU µs, off": off[step], f"{step}: on / off": on[step] / off[step]}
             yield results

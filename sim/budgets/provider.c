@@ -52,6 +52,14 @@ bool provider_may_pass_for_renewal(const struct provider *p, int64_t start_ms, u
     return handled < p->renewal_event && start_ms <= p->renewed_ms + PROVIDER_LAG_MS_MAX;
 }
 
+/* Without as_of, a webhook that arrives before the budget's renewal looks like a scheduled change. That can only happen
+ * while the lags add up to less than the lead of the provider's clock. */
+int64_t provider_unknown_lag_ms(const struct provider *p, bool knows_period)
+{
+    const int64_t lead_ms = INT64_C(1000) * PROVIDER_LEAD_S_MAX;
+    return (knows_period ? 0 : p->lag_ms) + (!p->has_as_of && p->lag_ms > 0 && p->lag_ms <= lead_ms ? lead_ms : 0);
+}
+
 bool provider_is_in_short_month(const struct provider *p)
 {
     return p->latest.plan.interval != BILLED_WEEKLY && day_of(p->latest.start_ms) < day_of(p->anchor_ms);

@@ -62,6 +62,8 @@ bool provider_change(struct provider *p, int64_t now_ms);
 /* Whether a budget may take a period with this start for the latest renewal, if the events after `handled` are new to
  * it. */
 bool provider_may_pass_for_renewal(const struct provider *p, int64_t start_ms, uint32_t handled);
+/* How much of the lags so far a budget may not know of. */
+int64_t provider_unknown_lag_ms(const struct provider *p, bool knows_period);
 /* Whether the period starts early, because its month lacks the day of the billing cycle. */
 bool provider_is_in_short_month(const struct provider *p);
 

@@ -18,8 +18,9 @@ def node(cluster, clock):  # noqa: F811
     node = start(cluster, 1, environment=clock.environment)[0]
     enable(node)
     RespBudgets(node).set("a", HOLDS + 100, "hour")
-    run_many(node, (("RESERVE", "a", number, 1, HOUR + (number % SHARES + 1) * MINUTE) for number in range(HOLDS)))
-    clock.advance(HOUR + 40_000)
+    ttls_ms = [HOUR + (number % SHARES + 1) * MINUTE + number for number in range(HOLDS)]
+    run_many(node, (("RESERVE", "a", number, 1, ttl_ms) for number, ttl_ms in enumerate(ttls_ms)))
+    clock.advance(HOUR + 30_000)
     return node
 
 
@@ -59,7 +60,7 @@ def test_the_rows_follow_the_holds(node, clock):  # noqa: F811
 def test_reads_follow_old_and_new_holds_as_they_expire(node, clock):  # noqa: F811
     """Only the old holds keep carried credit. No step stores anything between the reads."""
     api, share = RespBudgets(node), HOLDS // SHARES
-    ttls_ms = [minute * MINUTE + 40_000 for minute in range(SHARES)]
+    ttls_ms = [minute * MINUTE + 30_000 for minute in range(SHARES)]
     run_many(node, (("RESERVE", "a", f"new {number}", "0.5", ttls_ms[number % SHARES]) for number in range(HOLDS)))
     api.reserve("a", "long", 7, HOUR)
     for left in range(SHARES, -1, -1):
@@ -68,3 +69,20 @@ def test_reads_follow_old_and_new_holds_as_they_expire(node, clock):  # noqa: F8
             assert (float(row["held"]), int(row.get("carried", 0))) == (1.5 * left * share + 7, left * share)
         assert count_reads(node, lambda: api.charge("a", "too much", 10 * HOLDS)) < 40
         clock.advance(MINUTE)
+
+
+def test_a_read_sees_a_change_among_many_holds(cluster, clock):  # noqa: F811
+    """The renewal removes no expired holds below strict, and gives many open ones another rank."""
+    node = start(cluster, 1, environment=clock.environment)[0]
+    api = RespBudgets(node)
+    api.set("a", 10 ** 6, "hour")
+    run_many(node, (("RESERVE", "a", number, number, 2 * HOUR + number * MINUTE) for number in range(1, 1001)))
+    clock.advance(HOUR)
+    api.charge("a", "fee", 1)
+    clock.advance(HOUR + 600 * MINUTE + 30_000)
+    assert api.fields("a", "held") == (sum(range(601, 1001)),)
+    assert api.renew("a", 601, 1000 * MINUTE, consistency="local") == "held"
+    clock.advance(MINUTE)
+    assert api.fields("a", "held") == (sum(range(601, 1001)),)
+    clock.advance(MINUTE)
+    assert api.fields("a", "held") == (sum(range(601, 1001)) - 602,)
