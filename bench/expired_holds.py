@@ -29,7 +29,7 @@ class SkippingNode:
         self.clock.write_bytes(bytes(16))
         self.server.start()
         stack.callback(self.server.kill)
-        self.server.wait_for("it served budgets", lambda: self.step("GET", "none"))
+        self.server.wait_for("it served budgets", lambda: bool(self.step("GET", "none")))
         if has_ledger:
             run_ledger(self.server, "enable")
 

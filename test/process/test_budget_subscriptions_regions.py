@@ -73,9 +73,10 @@ def subscribe(nodes, names):
 
 def check(nodes, name, expected):
     (available,), fields = parse(expected)
+    fields["available"] = available
     for node in nodes:
         row = Resending(RespBudgets(node)).info(name)
-        assert {field: row.get(field, "") for field in ["available", *fields]} == {"available": available} | fields, name
+        assert {field: row.get(field, "") for field in fields} == fields, name
 
 
 def versions(node, name):

@@ -51,7 +51,8 @@ def test_the_rows_follow_the_holds(node, clock):  # noqa: F811
         provisional = due(node)["a"]["rows"]
         assert api.charge("a", "too much", 10 * HOLDS) == "refused" and api.charge("a", f"fee {minute}", 1) == "charged"
         *lapses, charge = consumer.drain(node)
-        assert [(row["at_ms"], row["change"]) for row in lapses] == [(row["at_ms"], row["change"]) for row in provisional]
+        assert [(row["at_ms"], row["change"]) for row in lapses] == [
+            (row["at_ms"], row["change"]) for row in provisional]
         assert {(row["type"], row["detail"]["of"]) for row in lapses} == {("expiry", "carried")}
         assert sum(Decimal(row["change"]) for row in lapses) == -HOLDS // SHARES
         assert float(charge["balance"]) == sum(api.fields("a", "available", "held"))
