@@ -11,6 +11,7 @@ from budgets import Reservations
 from bulk_events import EVENT_ROWS
 from cloud import CLOUD_ROWS
 from event_replication import EVENT_REPLICATION_ROWS
+from expired_holds import HOLD_ROWS
 from ledger_export import LEDGER_ROWS
 from meters import METER_ROWS
 from mixed_traffic import TRAFFIC_ROWS
@@ -44,6 +45,7 @@ ROWS: list[Workload] = [
     *REQUEST_ROWS,
     *TRAFFIC_ROWS,
     *LEDGER_ROWS,
+    *HOLD_ROWS,
     *EVENT_ROWS,
     Steady("steady-5k", "5,000 a second, sync", SYNC, rate=5000),
     Steady("steady-15k", "15,000 a second, sync", SYNC, rate=15000),

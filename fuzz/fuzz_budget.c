@@ -71,6 +71,9 @@ static const char *const places[] = {
     "QUIPU.BUDGET RENEW a r 9 AMOUNT",
     "QUIPU.BUDGET TOPUP a y 3 EXPIRES_AT",
     "QUIPU.BUDGET REVOKE a t REVOKE_ID v AMOUNT",
+    "HSET a:sums plan~#1",
+    "HSET a:sums plan~#2",
+    "ZADD a:entries:history 0.5",
 };
 #define PLACES (sizeof places / sizeof *places)
 

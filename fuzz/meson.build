@@ -31,6 +31,7 @@ fuzz_targets = {
   'lua_struct': resp,
   'lz4': cluster,
   'operations': keyspace,
+  'plan_state': command,
   'proof': access,
   'receipts': http,
   'recovery': sim,

@@ -132,6 +132,7 @@ static uint64_t run_once(const struct sim_arguments *a, uint64_t seed, const str
     if (budgets_have_seed(seed)) scenario_forwarding_faults(seed, tally);
     if (subscriptions_have_seed(seed)) scenario_subscriptions(seed, tally);
     if (subscriptions_have_seed(seed)) scenario_corrections(seed, tally);
+    if (subscriptions_have_seed(seed)) scenario_subscriptions_in_two_regions(seed, tally);
     if (long_outage_has_seed(seed)) scenario_long_outage(seed, tally);
     if (homes_have_seed(seed)) scenario_budget_homes(seed, tally);
     if (listings_have_seed(seed)) scenario_listings(seed, tally);

@@ -64,6 +64,8 @@
     X(PLAN, "a budget follows a payment provider, and each paid period gives its allowance once")                      \
     X(PLAN_LATE, "... also if the previous plan has paid until the webhook arrived")                                   \
     X(PLAN_OUTDATED, "... after a webhook that a later one has overtaken")                                             \
+    X(PLAN_LAG, "... if the provider starts the period after the budget has renewed")                                  \
+    X(PLAN_MERGED, "... after two regions have handled different events")                                              \
     X(PLAN_SHORT_MONTH, "... and in a month that lacks the day of the billing cycle")                                  \
     X(PURCHASED, "a chargeback takes what is left of its purchase, and no other credit")                               \
     X(PURCHASED_REFUND, "... and a refund does not restore what that purchase has paid")                               \

@@ -106,7 +106,7 @@ PERIOD_ENDS = tuple(Mutant(*fields, scenario="SIM-90c") for fields in (
     ("budget_counts_duplicate", "a duplicate does not count while it awaits its correction", BALANCE,
      "    command_read_corrected(r->context, key_of(b, PART_SPENT), &b->cost);\n", ""),
     ("budget_carry_misses_settle", "carried credit pays for a hold that is settled below strict", CARRIED_HOLDS,
-     "    if (t->credits.carried.held != held) recount_holds(t);\n", ""),
+     "    if (t->credits.carried.held != held) recount_holds(t, kind_of_marks(&t->credits.carried));\n", ""),
 ))
 
 REVERSALS = tuple(Mutant(*fields, scenario="SIM-90g") for fields in (

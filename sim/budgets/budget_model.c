@@ -363,7 +363,7 @@ static struct model_plan_call plan_call_of(const struct budget_step_sent *step)
 static enum budget_state create_budget(struct model_budget *b, const struct budget_step_sent *step)
 {
     if (step->is_dry_run) return BUDGET_IS_CREATED;
-    (void)plan_model_set(&b->plans, &b->credit, plan_call_of(step));
+    (void)plan_model_update(&b->plans, &b->credit, plan_call_of(step), false);
     credit_model_import_cost(&b->credit, step->period_spent);
     credit_model_purchase(&b->credit, 0, step->amount);
     b->unmetered += step->period_spent;

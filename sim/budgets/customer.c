@@ -31,8 +31,10 @@ static void count(const struct customer *c, enum check check, bool has_occurred)
 void customer_note_event(struct customer *c)
 {
     const struct subscription_event *e = &c->provider.latest;
+    const bool keeps_spending = e->number != c->provider.renewal_event &&
+                                provider_may_pass_for_renewal(&c->provider, e->start_ms, c->newest_begun);
     if (e->start_ms != c->period.start_ms)
-        c->period = (struct paid_period){ .start_ms = e->start_ms, .first_event = e->number };
+        c->period = (struct paid_period){ e->start_ms, e->number, .paid = keeps_spending ? c->period.paid : 0 };
 }
 
 void customer_note_set(struct customer *c, const struct subscription_event *event, bool is_last)
@@ -62,13 +64,15 @@ static int64_t interval_named(const char *name)
 static void check_plan(const struct customer *c, const struct budget_reading *r)
 {
     const struct subscription_event *e = &c->provider.latest;
+    const int64_t unknown_lag_ms = provider_unknown_lag_ms(&c->provider, c->newest_begun >= c->period.first_event);
+    count(c, CHECK_PLAN_LAG, unknown_lag_ms > 0 && c->period.paid_since_informed > 0);
     expect_equal(c, "PLAN", "the allowance", r->allowance, e->plan.allowance);
     expect_equal(c, "PLAN", "the interval", interval_named(r->period), e->plan.interval);
     expect_equal(c, "PLAN", "the next allowance", r->next_allowance, e->has_next_plan ? e->next_plan.allowance : -1);
     if (e->has_next_plan)
         expect_equal(c, "PLAN", "the next interval", interval_named(r->next_period), e->next_plan.interval);
     if (e->has_next_plan || c->provider.is_end_implied)
-        expect_equal(c, "PERIOD_END", "the period's end", r->period_end_ms, e->end_ms);
+        expect_range(c, "PERIOD_END", "the period's end", r->period_end_ms, e->end_ms - unknown_lag_ms, e->end_ms);
 }
 
 static int64_t expiring_left(const struct budget_reading *r)

@@ -83,7 +83,7 @@ static struct text_call take_over_of(const char *from, const char *to, uint32_t 
     struct text_call call = { BUDGET_TAKE_OVER, .budget = budget };
     snprintf(call.arguments[ARGUMENT_FROM], CALL_TEXT_BYTES, "%s", from);
     snprintf(call.arguments[ARGUMENT_TO], CALL_TEXT_BYTES, "%s", to);
-    snprintf(call.arguments[ARGUMENT_MATCH], CALL_TEXT_BYTES, BUDGET_NAME_FORMAT, budget);
+    if (budget != ALL_BUDGETS) snprintf(call.arguments[ARGUMENT_MATCH], CALL_TEXT_BYTES, BUDGET_NAME_FORMAT, budget);
     if (is_forced) snprintf(call.arguments[ARGUMENT_FORCE], CALL_TEXT_BYTES, "true");
     return call;
 }
@@ -99,12 +99,14 @@ static void send_to(struct homes *h, enum side side, struct text_call *call, boo
     }
 }
 
-void homes_take_by_force(struct sim *s, uint32_t node, uint32_t budget)
+void homes_take_by_force(struct sim *s, uint32_t first_node, uint32_t nodes_count, uint32_t budget)
 {
-    const bool is_west = sim_is_in_west(s, node);
-    struct retrying_client client = { .sim = s, .has_fault = true };
+    const bool is_west = sim_is_in_west(s, first_node);
+    const uint64_t sent_ms = s->now_ms;
+    struct retrying_client client = { .sim = s, .adds_no_faults = true };
     struct text_call call = take_over_of(is_west ? "east" : "west", is_west ? "west" : "east", budget, true);
-    for (const uint64_t sent_ms = s->now_ms; retrying_client_try(&client, node, &call, NULL) != CALL_ACCEPTED;) {
+    for (uint32_t i = 0; retrying_client_try(&client, first_node + i % nodes_count, &call, NULL) != CALL_ACCEPTED;
+         i++) {
         scenario_expect(s, s->now_ms < sent_ms + CALL_MS_MAX, "a region takes a budget over by force");
         sim_run_ms(s, 50);
     }
@@ -262,7 +264,8 @@ static void start_cluster(struct homes *h, uint64_t seed, struct tally *tally)
     options.latency_ms_max = 1 + (uint32_t)random_below(&random, 8);
     struct sim *s = sim_new(&options);
     s->tally = tally;
-    *h = (struct homes){ s, { .sim = s, .has_fault = true }, { 0, 3, options.nodes }, .names = { "east", "west" } };
+    *h =
+        (struct homes){ s, { .sim = s, .adds_no_faults = true }, { 0, 3, options.nodes }, .names = { "east", "west" } };
     FOR_EACH_NODE (h, WEST, node) sim_put_in_west(s, node);
     sim_start_all(s);
     sim_run_ms(s, FOUNDED_MS);

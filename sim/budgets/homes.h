@@ -19,7 +19,8 @@ static inline bool homes_have_seed(uint64_t seed)
 
 void scenario_budget_homes(uint64_t seed, struct tally *tally);
 
-/* For other scenarios with an east and a west: this node's region takes the budget over by force. */
-void homes_take_by_force(struct sim *s, uint32_t node, uint32_t budget);
+#define ALL_BUDGETS UINT32_MAX
+/* For other scenarios with an east and a west: the region of these nodes takes the budget over by force. */
+void homes_take_by_force(struct sim *s, uint32_t first_node, uint32_t nodes_count, uint32_t budget);
 
 #endif

@@ -44,7 +44,7 @@ static struct step_run begin_step(struct sim_session *session, struct sim *s, ui
         free(reply);
         sim_session_end_feed(session);
         sim_session_close(session);
-        for (uint32_t i = 0; i < step.count; i++) homes_take_by_force(s, node, step.budgets[i]);
+        for (uint32_t i = 0; i < step.count; i++) homes_take_by_force(s, node, 1, step.budgets[i]);
         return begin_step(session, s, node, step);
     }
     scenario_expect(s, reply && strstr(reply, step.action == BUDGET_DELETE ? "deleted" : "settled"), "a step succeeds");

@@ -6,12 +6,11 @@
 #include "sim/ledger/statement.h"
 #include "sim/scenarios/scenario_common.h"
 #include "sim/world/lifecycle.h"
-#include "sim/world/world.h"
+#include "sim/world/regions.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-#define NODES 3u
 #define FAULT_ONE_IN 40u  /* writes */
 #define REPAIR_ONE_IN 30u /* calls */
 #define TIMEOUT_MS 3000u
@@ -20,14 +19,25 @@
 
 /* --- The cluster --- */
 
-struct retrying_client retrying_client_start(uint64_t seed, struct tally *tally)
+struct retrying_client retrying_client_start_regions(uint64_t seed, uint32_t regions, struct tally *tally)
 {
-    const struct sim_options options = {
-        .seed = seed, .nodes = NODES, .unchecked = true, .has_gc = true, .seeds = 2, .backoff_ms_max = 1000
-    };
-    struct retrying_client c = { .sim = scenario_begin(&options, tally) };
+    const struct sim_options options = { .seed = seed,
+                                         .nodes = regions * REGION_NODES,
+                                         .unchecked = true,
+                                         .has_gc = true,
+                                         .seeds = 2,
+                                         .backoff_ms_max = 1000 };
+    struct retrying_client c = { .sim = sim_new(&options), .nodes_count = REGION_NODES };
+    c.sim->tally = tally;
+    for (uint32_t node = REGION_NODES; node < options.nodes; node++) sim_put_in_west(c.sim, node);
+    sim_start_all(c.sim);
     sim_run_ms(c.sim, 5000);
     return c;
+}
+
+struct retrying_client retrying_client_start(uint64_t seed, struct tally *tally)
+{
+    return retrying_client_start_regions(seed, 1, tally);
 }
 
 int64_t retrying_client_now_ms(const struct retrying_client *c)
@@ -44,7 +54,7 @@ void retrying_client_wait_until(struct retrying_client *c, int64_t ms)
         return;
     }
     c->skipped_ms += wait_ms;
-    for (uint32_t node = 0; node < NODES; node++) {
+    for (uint32_t node = 0; node < c->sim->options.nodes; node++) {
         sim_clock_jump(c->sim, node, (uint64_t)wait_ms);
         sim_wall_offset(c->sim, node, c->skipped_ms);
     }
@@ -53,7 +63,7 @@ void retrying_client_wait_until(struct retrying_client *c, int64_t ms)
 static void add_fault(struct retrying_client *c, uint32_t serving)
 {
     static void (*const faults[])(struct sim *, uint32_t) = { sim_kill, sim_power_cut, sim_isolate };
-    const uint32_t node = sim_random(c->sim, 1) == 0 ? serving : sim_random(c->sim, NODES - 1);
+    const uint32_t node = sim_random(c->sim, 1) == 0 ? serving : sim_random(c->sim, c->sim->options.nodes - 1);
     sim_run_ms(c->sim, sim_random(c->sim, 4));
     faults[sim_random(c->sim, 2)](c->sim, node);
     c->has_fault = true;
@@ -62,7 +72,7 @@ static void add_fault(struct retrying_client *c, uint32_t serving)
 void retrying_client_repair(struct retrying_client *c)
 {
     sim_heal_all(c->sim);
-    for (uint32_t node = 0; node < NODES; node++) {
+    for (uint32_t node = 0; node < c->sim->options.nodes; node++) {
         if (!sim_is_up(c->sim, node)) sim_start(c->sim, node);
     }
     c->has_fault = false;
@@ -172,7 +182,8 @@ static bool attempt(struct retrying_client *c, struct sim_session *session, stru
     bool has_run = admission == ADMIT_RUN;
     for (uint32_t i = 0; i < count && has_run; i++) has_run = run_call(c, session, &calls[i], reading);
     sim_session_end_feed(session);
-    if (!reading && !c->has_fault && sim_random(c->sim, FAULT_ONE_IN - 1) == 0) add_fault(c, session->node);
+    if (!reading && !c->has_fault && !c->adds_no_faults && sim_random(c->sim, FAULT_ONE_IN - 1) == 0)
+        add_fault(c, session->node);
     if (!has_run || !sim_session_is_open(session)) return false;
     while ((verdict = sim_session_reply(session)) == REPLIES_WAIT ||
            flush_acknowledged(&sim_machine(c->sim, session->node)->flush.state) < session->context.wait_commit) {
@@ -204,7 +215,8 @@ static void send_until_acknowledged(struct retrying_client *c, struct text_call 
 {
     const uint64_t sent_ms = c->sim->now_ms;
     if (c->has_fault && sim_random(c->sim, REPAIR_ONE_IN - 1) == 0) retrying_client_repair(c);
-    for (uint32_t node = sim_random(c->sim, NODES - 1);; node = (node + 1) % NODES) {
+    for (uint32_t turn = sim_random(c->sim, c->nodes_count - 1);; turn++) {
+        const uint32_t node = c->first_node + turn % c->nodes_count;
         if (!sim_is_up(c->sim, node)) continue;
         if (attempt_on(c, node, calls, count, reading)) return;
         scenario_expect(c->sim, c->sim->now_ms < sent_ms + CALL_MS_MAX, "the majority answers a call");

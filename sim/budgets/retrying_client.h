@@ -9,13 +9,15 @@
 #include "sim/sim.h"
 
 #define CALL_TEXT_BYTES 32u
+#define REGION_NODES 3u
 
 struct statement;
 
 struct retrying_client {
     struct sim *sim;
     int64_t skipped_ms;
-    bool has_fault;
+    uint32_t first_node, nodes_count; /* that get its calls */
+    bool has_fault, adds_no_faults;
     struct statement *statement; /* gets each call; may be NULL */
 };
 
@@ -40,6 +42,8 @@ struct budget_reading {
 
 /* Creates and starts the cluster. Free it with sim_free. */
 struct retrying_client retrying_client_start(uint64_t seed, struct tally *tally);
+/* The same with one or two regions. Calls go to the first. */
+struct retrying_client retrying_client_start_regions(uint64_t seed, uint32_t regions, struct tally *tally);
 int64_t retrying_client_now_ms(const struct retrying_client *c);
 /* Ends the current fault, if any. */
 void retrying_client_repair(struct retrying_client *c);
@@ -53,7 +57,7 @@ enum call_outcome {
     CALL_MISDIRECTED, /* the budget's home is another region */
     CALL_FAILED,      /* it is safe to resend */
 };
-/* One attempt on a node of any cluster. Set has_fault to prevent the client's own faults. `reading` is NULL unless the
+/* One attempt on a node of any cluster. `reading` is NULL unless the
  * call reads a budget. */
 enum call_outcome retrying_client_try(struct retrying_client *c, uint32_t node, struct text_call *call,
                                       struct budget_reading *reading);

@@ -4,6 +4,7 @@
 #include "command/meter/calendar.h"
 #include "keyspace/meter/bucket.h"
 #include "sim/budgets/customer.h"
+#include "sim/budgets/homes.h"
 #include "sim/ledger/consumer.h"
 #include "sim/ledger/statement.h"
 #include "sim/scenarios/scenario_common.h"
@@ -292,6 +293,7 @@ static uint32_t other_region(uint32_t first_node)
 static void take_over(struct run *r, uint32_t first_node)
 {
     r->client.first_node = first_node;
+    homes_take_by_force(r->client.sim, first_node, REGION_NODES, ALL_BUDGETS);
 }
 
 static void connect_regions(struct run *r)

@@ -351,6 +351,7 @@ static const struct scenario scenarios[] = {
     { "SIM-90g", "refunds, revocations, replaced plans and deletions follow the reference", scenario_budget_reversals },
     { "SIM-90h", "an incomplete replica keeps only its own records of requests in memory", scenario_pinned_records },
     { "SIM-90i", "plans and purchases follow a payment provider's late and repeated webhooks", scenario_subscriptions },
+    { "SIM-90j", "... also if two regions have handled them during a failover", scenario_subscriptions_in_two_regions },
     { "SIM-90t", "... and negative top-ups and partial chargebacks take only what they should", scenario_corrections },
     { "SIM-90m", "paid traffic is never refused and its memory levels off, also with a member down",
       scenario_long_outage },

@@ -68,7 +68,7 @@ def test_take_over_selects_by_pattern_in_all_databases(cluster):
     run_many(east, [("TOPUP", f"{team}:{user}", "paid", 1) for team in ("acme", "beta") for user in range(1100)])
     RespBudgets(east, db=3).topup("acme:0", "paid", 1)
     assert take_over(west, "--match", "acme:*") == "east handed over 1101 budgets to west\n"
-    assert west.http("DELETE", "/v1/ledger").status == 200  # its keys are reserved too
+    assert west.http("DELETE", "/v1/ledger").status == 204  # its keys are reserved too
     assert RespBudgets(west, db=3).charge("acme:0", "fee", 1) == "charged"
     assert set(homes(west, prefix="acme").values()) == {"west"} and set(homes(west, prefix="beta").values()) == {"east"}
     with fails("^WRONGREGION .* west"):

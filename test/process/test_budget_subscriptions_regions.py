@@ -5,7 +5,7 @@ import pytest
 from cluster import QUIPU, wait_digests, wait_mesh
 from releases import release
 from support.budget_stories import parse, run_line
-from support.budgets import FLAGS, HttpBudgets, Resending, RespBudgets
+from support.budgets import FLAGS, HttpBudgets, Resending, RespBudgets, take_by_force
 from support.budgets import clock  # noqa: F401 (fixture)
 from support.levels import wait_strict
 from support.voters import EAST, WEST, list_each_other, start_together, wait_voters
@@ -33,10 +33,6 @@ MERGES = {
 }
 
 
-def take_over(node):
-    """The node's region takes over all budgets by force, while the other region is down."""
-
-
 def start_regions(cluster, wall_clock, program=QUIPU):
     nodes = list_each_other([cluster.new(*FLAGS, *region, environment=wall_clock.environment)
                              for region in (EAST, WEST)])
@@ -49,7 +45,7 @@ def start_regions(cluster, wall_clock, program=QUIPU):
 def run_alone(node, stories, takes_over=False):
     wait_strict([node.start()])
     if takes_over:
-        take_over(node)
+        take_by_force(node)
     for name, story in stories.items():
         for line in story:
             run_line(HttpBudgets(node), name, line)

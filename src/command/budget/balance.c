@@ -2,6 +2,7 @@
 #include "command/budget/balance.h"
 
 #include "command/budget/carried_holds.h"
+#include "command/budget/hold_sums.h"
 #include "command/budget/restore.h"
 #include "command/budget/revocations.h"
 #include "command/budget/usage.h"
@@ -25,7 +26,7 @@ static void write_sum(struct balance *b, const char *field)
     run_write_field(b->run, key_of(b, PART_SUMS), bytes_of_text(field), 0);
 }
 
-static decimal lasting_credit(const struct balance *b)
+decimal balance_lasting_credit(const struct balance *b)
 {
     return b->topups + b->cap;
 }
@@ -50,7 +51,7 @@ decimal balance_paid_without_debt(const struct balance *b)
 void balance_divide(struct balance *b)
 {
     const struct credits *credits = &b->terms.credits;
-    credits_divide(&b->terms.credits, b->cost - b->refunds, lasting_credit(b));
+    credits_divide(&b->terms.credits, b->cost - b->refunds, balance_lasting_credit(b));
     /* A debt remains only while no grant can pay it. */
     for (uint32_t i = 0; lasting_paid(b) > balance_paid_without_debt(b) && i < credits->count; i++)
         REQUIRE(grant_left(credits, &credits->grants[i]) == 0);
@@ -185,7 +186,7 @@ static decimal sum_entries(struct summing s, uint32_t first, uint32_t count)
 
 static decimal sum_holds(struct balance *b, uint32_t first, uint32_t count)
 {
-    return sum_entries((struct summing){ .balance = b }, first, count);
+    return hold_sums_total(b->run, b->name, first, count);
 }
 
 static struct bytes name_entry(struct balance *b, const char *sign, decimal amount, struct bytes request)
@@ -630,7 +631,7 @@ void balance_open(struct balance *b, struct budget_run *r, struct bytes name)
     if (r->writes) check_history(b);
     load_credits(b, sums[SUM_CREDITS].text);
     load_holds(b, sums[SUM_CACHE].text, version);
-    terms_load(&b->terms, sums[SUM_TERMS].text, b->cost - b->refunds, lasting_credit(b), b->held);
+    terms_load(&b->terms, sums[SUM_TERMS].text, b->cost - b->refunds, balance_lasting_credit(b), b->held);
     load_cap_paid(b, sums[SUM_CAP_PAID].text);
     r->has_written = false; /* a repair of the keys is not an effect of the step */
     buffer_release(&text);

@@ -73,6 +73,8 @@ decimal balance_credit(const struct balance *b);
 /* Also true for a budget on which release 0.6.0 has stored only costs or top-ups. */
 bool balance_has_contents(const struct balance *b);
 void balance_set_cap(struct balance *b, decimal cap);
+/* The top-ups without a TTL, and the cap. */
+decimal balance_lasting_credit(const struct balance *b);
 /* What is left of the top-ups without a TTL. */
 decimal balance_purchased(const struct balance *b);
 /* False if no built-in call has added a positive top-up. */

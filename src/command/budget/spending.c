@@ -429,6 +429,20 @@ static void add_row(struct spending *s, struct chain *chain)
         chain_add_credit(chain, types[action], &s->credit);
 }
 
+/* A refusal stores no rows, so a client that keeps retrying would have the due ones derived again each time. */
+static void open_chains(struct spending *s)
+{
+    const struct budget_call *call = s->call;
+    const enum budget_action action = budget_action_of(call->step);
+    const bool needs_credit = (action == BUDGET_CHARGE || action == BUDGET_RESERVE) && !record_exists(&s->record);
+    if (call->batch.is_rejected) return;
+    for (uint32_t i = 0; needs_credit && i < call->count; i++) {
+        const decimal stored_cap = s->balances[i].cap, cap = call->budgets[i].cap_amount;
+        if (balance_available(&s->balances[i], cap > stored_cap ? cap : stored_cap) < call->amount) return;
+    }
+    FOR_EACH_BALANCE (s, b) chain_open(&s->chains[b - s->balances], b);
+}
+
 static void run_step(struct spending *s)
 {
     static enum budget_state (*const handlers[])(struct spending *) = {
@@ -441,6 +455,7 @@ static void run_step(struct spending *s)
     s->ids = (struct step_ids){ request_id_of(s->record.key.name), .skips_known = call->level == CONSISTENCY_STRICT };
     call->is_replayed = is_replay(r, &s->record);
     usage_check(r, mode);
+    open_chains(s);
     if (r->err == ERR_OK) call->state = handlers[budget_action_of(call->step)](s);
     if (r->err != ERR_OK) return;
     const bool is_refused = call->state == BUDGET_IS_REFUSED || call->state == BUDGET_IS_BUSY;
@@ -509,7 +524,7 @@ enum err spending_run(struct budget_run *r)
     if (action != BUDGET_REFUND && action != BUDGET_REVOKE) check_record(&s);
     for (uint32_t i = 0; i < call->count; i++) {
         balance_open(&s.balances[i], r, call->budgets[i].name);
-        chain_open(&s.chains[i], &s.balances[i]);
+        s.chains[i] = (struct chain){ 0 };
         if (s.balances[i].terms.exist && !budget_step_follows_hold(call->step)) spending_require_terms(r);
     }
     run_step(&s);

@@ -270,6 +270,7 @@ void terms_load(struct terms *t, struct bytes state, decimal spent, decimal last
     if (t->run->ledger.is_enabled) t->credits.events = &t->events;
     const decimal stored_credit = t->had_carry_overs ? gross_credit(&t->credits) : 0;
     if (t->had_carry_overs) count_holds(t, lasting, held);
+    plan_restore(t, spent, lasting);
     credits_divide(&t->credits, spent, lasting);
     if (t->had_carry_overs) add_carried_event(t, gross_credit(&t->credits) - stored_credit);
     if (is_incomplete) restore_revocations(t);
@@ -294,7 +295,7 @@ void terms_close(struct terms *t)
         carried_encode(&t->credits.carried, run_text(r));
         if (stores_carried) run_write_field(r, run_key(r, t->name, PART_SUMS), bytes_of_text("carried"), 0);
         if (stores_carried) carried_list_store(t);
-        if (t->plan.stage != t->plan.stored_stage) plan_store(t);
+        plan_store(t);
         if (t->past.end_ms > 0) store_past_period(t);
     }
     credits_release(&t->credits);

@@ -11,7 +11,7 @@
 #ifndef QUIPU_COMMAND_BUDGET_TERMS_H
 #define QUIPU_COMMAND_BUDGET_TERMS_H
 
-#include "command/budget/credits.h"
+#include "command/budget/plan_state.h"
 #include "command/budget/run.h"
 
 struct credit {
@@ -24,16 +24,6 @@ struct credit {
     bool is_to_topups; /* a refund that goes to purchased credit first */
 };
 
-enum plan_stage { PLAN_STEADY, PLAN_SCHEDULED, PLAN_SWITCHED };
-
-/* See plan.h. */
-struct plan {
-    enum plan_stage stage, stored_stage;
-    int64_t switch_ms;
-    bool keeps_cycle;       /* the next allowance's start is not the time of the switch, but an earlier renewal */
-    struct allowance other; /* the next or the previous one */
-};
-
 struct terms {
     struct budget_run *run;
     struct bytes name;
@@ -44,6 +34,8 @@ struct terms {
     bool had_carry_overs;   /* when it was loaded */
     struct past_period past;
     struct plan plan;
+    struct plan_stamp stamp;
+    enum plan_sync plan_sync;
     struct buffer events; /* struct credit_event since the terms were stored, by time; only if the run has a ledger */
 };
 

@@ -59,7 +59,7 @@ static void replay(struct balance *b, struct bytes stored_terms, const struct ho
 {
     struct budget_run *r = b->run;
     const int64_t first_ms = ends->ms[ends->count - 1];
-    const decimal lasting = b->topups + b->cap;
+    const decimal lasting = balance_lasting_credit(b);
     const uint32_t first_open = b->holds_count - balance_open_holds(b);
     const uint32_t expired =
         run_count_scores(r, run_key(r, b->name, PART_ENTRIES), (double)first_ms, (double)r->now_ms, NULL);

@@ -101,6 +101,29 @@ enum err keyspace_range_locate(struct keyspace *k, const struct key_ref *key, co
     return err;
 }
 
+/* Memos */
+
+void keyspace_memo_read(struct keyspace *k, const struct key_ref *key, void *ret_memo, size_t size)
+{
+    REQUIRE(size <= SET_MEMO_BYTES);
+    const struct open_key o = key_lock(k, key);
+    const void *stored = o.collection > 0 ? score_index_memo(o.s, key_collection(&o), false) : NULL;
+    if (stored)
+        memcpy(ret_memo, stored, size);
+    else
+        memset(ret_memo, 0, size);
+    key_unlock(&o);
+}
+
+void keyspace_memo_write(struct keyspace *k, const struct key_ref *key, const void *memo, size_t size)
+{
+    REQUIRE(size <= SET_MEMO_BYTES);
+    const struct open_key o = key_lock(k, key);
+    void *stored = o.collection > 0 ? score_index_memo(o.s, key_collection(&o), true) : NULL;
+    if (stored) memcpy(stored, memo, size);
+    key_unlock(&o);
+}
+
 /* Pages */
 
 struct page_record {

@@ -3,7 +3,7 @@
 
 #include "base/alloc.h"
 #include "keyspace/sorted_set/range_snapshot.h"
-#include "keyspace/sorted_set/score.h"
+#include "keyspace/sorted_set/sorted_set.h"
 
 #define SCANNED_MEMBERS_MAX (ORDER_NODE_ITEMS - 1)
 
@@ -11,6 +11,7 @@
 struct score_index {
     struct order_tree by_score, by_cell;
     uint32_t repaired; /* the member after which a repair continues */
+    void *memo;        /* SET_MEMO_BYTES, or NULL */
 };
 
 static struct score_index *score_index_of(const struct key_index *x, const struct collection *coll)
@@ -21,7 +22,7 @@ static struct score_index *score_index_of(const struct key_index *x, const struc
 
 static size_t bytes_of_index(const struct score_index *index)
 {
-    return sizeof *index + index->by_score.bytes + index->by_cell.bytes;
+    return sizeof *index + index->by_score.bytes + index->by_cell.bytes + (index->memo ? SET_MEMO_BYTES : 0);
 }
 
 /* NULL without memory. */
@@ -42,6 +43,7 @@ static void score_index_release(struct key_index *x, const struct collection *co
     x->heap_bytes -= bytes_of_index(index);
     order_tree_release(&index->by_score);
     order_tree_release(&index->by_cell);
+    mem_free(index->memo);
     mem_free(index);
     x->score_indexes[coll->number - 1] = NULL;
 }
@@ -57,6 +59,20 @@ static size_t score_index_bytes(const struct stripe *s, const struct collection 
 {
     const struct score_index *index = score_index_of(stripe_index(s->keyspace, s), coll);
     return index ? bytes_of_index(index) : 0;
+}
+
+void *score_index_memo(struct stripe *s, const struct collection *coll, bool creates)
+{
+    struct key_index *x = stripe_index(s->keyspace, s);
+    struct score_index *index = score_index_of(x, coll);
+    if (!index || coll->is_unranked) return NULL;
+    if (index->memo || !creates) return index->memo;
+    index->memo = mem_alloc_zero(1, SET_MEMO_BYTES);
+    if (index->memo)
+        x->heap_bytes += SET_MEMO_BYTES;
+    else
+        mem_tolerate_failure();
+    return index->memo;
 }
 
 /* Items */
@@ -179,6 +195,8 @@ static enum err follow(struct stripe *s, struct collection *coll, uint32_t numbe
     enum err err = ERR_NOMEM;
     if (index) {
         x->heap_bytes -= bytes_of_index(index);
+        mem_free(index->memo);
+        index->memo = NULL;
         err = place(s, index, (struct order_item){ score, number }, exists);
         x->heap_bytes += bytes_of_index(index);
     }

@@ -13,6 +13,8 @@
 
 /* Its items are scores and cell numbers. */
 const struct order_tree *score_index_tree(const struct stripe *s, const struct collection *coll);
+/* The memo of sorted_set.h. NULL if there is none, or no memory for it. */
+void *score_index_memo(struct stripe *s, const struct collection *coll, bool creates);
 /* For searching that tree. */
 struct order_key score_index_key(const struct stripe *s, enum order_by by, double score, struct bytes name);
 /* False if the member does not exist. Raises *commit to cover that result. */

@@ -50,6 +50,12 @@ struct rank_span {
 MUST_USE enum err keyspace_range_locate(struct keyspace *k, const struct key_ref *key, const struct sorted_range *range,
                                         struct rank_span *ret_span, struct read_result *ret_set);
 
+/* A memo keeps what a reader has derived from the set, on this node and until the set changes. Use it in the atomic
+ * section that has read the set. A missing one reads as zeroes, and writing may have no effect. */
+#define SET_MEMO_BYTES 1024u
+void keyspace_memo_read(struct keyspace *k, const struct key_ref *key, void *ret_memo, size_t size);
+void keyspace_memo_write(struct keyspace *k, const struct key_ref *key, const void *memo, size_t size);
+
 /* A copy of some members. It starts as zeroes; release it also after an error. */
 struct scored_page {
     uint32_t count; /* of members that were put on this and earlier pages, or else removed or stored */

@@ -16,13 +16,11 @@ static struct bytes budget_name_of(const void *index, uint32_t number)
 
 static order_name_of *const name_readers[BUDGET_NAME_KINDS] = { budget_name_of, request_name_of };
 
-/* The shortest name of a budget that could have this request, or an empty one. */
+/* The shortest name of a budget that could have this request, or requests with this prefix. Empty if there is none. */
 static struct bytes first_budget_of(struct bytes request)
 {
-    for (struct budget_key split = { 0 }; budget_key_next(request, &split);) {
-        if (split.part == PART_REQUEST) return split.name;
-    }
-    return bytes_of(NULL, 0);
+    const size_t len = request.len > 0 ? 1 + bytes_find(bytes_after(request, 1), REQUEST_INFIX) : 0;
+    return bytes_of(request.ptr, len < request.len && len <= BUDGET_NAME_BYTES_MAX ? len : 0);
 }
 
 /* The score is the database. That of a request also has a hash of its budget's name, so that a reservation compares its
