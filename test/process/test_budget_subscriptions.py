@@ -237,6 +237,15 @@ LAGS = {
         at 04-15T12:01
         charge april 100
         set 100 month restart start=2031-04-15T12:00:06Z -> 0 spent=400 period_end=2031-05-15T12:00:06Z""",
+    "a restart at a renewal that is minutes after a scheduled change": """
+        set 10 month
+        set 100 week start=01-15T12:12
+        at 01-15T12:13
+        charge first 40
+        set 100 week start=01-08T12:14 -> 60 period_end=01-15T12:14
+        set 120 week restart start=01-15T12:14 -> 80 period_end=01-22T12:14
+        at 01-15T12:15
+        info -> 80""",
     "lags of 5 minutes do not add up, and a longer one begins a period": """
         set 100 month restart start=01-15T12:00
         at 02-15T12:06

@@ -148,10 +148,10 @@ static enum err run_on_one(struct budget_run *r)
     chain_open(&chain, &b);
     if (action == BUDGET_SET) plan_steps_set(&b, &chain);
     if (action == BUDGET_IMPORT) r->call->state = plan_steps_import(&b, &chain);
+    if (lacks_home) home_claim(r, named->name);
     if (r->call->step->result == RESULT_ROW) report_budget(&b, named->cap.ptr ? named->cap_amount : b.cap);
     chain_close(&chain);
     balance_close(&b);
-    if (lacks_home) home_claim(r, named->name);
     return run_end(r);
 }
 

@@ -393,7 +393,9 @@ enum err credits_set_allowance(struct credits *t, const struct allowance *a, int
     struct grant *current = credits_current_period(t);
     struct span_ms period = period_at(a, zone, now_ms > t->period_start_ms ? now_ms : t->period_start_ms); /* (5) */
     t->allowance.amount = a->amount;
-    if (current && allowance_equal(a, &t->allowance)) period.end_ms = current->end_ms; /* only the amount changes */
+    /* If only the amount changes, the end stays, unless a restart has just moved the period's start to it. */
+    if (current && allowance_equal(a, &t->allowance) && current->end_ms > t->period_start_ms)
+        period.end_ms = current->end_ms;
     const decimal needed = current ? carried_need(&t->carried, grant_left(t, current)) : 0;
     const decimal used = current ? remove_grant(t, current).used : 0;
     if (!current) t->period_base = t->spent;

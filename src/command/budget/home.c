@@ -114,8 +114,7 @@ bool home_require(struct budget_run *r, struct bytes budget)
 
 void home_claim(struct budget_run *r, struct bytes budget)
 {
-    if (r->err != ERR_OK || !r->has_written || !budget_is_marked(r->context->service, r->context->db, budget, NULL))
-        return;
+    if (r->err != ERR_OK || !r->has_written) return;
     struct region_table *regions = regions_of(r);
     home_write(r, budget, &(struct home){ .region = region_table_find(regions, region_table_own_id(regions)) });
 }

@@ -27,7 +27,7 @@ void home_write(struct budget_run *r, struct bytes budget, const struct home *ho
 
 /* Fails unless this node may change the budget. Returns whether home_claim has to follow the step. */
 bool home_require(struct budget_run *r, struct bytes budget);
-/* Rule (2). Call it after balance_close. */
+/* Rule (2), for a budget that exists or that the run creates. It does nothing unless the run has written. */
 void home_claim(struct budget_run *r, struct bytes budget);
 
 /* The latest that this node has of that region. */

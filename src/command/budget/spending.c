@@ -531,7 +531,8 @@ enum err spending_run(struct budget_run *r)
     for (uint32_t i = 0; i < call->count; i++) {
         chain_close(&s.chains[i]);
         balance_close(&s.balances[i]);
-        if (lacks_home[i]) home_claim(r, call->budgets[i].name);
+        if (lacks_home[i] && budget_is_marked(r->context->service, r->context->db, call->budgets[i].name, NULL))
+            home_claim(r, call->budgets[i].name);
     }
     caps_store_limits(r);
     call->count = named;
