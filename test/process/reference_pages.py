@@ -130,15 +130,15 @@ ARGUMENTS = {
                          "[CONSISTENCY level]",
     "quipu.budget refund": "name id amount [TO topups] [METER key amount]... [option...]",
     "quipu.budget release": "name id [option...]",
-    "quipu.budget renew": "name id ttl_ms [option...]",
+    "quipu.budget renew": "name id ttl_ms [AMOUNT amount] [option...]",
     "quipu.budget reserve": "name id amount ttl_ms [CAP cap] [MAX_HOLDS count] "
                             "[BUDGET name [CAP cap] [MAX_HOLDS count]]... [LIMIT key limit window [COST cost]]... "
                             "[CONSISTENCY level]",
     "quipu.budget restore": "name [REPLACE] [DRY_RUN] [MORE] [CURSOR cursor] ROWS suffix field value expiry...",
-    "quipu.budget revoke": "name id [BUDGET name]...",
+    "quipu.budget revoke": "name id [AMOUNT amount REVOKE_ID id] [BUDGET name]...",
     "quipu.budget set": "name allowance period [TZ zone] [START time] [RESTART] [AS_OF time]",
     "quipu.budget settle": "name id amount [LIMIT key limit window [COST cost]]... [METER key amount]... [option...]",
-    "quipu.budget topup": "name id amount [TTL_MS ttl_ms] [option...]",
+    "quipu.budget topup": "name id amount [TTL_MS ttl_ms | EXPIRES_AT time] [option...]",
     "quipu.consistency": "[strict|exact|fresh|local]",
     "quipu.drain": "key [WITHREMAINDER]",
     "quipu.explain": "key",

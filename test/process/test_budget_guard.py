@@ -69,7 +69,7 @@ ROUTES = {
 # Each with a key of the type that it needs.
 ROUTES_THAT_READ_FIRST = {("POST", "/v1/counters/{name}/drain"): "acme:spent",
                           ("DELETE", "/v1/keys/{name}/members/{member}"): "acme:entries"}
-WRITE_NO_KEYS = "/v1/budgets", "/v1/ledger", "/v1/cluster", "/join"
+WRITE_NO_KEYS = "/v1/budget-take-over", "/v1/budgets", "/v1/ledger", "/v1/cluster", "/join"
 
 
 def fill(node, name="acme", **options):

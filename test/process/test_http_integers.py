@@ -27,6 +27,7 @@ NEEDED = {"/v1/limits": ["limits"], "/v1/increments": ["name"], "/v1/records": [
           "/v1/budgets/{name}/import": ["allowance", "period"], "/v1/keys/{name}": ["value"],
           "/v1/keys/{name}/members/{member}": ["value"]}
 ENDLESS = "/v1/watch", "/v1/backup"
+NEEDS_REGIONS = "/v1/budget-take-over"
 serials = itertools.count()
 
 
@@ -85,7 +86,7 @@ def operations():
 
 def places():
     for route, method, parameters, body in operations():
-        if route in ENDLESS or route.startswith("/v1/redis"):
+        if route in (*ENDLESS, NEEDS_REGIONS) or route.startswith("/v1/redis"):
             continue
         for name, parameter in parameters.items():
             if name in TIMES or list(integer_fields(parameter["schema"])):

@@ -47,7 +47,7 @@ def test_commands_page_is_current(cluster):
         is_extension = name.startswith("quipu.")
         assert is_extension or name in NOT_COMPARED or name in compared, f"{name} is not compared with Redis"
         if is_extension:
-            required, optional, _ = f"{name} {ARGUMENTS.get(name, '')}".partition("[")
+            required, optional = re.subn(r"\[.*\](\.\.\.)?", "", f"{name} {ARGUMENTS.get(name, '')}")
             arity = client.execute_command("COMMAND INFO", name.replace(" ", "|"))[0][1]
             assert arity == len(required.split()) * (-1 if optional else 1), f"update ARGUMENTS for {name}"
         notes = [docs["summary"].decode()] if is_extension else differences.pop(name, [])
