@@ -100,7 +100,8 @@ def test_budget_rows_have_their_own_table_with_postgresql():
 
 @pytest.mark.parametrize("row, unit", [
     ("ledger-request", "CPU with the exporter, on / off"), ("ledger-export", "k rows/s"),
-    ("ledger-memory", "bytes/row toward --max-memory"), ("ledger-statement", "ms"), ("ledger-holds", "charge: on / off"),
+    ("ledger-memory", "bytes/row toward --max-memory"), ("ledger-statement", "ms"),
+    ("ledger-holds", "charge: on / off"),
     pytest.param("ledger-export-pg", "peak MB", marks=needs_postgresql),
     pytest.param("ledger-statement-pg", "ms", marks=needs_postgresql)])
 def test_ledger_rows_measure_quipu_alone(row, unit):

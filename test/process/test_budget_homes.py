@@ -79,7 +79,8 @@ def test_take_over_selects_by_pattern_in_all_databases(cluster):
     assert take_over(east, "--db", 3, source="west") == "west handed over 1 budget to east\n"
     for node, words, status, message in [(west, ["--from", "eats", "--force"], 1, 'there is no region "eats"'),
                                          (east, ["--from", "east"], 1, "is in the region east itself"),
-                                         (west, [], 2, "usage: "), (west, ["--from", "east", "--cap", 1], 2, "usage: ")]:
+                                         (west, [], 2, "usage: "),
+                                         (west, ["--from", "east", "--cap", 1], 2, "usage: ")]:
         result = run_at(node, "budget", "take-over", *words)
         assert result.returncode == status and message in result.stderr, result
 
