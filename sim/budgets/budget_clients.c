@@ -240,6 +240,7 @@ static void choose_user(struct command_context *context, const struct pending_st
     const struct budget_step_sent *step = &pending->sent;
     bool is_spender = pending->attempt % 2 == 0 && budget_step_only_spends(&budget_steps[step->action]) &&
                       !step->cap.is_given && !step->limit_flaw && !step->meter_flaw;
+    is_spender &= step->action != BUDGET_RENEW || !step->has_amount; /* a raise may use the cap */
     for (uint32_t i = 0; i < step->limits_count; i++) is_spender &= step->limit_costs[i] >= 0;
     command_set_user(context, is_spender ? &spender : &user_default);
 }

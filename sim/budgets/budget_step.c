@@ -69,9 +69,11 @@ static void add_result(struct buffer *reply, const struct budget_call *call)
 {
     struct reader rows = reader_of(buffer_view(&call->rows));
     for (struct budget_row row; budget_row_next(&rows, &row); buffer_u8(reply, '\n')) {
-        for (uint32_t i = 0; i < row.count; i++)
+        for (uint32_t i = 0; i < row.count; i++) {
+            if (strcmp(row.fields[i].name, "home") == 0) continue; /* homes.h has the oracle for regions */
             buffer_printf(reply, "%s=%.*s ", row.fields[i].name, (int)row.fields[i].value.len,
                           (const char *)row.fields[i].value.ptr);
+        }
     }
     if (call->is_outdated) buffer_text(reply, "outdated ");
     if (call->is_replayed && call->step->result == RESULT_ROW) buffer_text(reply, REPLAYED_WORD);

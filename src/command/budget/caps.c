@@ -43,7 +43,9 @@ void caps_apply(struct balance *b, const struct named_budget *named, bool is_hel
 decimal caps_in_effect(const struct balance *b, const struct named_budget *named)
 {
     if (is_writer(b->run)) return b->cap;
-    if (budget_action_of(b->run->call->step) == BUDGET_RENEW) return read_caps(b->run, b->name).limit;
+    const struct budget_call *call = b->run->call;
+    if (budget_action_of(call->step) == BUDGET_RENEW && call->arguments[ARGUMENT_AMOUNT].ptr)
+        return read_caps(b->run, b->name).limit;
     return named->cap.ptr && named->cap_amount < b->cap ? named->cap_amount : b->cap;
 }
 
