@@ -49,8 +49,7 @@ MUST_USE static inline enum err budget_guard_field(const struct service *service
 }
 /* In addition to that, before the key `from` is copied or renamed to `to`. */
 MUST_USE enum err budget_guard_copy(const struct service *service, const struct key_ref *from, struct bytes to);
-/* For a step, whose key NAME:request:ID may be another budget's: the id "b:sums" of `a` names a key of "a:request:b".
- */
+/* A step's key NAME:request:ID may be another budget's: the id "b:sums" of `a` names a key of "a:request:b". */
 MUST_USE enum err budget_guard_request(const struct service *service, uint32_t db, struct bytes key);
 
 /* The message for this thread's latest ERR_BUDGET_KEY, which names the budget. */

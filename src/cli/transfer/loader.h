@@ -11,8 +11,7 @@
  *
  * A meter's ids are written after its buckets have been acknowledged, and not at all if one was refused.
  *
- * Whole budgets have batches of their own (budget_writer.h). A row for a key of one of the node's budgets is refused.
- */
+ * Whole budgets have batches of their own (budget_writer.h). A row for a key of an existing budget is refused. */
 #ifndef QUIPU_CLI_TRANSFER_LOADER_H
 #define QUIPU_CLI_TRANSFER_LOADER_H
 

@@ -122,8 +122,7 @@ void balance_add_imported_cost(struct balance *b, decimal cost);
 
 /* Parses a member of NAME:entries. If it is a hold, the kind means nothing. */
 bool entry_parse(struct bytes member, struct credit *ret_credit);
-/* The same for a credit that the history lacks, as it does those of release 0.6.0 and holds.lua. False for any other.
- */
+/* The same for a credit that the history lacks, such as one of release 0.6.0 or holds.lua. False for any other. */
 bool balance_parse_undated(struct balance *b, struct bytes member, struct credit *ret_credit);
 
 #endif

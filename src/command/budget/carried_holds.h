@@ -15,7 +15,7 @@ int64_t carried_holds_mark(struct terms *t, struct bytes request);
 
 /* Takes out the holds that have expired by this time, and lets their credit lapse. */
 void carried_holds_expire(struct terms *t, int64_t until_ms, decimal lasting);
-/* The script and steps below `strict` end holds without storing the sums. So this counts all holds again unless they
+/* Steps below `strict` end holds without storing the sums. So this counts all holds again unless they
  * add up to `held`. */
 void carried_holds_verify(struct terms *t, decimal held);
 

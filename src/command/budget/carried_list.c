@@ -97,7 +97,7 @@ void carried_list_apply(struct terms *t, decimal stored_sum, int64_t stored_ms)
     struct bytes list = read_list(t, &room);
     const bool is_current = sum_of(list) == stored_sum;
     for (struct listed_hold hold; is_current && r->err == ERR_OK && take_hold(&list, &hold);) {
-        /* The script ends a hold by moving its end into the past. */
+        /* The former script holds.lua ended a hold by moving its end into the past. */
         const struct member_value entry = run_find_member(r, run_key(r, t->name, PART_ENTRIES), hold.member);
         if (entry.exists && entry.score > (double)stored_ms) continue;
         decimal cost;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* carried_list: the holds that keep carried credit, by name. Private to this folder.
  *
- * The script, steps below `strict` and release 0.7.0 end holds without dividing their costs. The sums then show only
+ * Steps below `strict`, release 0.7.0 and holds.lua end holds without dividing their costs. The sums then show only
  * how much is no longer held, and how much was spent on any request. The list says which holds have ended, and their
  * records say what each has cost.
  *

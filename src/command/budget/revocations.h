@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* revocations: which top-up a revocation belongs to, and how much of each top-up is revoked. Private to this folder.
  *
- *  (1) A revocation is stored as a credit. Without a revoke_id, it has the request of its top-up, and revokes all of
- * it. (2) With a revoke_id, it has a request of its own, so it is stored once however often it runs. A field of
- * NAME:sums links the hash of that request to the top-up, and has the amount that the client asked for. */
+ *  (1) A revocation is stored as a credit. Without a revoke_id, it has the request of its top-up, and revokes all.
+ *  (2) With a revoke_id, it has a request of its own, so it is stored once however often it runs. A field of NAME:sums
+ *      links the hash of that request to the top-up, and has the amount that the client asked for. */
 #ifndef QUIPU_COMMAND_BUDGET_REVOCATIONS_H
 #define QUIPU_COMMAND_BUDGET_REVOCATIONS_H
 

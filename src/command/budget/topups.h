@@ -2,8 +2,8 @@
 /* topups: what is left of each top-up. Private to this folder.
  *
  *  (1) An expiring top-up is a grant, which has its own account (credits.h).
- *  (2) Lasting top-ups share one account, and the oldest pays first. So what is left belongs to the newest ones, each
- * up to its amount less what was revoked of it. Those that the history lacks count as the oldest.
+ *  (2) Lasting top-ups share one account, and the oldest pays first. So what is left belongs to the newest ones,
+ *      each up to its amount less what was revoked of it. Those that the history lacks count as the oldest.
  *
  * A walk reads the history once, from the newest credit, and only as far as it is asked to. */
 #ifndef QUIPU_COMMAND_BUDGET_TOPUPS_H

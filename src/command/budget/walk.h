@@ -2,8 +2,8 @@
 /* walk: the names of the budgets that a user may list, in ascending order and in batches of bounded cost.
  *
  *  (1) A position is a name, so a walk can continue on any node. A budget that exists throughout is returned once.
- *  (2) It looks only at the names that start with the prefix, with the literal start of the pattern, and with one of
- * the user's prefixes. */
+ *  (2) It looks only at the names that start with the prefix, with the literal start of the pattern, and with one
+ *      of the user's prefixes. */
 #ifndef QUIPU_COMMAND_BUDGET_WALK_H
 #define QUIPU_COMMAND_BUDGET_WALK_H
 
