@@ -29,6 +29,8 @@ MERGES = {
     "outdated period": ([NEW_CYCLE], ["set 500 week restart start=01-12 as_of=01-12"], "900 period_end=02-14", "900"),
     "restarts without as_of": (["set 900 month restart start=01-14"], ["set 500 month restart start=01-12"],
                                "900 period_end=02-14", "900"),
+    "a scheduled restart and an earlier one": (["set 900 year restart start=01-20"],
+                                               ["set 500 month restart start=01-12"], "500 next_allowance=900", "900"),
     "change after the later event": ([CANCELLED, "set 50 month start=01-10"], ["topup pay 7"], "27 allowance=50", "57"),
 }
 

@@ -76,29 +76,48 @@ static void add_candidate(struct candidates *c, const struct plan_version *v)
     c->items[at] = *v;
 }
 
-/* Whether the last call of the later version would have applied after the earlier one. */
-static bool replaces(const struct plan_version *later, const struct plan_version *earlier)
+/* What the last call of the later version would have done after the earlier one. */
+enum later_call { LATER_APPLIES, LATER_IS_IGNORED, STARTS_DECIDE };
+
+static enum later_call judge(const struct plan_version *later, const struct plan_version *earlier)
 {
-    const struct plan_order *new = &later->order;
-    struct plan_order old = earlier->order;
+    const struct plan_order *new = &later->order, *old = &earlier->order;
     const enum plan_ordering ordering = later->state.stamp.ordering;
-    if (ordering == ORDERED_BY_ARRIVAL) return true;
-    if (ordering == ORDERED_BY_AS_OF && new->as_of_ms != old.as_of_ms) return new->as_of_ms > old.as_of_ms;
-    if (ordering == ORDERED_BY_AS_OF && new->calls_count > 0 &&
-        plan_order_has_call(&old, new->calls[new->calls_count - 1]))
-        return false;
+    if (ordering == ORDERED_BY_ARRIVAL) return LATER_APPLIES;
+    if (ordering == ORDERED_BY_START) return STARTS_DECIDE;
+    if (new->as_of_ms != old->as_of_ms) return new->as_of_ms > old->as_of_ms ? LATER_APPLIES : LATER_IS_IGNORED;
+    const bool is_repeated = new->calls_count > 0 && plan_order_has_call(old, new->calls[new->calls_count - 1]);
+    return is_repeated ? LATER_IS_IGNORED : STARTS_DECIDE;
+}
+
+static bool has_later_start(const struct plan_version *later, const struct plan_version *earlier)
+{
+    struct plan_order old = earlier->order;
     plan_order_advance(&old, later->state.stamp.changed_ms);
-    if (new->restart_ms != old.restart_ms) return new->restart_ms > old.restart_ms;
-    return new->next_restart_ms >= old.next_restart_ms;
+    if (later->order.restart_ms != old.restart_ms) return later->order.restart_ms > old.restart_ms;
+    return later->order.next_restart_ms >= old.next_restart_ms;
+}
+
+/* A restart never replaces a scheduled one with a later start. */
+static void keep_scheduled_restart(struct plan_version *winner, const struct plan_version *loser)
+{
+    const int64_t start_ms = loser->order.next_restart_ms;
+    if (loser->state.plan.stage != PLAN_SCHEDULED ||
+        start_ms <= later_ms(winner->order.restart_ms, winner->order.next_restart_ms))
+        return;
+    winner->state.plan = loser->state.plan;
+    winner->order.next_restart_ms = start_ms;
 }
 
 /* If a change without `as_of` wins, the other version's events are still outdated or repeated afterwards. */
 static struct plan_version merge_two(const struct plan_version *earlier, const struct plan_version *later)
 {
-    const bool is_replaced = replaces(later, earlier);
+    const enum later_call call = judge(later, earlier);
+    const bool is_replaced = call == STARTS_DECIDE ? has_later_start(later, earlier) : call == LATER_APPLIES;
     struct plan_version winner = is_replaced ? *later : *earlier;
     const struct plan_order *other = is_replaced ? &earlier->order : &later->order;
     winner.order.exists = true;
+    if (call == STARTS_DECIDE) keep_scheduled_restart(&winner, is_replaced ? earlier : later);
     if (other->as_of_ms <= winner.order.as_of_ms) return winner;
     winner.order.as_of_ms = other->as_of_ms;
     winner.order.calls_count = other->calls_count;
