@@ -774,16 +774,17 @@ static void test_the_command_after_a_strict_one_in_slices_has_its_own_reply(void
 {
     (void)state;
     static struct world w;
-    static const char *const sliced[] = { "QUIPU.BUDGET LIST\r\n", "QUIPU.BUDGET DELETE a\r\n" };
+    static const char *const sliced[] = { "QUIPU.BUDGET LIST LIMIT 1000\r\n", "QUIPU.BUDGET DELETE a\r\n" };
     static const struct {
         const char *command, *reply;
     } next[] = { { "QUIPU.BUDGET GET b\r\n", "-" UNCONFIRMED_TEXT "\r\n" }, { "INCR k\r\n", ":11\r\n" } };
     for (uint32_t i = 0; i < 4; i++) {
         world_init(&w);
-        for (uint32_t key = 0; key < 20000; key++) {
-            char set[32];
-            snprintf(set, sizeof set, "HSET h%u f 1\r\n", key);
-            run_resp(&w, set);
+        for (uint32_t number = 0; number < 3500; number++) { /* more budgets and requests than fit a slice */
+            char step[96];
+            snprintf(step, sizeof step, "QUIPU.BUDGET RESERVE a %u 0 60000 BUDGET b%u CONSISTENCY local\r\n", number,
+                     number);
+            run_resp(&w, step);
         }
         open_connection(&w, RESP);
         buffer_text(&w.in, sliced[i / 2]);
