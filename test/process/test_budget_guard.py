@@ -237,6 +237,17 @@ def test_keys_that_were_there_before_the_budget_stay_ordinary(node):
     assert client.keys("a:*") == [] and client.incr("a:spent") == 1
 
 
+@pytest.mark.parametrize("first", [("topup", "pay", 100), ("set", 100, "day"), ("settle", "job", 0)])
+def test_a_new_budget_does_not_inherit_the_ttls_of_earlier_keys(node, first):
+    client, api = node.redis(), RespBudgets(node)
+    client.set("a:spent", 0, ex=600)
+    client.execute_command("QUIPU.LIMIT", "a:sums", 100, "10m")
+    for key in "a:entries", "a:entries:history":
+        client.pipeline().zadd(key, {"0 a:request:old": 1}).expire(key, 600).execute()
+    api.call(first[0], "a", *first[1:])
+    assert all(client.ttl(f"a:{part}") < 0 for part in ("spent", "sums", "entries", "entries:history"))
+
+
 def test_every_key_of_an_earlier_release_can_be_deleted(cluster):
     node = start_unguarded(cluster)
     fill(node)

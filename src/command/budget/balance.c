@@ -637,10 +637,23 @@ void balance_open(struct balance *b, struct budget_run *r, struct bytes name)
     buffer_release(&text);
 }
 
+/* A new budget takes over the keys that have its names. A TTL that a client has given one would erase a part of it. */
+static void remove_ttls(struct balance *b)
+{
+    static const struct change persist = { CHANGE_TTL, .ttl = TTL_CHANGE_PERSIST, .any_type = true };
+    struct budget_run *r = b->run;
+    for (enum budget_part part = 0; part < PART_ENDED && r->err == ERR_OK; part++) {
+        struct read_result key;
+        if (run_note(r, command_peek(r->context, key_of(b, part), &key)) && key.exists && key.expires_ms > 0)
+            (void)run_note(r, command_apply(r->context, key_of(b, part), &persist, &(struct changed){ 0 }));
+    }
+}
+
 void balance_close(struct balance *b)
 {
     struct budget_run *r = b->run;
     assert_invariants(b);
+    if (r->has_written && !b->exists && (b->has_new_entries || b->has_new_cap)) remove_ttls(b);
     if (r->has_written && b->has_new_cap) {
         word_add_amount(run_text(r), b->cap);
         write_sum(b, "cap");
