@@ -32,13 +32,16 @@ void customer_note_event(struct customer *c)
 {
     const struct subscription_event *e = &c->provider.latest;
     const bool keeps_spending = e->number != c->provider.renewal_event &&
-                                provider_may_pass_for_renewal(&c->provider, e->start_ms, c->newest_begun);
+                                provider_may_pass_for_renewal(&c->provider, e->start_ms, c->newest_confirmed);
     if (e->start_ms != c->period.start_ms)
         c->period = (struct paid_period){ e->start_ms, e->number, .paid = keeps_spending ? c->period.paid : 0 };
 }
 
-void customer_note_set(struct customer *c, const struct subscription_event *event, bool is_last)
+void customer_note_set(struct customer *c, const struct subscription_event *event, bool is_last, int64_t sent_ms)
 {
+    /* Without as_of, a call before the period's start looks like the announcement of a renewal. */
+    if ((c->provider.has_as_of || sent_ms >= event->start_ms) && event->number > c->newest_confirmed)
+        c->newest_confirmed = event->number;
     count(c, CHECK_PLAN_OUTDATED, event->number < c->newest_handled && c->period.was_informed);
     if (event->number > c->newest_begun) c->newest_begun = event->number;
     if (event->number > c->newest_handled && is_last) c->newest_handled = event->number;

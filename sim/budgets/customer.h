@@ -26,6 +26,7 @@ struct customer {
     uint32_t budget;
     struct provider provider;
     uint32_t newest_begun, newest_handled; /* the events whose first call, and whose last, has been acknowledged */
+    uint32_t newest_confirmed; /* the same, if the call showed the budget that the event's period has begun */
     int64_t spent;
 
     struct paid_period {
@@ -48,7 +49,7 @@ struct customer {
 /* Call after each event at the provider. */
 void customer_note_event(struct customer *c);
 /* Call for each acknowledged `set` of an event's handler. */
-void customer_note_set(struct customer *c, const struct subscription_event *event, bool is_last);
+void customer_note_set(struct customer *c, const struct subscription_event *event, bool is_last, int64_t sent_ms);
 /* These two ignore a repetition. */
 void customer_note_purchase(struct customer *c, uint32_t id, int64_t amount);
 void customer_note_chargeback(struct customer *c, uint32_t id, bool is_absent);

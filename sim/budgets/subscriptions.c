@@ -212,8 +212,9 @@ static void set_plan(struct run *r, const struct task *webhook, struct price_pla
     if (c->provider.has_as_of)
         snprintf(call.arguments[ARGUMENT_AS_OF], CALL_TEXT_BYTES, "%.31s",
                  calendar_format(webhook->event.at_ms, 0).text);
+    const int64_t sent_ms = retrying_client_now_ms(&r->client);
     retrying_client_send(&r->client, &call, 1);
-    customer_note_set(c, &webhook->event, is_last);
+    customer_note_set(c, &webhook->event, is_last, sent_ms);
 }
 
 /* These return false if the provider must deliver the webhook again. */
