@@ -51,9 +51,9 @@ PLAN_MUTANTS += tuple(Mutant(*fields, scenario="SIM-90") for fields in (
 
 PLAN_MUTANTS += tuple(Mutant(*fields, scenario="SIM-90j") for fields in (
     ("merge_follows_clock", "the later as_of wins in a merge", PLAN_VERSIONS,
-     "return new->as_of_ms > old.as_of_ms;", "return true;"),
+     "return new->as_of_ms > old->as_of_ms ? LATER_APPLIES : LATER_IS_IGNORED;", "return LATER_APPLIES;"),
     ("merge_ignores_restarts", "... and the later restart without as_of", PLAN_VERSIONS,
-     "return new->restart_ms > old.restart_ms;", "return true;"),
+     "return later->order.restart_ms > old.restart_ms;", "return true;"),
     ("merge_loses_period", "a merge keeps the period that the other region has begun", PLAN,
      "} else if (stamp->start.ms > own_ms &&", "} else if (stamp->start.ms < 0 &&"),
 ))

@@ -246,6 +246,14 @@ LAGS = {
         set 120 week restart start=01-15T12:14 -> 80 period_end=01-22T12:14
         at 01-15T12:15
         info -> 80""",
+    "a new monthly plan near the end of a short month does not follow a yearly cycle": """
+        set 100 year restart start=2030-12-31T12:00:00Z as_of=01-15T12:00
+        at 04-30T12:02
+        set 50 month restart start=04-30T12:01 as_of=04-30T12:01 -> 50 period_end=05-30T12:01""",
+    "nor does it follow the cycle of a cancelled plan in a short month": """
+        set 0 month restart start=2030-12-31T12:00:00Z as_of=01-15T12:00
+        at 04-30T12:02
+        set 50 month restart start=04-30T12:01 as_of=04-30T12:01 -> 50 period_end=05-30T12:01""",
     "lags of 5 minutes do not add up, and a longer one begins a period": """
         set 100 month restart start=01-15T12:00
         at 02-15T12:06

@@ -51,12 +51,14 @@ static int day_of_month(const struct time_zone *zone, int64_t ms)
 
 /* Rule (5) in a month that lacks the cycle's day. The cycle keeps that day, and moves by the provider's lag. False if
  * the start cannot be stored. */
-static bool shift_cycle(struct allowance *kept, const struct plan_change *c)
+static bool shift_cycle(struct allowance *kept, const struct allowance *stored, const struct plan_change *c)
 {
     if (c->start_kind != START_RESTART || kept->period < PERIOD_MONTH || !kept->start[0]) return true;
+    if (stored->amount == 0) return true; /* a cancelled subscription has no cycle at the provider */
     const int64_t first_ms = allowance_start_ms(kept, &c->zone);
     const int64_t renewal_ms = allowance_period_start_ms(kept, &c->zone, c->start_ms + PROVIDER_LAG_MS_MAX);
     if (renewal_ms == c->start_ms || !is_near(c->start_ms, renewal_ms) ||
+        allowance_period_start_ms(stored, &c->zone, renewal_ms) != renewal_ms ||
         day_of_month(&c->zone, renewal_ms) == day_of_month(&c->zone, first_ms))
         return true;
     return first_ms > PROVIDER_LAG_MS_MAX && set_start(kept, first_ms + c->start_ms - renewal_ms);
@@ -69,7 +71,8 @@ static bool keep_cycle_of(struct terms *t, struct plan_change *c, const struct a
     if (!c->has_zone) memcpy(kept.zone, stored->zone, sizeof kept.zone);
     if (!load_zone(t, c, kept.zone)) return false;
     c->start_ms = allowance_start_ms(&c->allowance, &c->zone);
-    if (!shift_cycle(&kept, c) || allowance_period_start_ms(&kept, &c->zone, c->start_ms) != c->start_ms) return false;
+    if (!shift_cycle(&kept, stored, c) || allowance_period_start_ms(&kept, &c->zone, c->start_ms) != c->start_ms)
+        return false;
     c->allowance = kept;
     return true;
 }
