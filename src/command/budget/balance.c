@@ -3,7 +3,7 @@
 
 #include "command/budget/carried_holds.h"
 #include "command/budget/hold_sums.h"
-#include "command/budget/restore.h"
+#include "command/budget/import_marker.h"
 #include "command/budget/revocations.h"
 #include "command/budget/usage.h"
 
@@ -619,7 +619,7 @@ void balance_open(struct balance *b, struct budget_run *r, struct bytes name)
     load_cost(b);
     (void)run_read_fields(r, key_of(b, PART_SUMS), sums, SUMS, &text);
     b->exists = sums[SUM_VERSION].text.ptr || sums[SUM_CAP].text.ptr;
-    restore_check_version(r, name, sums[SUM_VERSION].text);
+    import_marker_check_version(r, name, sums[SUM_VERSION].text);
     if (sums[SUM_VERSION].text.ptr && bytes_to_int64(sums[SUM_VERSION].text, &version) != ERR_OK)
         run_refuse_stored(b->run, b->name, PART_SUMS, sums[SUM_VERSION].text, "a version");
     if (sums[SUM_CAP].text.ptr && decimal_parse(sums[SUM_CAP].text, &b->cap) != ERR_OK)

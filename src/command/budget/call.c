@@ -6,10 +6,10 @@
 #include "command/admission.h"
 #include "command/budget/forward_log.h"
 #include "command/budget/home.h"
+#include "command/budget/import_marker.h"
 #include "command/budget/marks.h"
 #include "command/budget/plan_steps.h"
 #include "command/budget/report.h"
-#include "command/budget/restore.h"
 #include "command/budget/spending.h"
 #include "command/budget/survey.h"
 #include "command/budget/take_over.h"
@@ -137,7 +137,7 @@ static enum err run_on_one(struct budget_run *r)
     const enum budget_action action = budget_action_of(r->call->step);
     run_begin(r, parts_locks(r->context, named->name, PART_ENDED), r->call->step->writes);
     if (action == BUDGET_HISTORY) {
-        restore_check(r, named->name);
+        import_marker_check(r, named->name);
         report_history(r, named->name);
         return run_end(r);
     }

@@ -3,9 +3,9 @@
 
 #include "command/atomic.h"
 #include "command/budget/dump_row.h"
+#include "command/budget/import_marker.h"
 #include "command/budget/key_walk.h"
 #include "command/budget/ownership.h"
-#include "command/budget/restore.h"
 
 static void add_row(struct budget_run *r, const struct walked_key *k, struct bytes field, struct bytes value)
 {
@@ -71,7 +71,7 @@ enum err budget_dump(struct command_context *c, struct budget_call *call, struct
     REQUIRE(command_atomic_begin(c, LOCKS_ALL, NULL, NULL) == ERR_OK);
     (void)run_note(&r, buffer_end(&walk.request));
     (void)run_note(&r, budget_exists(c, name) ? ERR_OK : ERR_NOT_FOUND);
-    restore_check(&r, name);
+    import_marker_check(&r, name);
     (void)key_walk_slice(&walk, &r, count, add_page, &r);
     if (!walk.has_ended) write_cursor(call, &walk);
     buffer_release(&walk.request);

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/budget/estimates.h"
 
-#include "command/budget/record.h"
-
 /* Of the request's hash. It has the words "DIGEST BUCKET COST" for each limit. */
 #define ESTIMATES_FIELD "limits"
 
@@ -23,10 +21,8 @@ void estimates_store(struct budget_run *r)
         word_add_integer(text, item->request.cost);
     }
     if (!run_note(r, buffer_end(text)) || text->len == 0) return;
-    struct record record;
-    record_init(&record, r);
-    run_write_field(r, record.key, bytes_of_text(ESTIMATES_FIELD), 0);
-    record_close(&record);
+    struct key_room key;
+    run_write_field(r, run_request_key(r, &key), bytes_of_text(ESTIMATES_FIELD), 0);
 }
 
 static void bound_refund(struct limit_item *item, struct bytes estimates)
@@ -48,13 +44,11 @@ void estimates_bound_refunds(struct budget_run *r)
     if (batch->count == 0 || user_may(r->context->user, RIGHT_WRITE)) return;
     struct field estimates = FIELD(ESTIMATES_FIELD);
     struct buffer room = { 0 };
-    struct record record;
-    record_init(&record, r);
+    struct key_room key;
     /* Below `strict`, several nodes could each give the estimate back. */
-    if (r->call->level == CONSISTENCY_STRICT) (void)run_read_fields(r, record.key, &estimates, 1, &room);
+    if (r->call->level == CONSISTENCY_STRICT) (void)run_read_fields(r, run_request_key(r, &key), &estimates, 1, &room);
     for (struct limit_item *item = batch->items; item < batch->items + batch->count; item++) {
         if (item->request.cost < 0) bound_refund(item, estimates.text);
     }
-    record_close(&record);
     buffer_release(&room);
 }

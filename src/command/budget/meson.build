@@ -16,6 +16,7 @@ command_sources += files(
   'forward_log.c',
   'hold_sums.c',
   'home.c',
+  'import_marker.c',
   'key_walk.c',
   'marks.c',
   'ownership.c',

@@ -28,10 +28,7 @@ void record_init(struct record *q, struct budget_run *r)
 {
     const struct bytes id = r->call->arguments[ARGUMENT_ID];
     *q = (struct record){ .run = r, .budget = r->call->budgets[0].name, .id = request_id_of(id) };
-    const struct bytes prefix = name_join(q->budget, REQUEST_INFIX, &q->room);
-    REQUIRE(prefix.len + id.len <= ID_BYTES_MAX);
-    memcpy(q->room.bytes + prefix.len, id.ptr, id.len);
-    q->key = command_key(r->context, bytes_of(q->room.bytes, prefix.len + id.len));
+    q->key = run_request_key(r, &q->room);
 }
 
 lock_set record_locks(const struct record *q)

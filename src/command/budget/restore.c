@@ -5,6 +5,7 @@
 #include "base/random.h"
 #include "command/atomic.h"
 #include "command/budget/home.h"
+#include "command/budget/import_marker.h"
 #include "command/budget/ownership.h"
 #include "command/score_text.h"
 
@@ -13,7 +14,6 @@
 
 #define SLICE_WORK 2048u    /* keys and members */
 #define BYTES_PER_WORK 512u /* of a long value */
-#define MARKER_PREFIX "importing "
 
 struct slice {
     struct budget_restore *restore;
@@ -25,34 +25,11 @@ struct slice {
 
 /* --- The marker --- */
 
-/* A view of *room. */
-static struct bytes read_version(struct budget_run *r, struct bytes name, struct buffer *room)
-{
-    struct field version = FIELD("version");
-    (void)run_read_fields(r, run_key(r, name, PART_SUMS), &version, 1, room);
-    return version.text;
-}
-
-void restore_check_version(struct budget_run *r, struct bytes name, struct bytes version)
-{
-    if (bytes_starts_with(version, MARKER_PREFIX))
-        (void)run_refuse(r, REFUSAL_INCOMPLETE,
-                         "the budget %.*s is being imported; retry, or repeat the import if it has stopped",
-                         SHOWN(name, 245));
-}
-
-void restore_check(struct budget_run *r, struct bytes name)
-{
-    struct buffer text = { 0 };
-    restore_check_version(r, name, read_version(r, name, &text));
-    buffer_release(&text);
-}
-
 /* Rule (3). */
 static void require_own_marker(struct slice *s)
 {
     struct budget_run *r = &s->run;
-    if (!bytes_equal(read_version(r, s->name, &r->text), bytes_of_text(s->restore->marker)))
+    if (!bytes_equal(import_marker_read(r, s->name, &r->text), bytes_of_text(s->restore->marker)))
         (void)run_refuse(r, REFUSAL_PRECONDITION, "the budget %.*s was deleted or imported again during this import",
                          SHOWN(s->name, 245));
 }
@@ -63,7 +40,7 @@ static void write_marker(struct slice *s)
     struct budget_run *r = &s->run;
     const enum err err = r->err;
     r->err = ERR_OK;
-    snprintf(s->restore->marker, sizeof s->restore->marker, MARKER_PREFIX "%016" PRIx64,
+    snprintf(s->restore->marker, sizeof s->restore->marker, IMPORT_MARKER_PREFIX "%016" PRIx64,
              random_u64(r->context->service->random));
     buffer_text(run_text(r), s->restore->marker);
     run_write_field(r, run_key(r, s->name, PART_SUMS), bytes_of_text("version"), 0);
@@ -106,7 +83,8 @@ static void begin_changes(struct slice *s)
     struct budget_restore *restore = s->restore;
     struct budget_run *r = &s->run;
     const bool exists = budget_exists(r->context, s->name);
-    const bool is_unfinished = exists && bytes_starts_with(read_version(r, s->name, &r->text), MARKER_PREFIX);
+    const bool is_unfinished =
+        exists && bytes_starts_with(import_marker_read(r, s->name, &r->text), IMPORT_MARKER_PREFIX);
     const bool is_skipped = exists && !is_unfinished && !restore->replaces;
     for (enum budget_part part = 0; part < PARTS; part++) check_key(s, run_key(r, s->name, part).name, part);
     restore->call.state = is_skipped ? BUDGET_IS_SKIPPED : exists ? BUDGET_IS_UPDATED : BUDGET_IS_CREATED;
@@ -226,7 +204,7 @@ enum err budget_restore_init(const struct command_context *c, struct budget_rest
     if (!run_note(&r, budget_call_check(c, call))) return r.err;
     call->budgets[0].name.ptr = memcpy(restore->name, name.ptr, name.len);
     if (cursor.len == 0) return ERR_OK;
-    if (cursor.len < sizeof restore->marker && bytes_starts_with(cursor, MARKER_PREFIX))
+    if (cursor.len < sizeof restore->marker && bytes_starts_with(cursor, IMPORT_MARKER_PREFIX))
         memcpy(restore->marker, cursor.ptr, cursor.len);
     else
         (void)run_refuse(&r, REFUSAL_INVALID, "the cursor is invalid; pass that of the previous call, or none");

@@ -40,8 +40,4 @@ MUST_USE enum err budget_restore_init(const struct command_context *c, struct bu
 MUST_USE enum err budget_restore_slice(struct command_context *c, struct budget_restore *restore);
 void budget_restore_free(void *restore);
 
-/* Rule (2). These fail the run if the budget has a marker; the first is for a caller that has read the version. */
-void restore_check_version(struct budget_run *r, struct bytes name, struct bytes version);
-void restore_check(struct budget_run *r, struct bytes name);
-
 #endif

@@ -25,6 +25,15 @@ struct key run_key(struct budget_run *r, struct bytes name, enum budget_part par
     return command_key(r->context, name_join(name, part_suffixes[part], &r->room));
 }
 
+struct key run_request_key(const struct budget_run *r, struct key_room *room)
+{
+    const struct bytes id = r->call->arguments[ARGUMENT_ID];
+    const struct bytes prefix = name_join(r->call->budgets[0].name, REQUEST_INFIX, room);
+    REQUIRE(prefix.len + id.len <= ID_BYTES_MAX);
+    memcpy(room->bytes + prefix.len, id.ptr, id.len);
+    return command_key(r->context, bytes_of(room->bytes, prefix.len + id.len));
+}
+
 lock_set parts_locks(const struct command_context *c, struct bytes name, enum budget_part end)
 {
     struct key_room room;

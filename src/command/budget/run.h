@@ -84,6 +84,8 @@ void run_require_memory(struct budget_run *r);
 
 /* Its name is valid until the next call. */
 struct key run_key(struct budget_run *r, struct bytes name, enum budget_part part);
+/* NAME:request:ID, for the call's first budget and its id. The name is a view of *room. */
+struct key run_request_key(const struct budget_run *r, struct key_room *room);
 /* Clears r->text. */
 struct buffer *run_text(struct budget_run *r);
 

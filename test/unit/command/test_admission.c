@@ -780,10 +780,9 @@ static void test_the_command_after_a_strict_one_in_slices_has_its_own_reply(void
     } next[] = { { "QUIPU.BUDGET GET b\r\n", "-" UNCONFIRMED_TEXT "\r\n" }, { "INCR k\r\n", ":11\r\n" } };
     for (uint32_t i = 0; i < 4; i++) {
         world_init(&w);
-        for (uint32_t number = 0; number < 3500; number++) { /* more budgets and requests than fit a slice */
+        for (uint32_t n = 0; n < 3500; n++) { /* more budgets and requests than fit a slice */
             char step[96];
-            snprintf(step, sizeof step, "QUIPU.BUDGET RESERVE a %u 0 60000 BUDGET b%u CONSISTENCY local\r\n", number,
-                     number);
+            snprintf(step, sizeof step, "QUIPU.BUDGET RESERVE a %u 0 60000 BUDGET b%u CONSISTENCY local\r\n", n, n);
             run_resp(&w, step);
         }
         open_connection(&w, RESP);
