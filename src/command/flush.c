@@ -4,6 +4,7 @@
 #include "command/admin.h"
 #include "command/atomic.h"
 #include "command/counter.h"
+#include "command/key_locks.h"
 #include "command/write_group.h"
 
 #define SLICE_KEYS 4096u
@@ -68,21 +69,20 @@ static void begin_database(const struct keyspace *k, struct database_flush *flus
 static enum err delete_budgets(struct command_context *c, struct database_flush *flush)
 {
     struct keyspace *k = c->service->keyspace;
-    struct key_list list = { .db = flush->db };
     uint64_t members = 0;
-    bool has_more = true;
     enum err err = ERR_OK;
-    for (uint32_t keys = 0; has_more && err == ERR_OK && keys < SLICE_KEYS && members < SLICE_MEMBERS;
-         keys += LIST_KEYS_MAX) {
-        has_more = keyspace_list(k, &flush->walk, LIST_KEYS_MAX, &list);
+    for (uint32_t keys = 0; flush->db < DATABASES && err == ERR_OK && keys < SLICE_KEYS && members < SLICE_MEMBERS;) {
+        struct key_list list = { .db = flush->db };
+        const bool has_more = keyspace_list(k, &flush->walk, LIST_KEYS_MAX, &list);
         for (const struct listed *key = list.keys; key < list.keys + list.count && err == ERR_OK; key++) {
             const struct bytes name = budget_name_of_sums(bytes_of(key->name, key->name_len));
             if (name.len > 0 && budget_is_marked(c->service, flush->db, name, NULL))
                 err = delete_budget(c, flush, name, &members);
         }
+        keys += has_more ? LIST_KEYS_MAX : list.count;
+        if (!has_more) begin_database(k, flush, flush->db + 1);
     }
     flush->cells.uncommitted += (uint32_t)members;
-    if (!has_more) begin_database(k, flush, flush->db + 1);
     return err;
 }
 
@@ -106,8 +106,10 @@ enum err database_flush_step(struct command_context *c, struct database_flush *f
 {
     struct keyspace *k = c->service->keyspace;
     flush->cells.spares = c->is_atomic ? NULL : is_owned;
-    if (c->is_atomic || (flush->db == DATABASES && keyspace_clock_ms(k) != flush->expired_ms - 1))
-        return command_flush_step(c, &flush->cells);
-    if (flush->db == DATABASES || keyspace_flush_is_ahead_of_disk(k, &flush->cells)) return ERR_OK;
-    return delete_budgets(c, flush);
+    if (c->is_atomic) return command_flush_step(c, &flush->cells);
+    const bool deletes_budgets = flush->db < DATABASES && !keyspace_flush_is_ahead_of_disk(k, &flush->cells);
+    const enum err err = deletes_budgets ? delete_budgets(c, flush) : ERR_OK;
+    if (err != ERR_OK || flush->db < DATABASES || keyspace_clock_ms(k) == flush->expired_ms - 1) return err;
+    key_locks_take(c->service, LOCKS_ALL);       /* a deletion has released them */
+    return command_flush_step(c, &flush->cells); /* in the same slice, so that a small flush takes one strict turn */
 }
