@@ -568,7 +568,8 @@ def test_a_restore_shows_which_rows_were_rolled_back(cluster, node, database):
     assert brief([lost, resent], "seq", "id", "parent_chain") == [(2, "lost", None), (2, "lost", first["chain"])]
 
 
-def test_a_survey_starts_again_when_its_cursor_is_lost(node, sqlite):
+@pytest.mark.parametrize("is_lost", [False, True], ids=["restart", "cursor of 0.9.0"])
+def test_a_survey_outlasts_a_restart_and_a_lost_cursor(node, sqlite, is_lost):
     names = [f"n{number}" for number in range(3000)]
     top_up(node, range(3000), names)
     losses = [1]
@@ -577,10 +578,11 @@ def test_a_survey_starts_again_when_its_cursor_is_lost(node, sqlite):
         if "cursor=" in path and losses and losses.pop():
             node.stop()
             wait_strict([node.start()])
+            path = path.replace("cursor=", "cursor=-") if is_lost else path
         return forward(node, method, path, body)
     with balancer(respond) as proxy:
         run = run_at(proxy, "ledger", "export", sqlite.location)
-    assert run.returncode == 0 and "HTTP 400" in run.stderr, run.stderr
+    assert run.returncode == 0 and ("HTTP 400" in run.stderr) == is_lost, run.stderr
     assert sqlite.rows("provisional") == []
 
 

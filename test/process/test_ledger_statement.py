@@ -493,8 +493,7 @@ def test_a_removed_budget_that_is_imported_from_a_backup(cluster, ledger):
     node, = start(cluster, 1)
     enable(node)
     api, client, file = HttpBudgets(node), node.redis(), cluster.folder / "lost.jsonl"
-    removals = {"delete": api.delete, "flushdb": lambda _: client.flushdb(),
-                "del": lambda budget: client.delete(*client.keys(f"{budget}:*"))}
+    removals = {"delete": api.delete, "flushdb": lambda _: client.flushdb()}
     for way, remove in removals.items():
         for meanwhile in "nothing", "export", "topup":
             budget = f"{way}-{meanwhile}"

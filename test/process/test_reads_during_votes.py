@@ -111,6 +111,7 @@ WAITING_COMMANDS = [
     ("DBSIZE",), ("KEYS", "*"), ("SCAN", 0, "COUNT", 1000), ("RANDOMKEY",), ("QUIPU.RECEIPTS", 0),
     ("QUIPU.BUDGET", "LIST", "CONSISTENCY", "local"),
     ("QUIPU.BUDGET", "HISTORY", "updated:budget", "CONSISTENCY", "local"),
+    ("QUIPU.BUDGET", "DUMP", "updated:budget"),
     *((name, script, *keys) for keys in [(0,), (1, "calm:counter")]
       for name, script in [("EVAL", GET_SCRIPT), ("EVAL_RO", GET_SCRIPT), ("EVALSHA", GET_SHA),
                            ("EVALSHA_RO", GET_SHA)]),
