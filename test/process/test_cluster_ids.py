@@ -211,3 +211,27 @@ def test_an_upgraded_cluster_agrees_on_one_id_with_members_down(cluster):
     wait_counts(nodes, 107)
     assert wait_one_id(nodes) == upgraded
     assert not any(node.log_lines("link with .* refused") for node in nodes)
+
+
+def test_a_node_that_is_downgraded_and_upgraded_again_returns_to_its_id(cluster):
+    nodes = list_each_other([cluster.new(*Cluster.QUICK) for _ in range(3)])
+    for node in nodes:
+        node.program = release("0.9.0")
+    wait_mesh(start_together(nodes))
+
+    def run(node, program):
+        node.stop()
+        node.program = program
+        node.start().increment(1)
+        wait_mesh(nodes)
+
+    for node in nodes[:2]:
+        run(node, QUIPU)
+    upgraded = wait_one_id(nodes[:2])
+    run(nodes[0], release("0.9.0"))
+    assert nodes[0].redis().save()  # its checkpoint has no ID
+    for node in (nodes[0], nodes[2]):
+        run(node, QUIPU)
+    wait_counts(nodes, 5)
+    assert wait_one_id(nodes) == upgraded
+    assert not any(node.log_lines("link with .* refused") for node in nodes)
