@@ -55,6 +55,7 @@
     X(BUDGET_MINORITY, "a cost that is settled several times, also below strict, counts once")                         \
     X(BUDGET_FORGETS, "the records of requests are freed without traffic")                                             \
     X(BUDGET_KEY, "a client's write to a key of a budget is refused")                                                  \
+    X(BUDGET_RESTORE, "a budget that is exported and imported in its own place does not change")                       \
     X(PLAN, "a budget follows a payment provider, and each paid period gives its allowance once")                      \
     X(PLAN_LATE, "... also if the previous plan has paid until the webhook arrived")                                   \
     X(PLAN_OUTDATED, "... after a webhook that a later one has overtaken")                                             \

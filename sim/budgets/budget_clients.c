@@ -4,6 +4,7 @@
 #include "command/counter.h"
 #include "node/context.h"
 #include "sim/budgets/leaks.h"
+#include "sim/budgets/round_trip.h"
 #include "sim/budgets/step_draws.h"
 #include "sim/budgets/tampering.h"
 #include "sim/world/world.h"
@@ -15,6 +16,7 @@
 #define GAP_MS_MAX 8u       /* between the steps of a pipeline: about a turn */
 #define LATE_PERIODS 2u     /* as in origin.c */
 #define EARLY_RECALL_MS_MAX 12u
+#define ROUND_TRIP_EVERY 16u /* steps */
 #define FINAL_READS (1 + MODEL_BUDGETS)
 #define FINAL_READS_MS_MAX 30000u
 
@@ -168,6 +170,7 @@ static uint32_t log_step(struct budget_clients *c, struct sim_session *session, 
         c->steps[number].mode.may_refuse && bytes_starts_with(bytes_of_text(reply), LEDGER_FULL_WORD);
     check_first_attempt(c, session->node, attempt, reply);
     note_step(c, step, now_ms);
+    if (is_linked && number % ROUND_TRIP_EVERY == 0) round_trip_run(c->sim, session, step->budgets[0]);
     sim_trace(c->sim, session->node, "budget step: number, attempt", number, attempt);
     return number;
 }

@@ -20,6 +20,7 @@ sim_sources += files(
   'resend_client.c',
   'resends.c',
   'retrying_client.c',
+  'round_trip.c',
   'step_draws.c',
   'subscriptions.c',
   'tampering.c',
