@@ -382,6 +382,14 @@ def test_a_restart_just_after_an_imported_start_continues_the_period(api, import
             assert (int(row["available"]), row["period_end"]) == (available, f"2031-02-10T{begin}Z"), name
 
 
+def test_an_import_applies_to_a_period_that_starts_slightly_ahead(api):
+    api.set("b", 100, "month", restart=True, start="2030-12-15T12:09:00Z")
+    api.charge("b", "x", 60)
+    assert api.set("b", 100, "month", restart=True, start="2031-01-15T12:12:00Z")["available"] == "40"
+    assert api.call("import", "b", start="2030-11-15T12:12:00Z", update=True) == "updated"
+    assert api.set("b", 200, "month", restart=True, start="2031-01-15T12:13:00Z")["available"] == "140"
+
+
 def test_events_in_any_order_leave_the_latest_plan(api):
     events = [[(50, "2031-01-02", "2031-01-02")],
               [(500, "2031-01-09", "2031-01-09")],

@@ -224,8 +224,8 @@ static void change_allowance(struct balance *b, const struct plan_change *c)
 /* Rule (5): the current period's start, as it will be after a change that applies at once. */
 static struct period_start next_start(const struct terms *t, const struct plan_change *c)
 {
-    const int64_t start_ms = allowance_period_start_ms(&c->allowance, &c->zone, c->now_ms);
-    struct period_start s = c->period;
+    struct period_start s = c->period; /* it counts as begun even if its start is slightly ahead */
+    const int64_t start_ms = allowance_period_start_ms(&c->allowance, &c->zone, later_ms(c->now_ms, s.ms));
     if (s.ms == 0 || plan_change_begins_period(t, c)) {
         const bool is_named = start_ms == c->start_ms && !c->is_import;
         return (struct period_start){ start_ms, start_ms, is_named ? CAUSE_CALL : CAUSE_RENEWAL };
