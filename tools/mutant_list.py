@@ -584,7 +584,7 @@ MUTANTS = (
         "a boot is firm after every member has compared notes and pledged",
         "src/node/replication/finalize.c",
         "    else if (have_all_voted || (is_running && !history_wrote_before_vote(n)))\n",
-        "    else\n",
+        "    else if (have_all_voted || true)\n",
         nodes=2),
     Mutant(
         "verified_by_some",
