@@ -10,6 +10,6 @@ GUARD_MUTANTS = tuple(Mutant(*fields, scenario="SIM-90") for fields in (
      "if (copy->moves) err = budget_guard_key(", "if (!copy->moves) err = budget_guard_key("),
     ("dump_omits_the_cost", "an export has all keys of a budget", "src/command/budget/dump.c",
      "if (k->part == PART_SPENT) add_cost(r, k);", "if (k->part == PARTS) add_cost(r, k);"),
-    ("restore_omits_ttls", "imported records of requests still expire", "src/command/budget/restore.c",
-     "write_expiry(r, key, row->expires_at_ms);", "write_expiry(r, key, 0);"),
+    ("restore_keeps_no_scores", "an import restores when each hold and top-up ends", "src/command/budget/restore.c",
+     "if (type == KEY_SORTED_SET) REQUIRE(score_parse(", "if (type == KEY_SET) REQUIRE(score_parse("),
 ))

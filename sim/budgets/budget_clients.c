@@ -16,7 +16,6 @@
 #define GAP_MS_MAX 8u       /* between the steps of a pipeline: about a turn */
 #define LATE_PERIODS 2u     /* as in origin.c */
 #define EARLY_RECALL_MS_MAX 12u
-#define ROUND_TRIP_EVERY 16u /* steps */
 #define FINAL_READS (1 + MODEL_BUDGETS)
 #define FINAL_READS_MS_MAX 30000u
 
@@ -170,7 +169,8 @@ static uint32_t log_step(struct budget_clients *c, struct sim_session *session, 
         c->steps[number].mode.may_refuse && bytes_starts_with(bytes_of_text(reply), LEDGER_FULL_WORD);
     check_first_attempt(c, session->node, attempt, reply);
     note_step(c, step, now_ms);
-    if (is_linked && number % ROUND_TRIP_EVERY == 0) round_trip_run(c->sim, session, step->budgets[0]);
+    if (is_linked && c->habits.round_trip_every > 0 && number % c->habits.round_trip_every == 0)
+        round_trip_run(c->sim, session, step->budgets[0]);
     sim_trace(c->sim, session->node, "budget step: number, attempt", number, attempt);
     return number;
 }

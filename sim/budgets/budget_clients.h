@@ -23,15 +23,16 @@ struct budget_clients;
 /* They are drawn at first, and a scenario may change them. Odds of 0 mean never. */
 struct budget_habits {
     uint32_t think_ms_max;
-    uint32_t pipeline_one_in; /* a step begins a pipeline */
-    uint32_t stream_ms;       /* a pipeline never ends, and has this time between its steps; 0: pipelines are random */
-    uint32_t recall_one_in;   /* an origin recalls a step within milliseconds. Only while it keeps its majority */
-    uint32_t mark_one_in;     /* a write of a lower level comes just before a step */
-    uint32_t return_one_in;   /* a runner has no time left for a step */
-    uint32_t full_one_in;     /* an origin's disk is full just as it runs a recalled step */
-    uint32_t recall_delay_ms; /* an origin waits this much longer for a result */
-    bool only_charges;        /* which are valid and succeed */
-    uint32_t reading_nodes;   /* a bit for each node whose clients only read balances */
+    uint32_t pipeline_one_in;  /* a step begins a pipeline */
+    uint32_t stream_ms;        /* a pipeline never ends, and has this time between its steps; 0: pipelines are random */
+    uint32_t recall_one_in;    /* an origin recalls a step within milliseconds. Only while it keeps its majority */
+    uint32_t mark_one_in;      /* a write of a lower level comes just before a step */
+    uint32_t return_one_in;    /* a runner has no time left for a step */
+    uint32_t full_one_in;      /* an origin's disk is full just as it runs a recalled step */
+    uint32_t recall_delay_ms;  /* an origin waits this much longer for a result */
+    uint32_t round_trip_every; /* steps; see round_trip.h */
+    bool only_charges;         /* which are valid and succeed */
+    uint32_t reading_nodes;    /* a bit for each node whose clients only read balances */
 };
 
 /* `has_minority`: they also send the steps of minority.h. `has_written` is called when a step has run, before its node

@@ -576,6 +576,10 @@ void budget_model_check(struct budget_model *m, struct sim *s, uint32_t node, co
         printf("budget step at %lld: %s " REQUEST_ID_FORMAT " %s, cap %s, ttl %lld: %s\n", (long long)now_ms, name,
                step->request, word_of_amount(step->amount).text, word_of_amount(step->cap.amount).text,
                (long long)step->ttl_ms, reply);
+    if (m->tally->prints_trace && step->plan.period_ms > 0)
+        printf("  plan of budget %u: %s per %s from %lld, kind of start %d, as of %lld\n", step->budgets[0],
+               word_of_amount(step->plan.amount).text, plan_period_name(&step->plan), (long long)step->plan.start_ms,
+               step->start, (long long)step->as_of_ms);
     const bool may_omit_replay = step->is_recalled || step->omits_replay;
     char *replayed =
         expected && may_omit_replay && !strstr(reply, REPLAYED_WORD) ? strstr(expected, REPLAYED_WORD) : NULL;

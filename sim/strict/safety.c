@@ -13,6 +13,7 @@
 
 #define DELAY_MS_MAX 15u /* of the network and the disks, as in one region */
 #define RECOVERY_MS 20000u
+#define ROUND_TRIP_EVERY 16u
 
 enum aimed_fault {
     AIM_ISOLATE,
@@ -377,6 +378,7 @@ static void add_budgets(struct run *r)
     wrong_clocks_init(&safety->clocks, r);
     rollouts_init(&safety->rollouts, r, safety->west_nodes, safety->is_intact);
     safety->budgets = budget_clients_new(&safety->clients, &safety->clocks, safety->is_intact, aim_at);
+    budget_clients_habits(safety->budgets)->round_trip_every = ROUND_TRIP_EVERY;
     if (safety->has_ledger) budget_clients_add_consumer(safety->budgets, ~safety->west_nodes);
 }
 
