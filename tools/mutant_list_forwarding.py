@@ -43,6 +43,8 @@ FAULTS = tuple(Mutant(*fields, scenario="SIM-90f") for fields in (
 AVAILABILITY = tuple(Mutant(*fields, scenario="SIM-90d") for fields in (
     ("late_step_not_recalled", "the origin recalls a step that is late", ORIGIN,
      "#define LATE_PERIODS 2u", "#define LATE_PERIODS 40u"),
+    ("failed_vote_awaits_lock", "a command behind a failed vote is refused within a second", "src/node/strict/turns.c",
+     "    if (is_late) t->late_vote_ms = n->now_ms;\n", ""),
 ))
 
 COSTS = tuple(Mutant(*fields, scenario="SIM-90e") for fields in (

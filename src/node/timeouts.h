@@ -35,6 +35,7 @@ enum timeout {
     /* Strict turns (strict/turns.h). */
     TIMEOUT_ADMISSION = 2 * ONE_TIMEOUT,        /* to become a voter and to probe, after the wait for the lock */
     TIMEOUT_VOTE = 3 * ONE_TIMEOUT,             /* for a majority of the votes */
+    TIMEOUT_AFTER_VOTE = HALF_TIMEOUT,          /* to hear from a majority again, after a vote has timed out */
     TIMEOUT_VOTE_REQUEST = 8 * ONE_TIMEOUT,     /* a voter drops a request, whose sender has given up by then */
     TIMEOUT_VOTE_CONTEST = HALF_TIMEOUT,        /* after a vote, a voter delays a request that would displace it */
     TIMEOUT_PROBE_MIN = HALF_TIMEOUT,           /* each probe has this long, even after TIMEOUT_ADMISSION */
@@ -57,6 +58,7 @@ _Static_assert(TIMEOUT_BACKLOG < TIMEOUT_REPLY, "a node that is behind withdraws
 _Static_assert(TIMEOUT_LOCK_DISK < TIMEOUT_REPLY, "so does a node whose disk holds up the lock");
 _Static_assert(TIMEOUT_PROBATION < TIMEOUT_CATCH_UP, "a member can catch up before its clients stop waiting");
 _Static_assert(TIMEOUT_ADMISSION + TIMEOUT_VOTE < TIMEOUT_VOTE_REQUEST, "a request outlasts its sender's deadline");
+_Static_assert(TIMEOUT_VOTE + TIMEOUT_AFTER_VOTE < 4 * ONE_TIMEOUT, "a command behind a failed vote ends in a second");
 _Static_assert(TIMEOUT_OFFER < TIMEOUT_RUNNER_IDLE, "a runner serves for longer than its offer is valid");
 
 #endif

@@ -45,6 +45,7 @@ struct turns {
     uint64_t lock_turn;         /* in TURN_LOCKING */
     uint64_t append;            /* in TURN_FLUSHING */
     uint64_t deadline_ms;       /* of the admission or the vote; 0: it is not running */
+    uint64_t late_vote_ms;      /* rule (7): when a vote last timed out; 0: never */
     uint64_t others_ms;         /* in TURN_DRAINING: when the other levels were last let in */
     uint64_t probe_at_ms;       /* rule (6): not before this */
     uint64_t probe_began_ms;    /* of the latest probe */
@@ -366,13 +367,32 @@ static bool end_probe(struct node *n)
     return is_late ? give_up(n, STRICT_NO_MAJORITY) : leave_lock(n);
 }
 
+static bool is_heard_since_late_vote(const struct node *n, const struct peer_link *l)
+{
+    return l->heard_ms > n->turns->late_vote_ms;
+}
+
+/* Rule (7). A command can spend a whole vote unread, behind another on its connection. It must not then wait a full
+ * timeout for the lock, as it would if the node has just granted that to a peer. */
+static bool is_cut_off_after_vote(const struct node *n)
+{
+    const uint64_t elapsed_ms = n->now_ms - n->turns->late_vote_ms;
+    if (n->turns->late_vote_ms == 0 || elapsed_ms < timeout_ms(n, TIMEOUT_AFTER_VOTE) ||
+        elapsed_ms >= timeout_ms(n, TIMEOUT_REPLY))
+        return false;
+    return !vote_quorum_is_met(vote_quorum_count(n, electorate_voters(n), true, is_heard_since_late_vote));
+}
+
 /* Rule (5). */
 static bool take_lock(struct node *n)
 {
     struct turns *t = n->turns;
     const struct region_lock *lock = node_admission(n).lock;
-    if (!turn_has_begun(&lock->turns, t->lock_turn))
-        return has_waiters(n) && lock_role_is_overdue(n) && give_up(n, STRICT_BEHIND);
+    if (!turn_has_begun(&lock->turns, t->lock_turn)) {
+        if (!has_waiters(n)) return false;
+        if (is_cut_off_after_vote(n)) return give_up(n, STRICT_NO_MAJORITY);
+        return lock_role_is_overdue(n) && give_up(n, STRICT_BEHIND);
+    }
     const bool must_probe = n->now_ms >= t->probe_at_ms && needs_probe(n) && may_probe(n);
     const enum strict_refusal obstacle = must_probe ? STRICT_ADMITTED : find_obstacle(n);
     if (!has_waiters(n) && !must_probe) return leave_lock(n);
@@ -487,6 +507,7 @@ static bool end_vote(struct node *n)
         return false;
     }
     report_outcome(n, outcome == PROPOSAL_CHOSEN);
+    if (is_late) t->late_vote_ms = n->now_ms;
     if (is_late) refuse_waiters(n); /* they have queued all this time, and would wait as long again */
     (void)leave_lock(n);
     if (n->commits.proposed > 0)
