@@ -254,6 +254,17 @@ LAGS = {
         set 0 month restart start=2030-12-31T12:00:00Z as_of=01-15T12:00
         at 04-30T12:02
         set 50 month restart start=04-30T12:01 as_of=04-30T12:01 -> 50 period_end=05-30T12:01""",
+    "a withdrawn cancellation keeps the cycle in a short month": """
+        set 100 month restart start=2030-12-31T12:00:00Z as_of=01-15T12:00
+        at 04-20T12:00
+        set 0 month restart start=04-30T12:00 as_of=04-20T12:00
+        at 04-30T13:00
+        set 100 month restart start=04-30T12:01 as_of=04-30T12:01 -> 100 period_end=05-31T12:01""",
+    "also if the cancellation's webhook arrives after the period's end": """
+        set 100 month restart start=2030-12-31T12:00:00Z as_of=01-15T12:00
+        at 04-30T13:00
+        set 0 month restart start=04-30T12:00 as_of=04-20T12:00
+        set 100 month restart start=04-30T12:01 as_of=04-30T12:01 -> 100 period_end=05-31T12:01""",
     "lags of 5 minutes do not add up, and a longer one begins a period": """
         set 100 month restart start=01-15T12:00
         at 02-15T12:06

@@ -54,9 +54,10 @@ static int day_of_month(const struct time_zone *zone, int64_t ms)
 static bool shift_cycle(struct allowance *kept, const struct allowance *stored, const struct plan_change *c)
 {
     if (c->start_kind != START_RESTART || kept->period < PERIOD_MONTH || !kept->start[0]) return true;
-    if (stored->amount == 0) return true; /* a cancelled subscription has no cycle at the provider */
     const int64_t first_ms = allowance_start_ms(kept, &c->zone);
     const int64_t renewal_ms = allowance_period_start_ms(kept, &c->zone, c->start_ms + PROVIDER_LAG_MS_MAX);
+    /* A cancelled subscription has no cycle at the provider, but the latest cancellation may have been withdrawn. */
+    if (stored->amount == 0 && !is_near(c->latest_restart_ms, renewal_ms)) return true;
     if (renewal_ms == c->start_ms || !is_near(c->start_ms, renewal_ms) ||
         allowance_period_start_ms(stored, &c->zone, renewal_ms) != renewal_ms ||
         day_of_month(&c->zone, renewal_ms) == day_of_month(&c->zone, first_ms))

@@ -30,8 +30,9 @@ struct plan_change {
     int64_t as_of_ms; /* 0: there is none */
     bool is_import;
 
-    /* The current period's. The caller sets it before resolving a restart, and plan_change_apply updates it. */
-    struct period_start period;
+    /* The caller sets these before resolving a restart. */
+    struct period_start period; /* the current one's; plan_change_apply updates it */
+    int64_t latest_restart_ms;  /* that has begun; 0: there is none */
 
     /* Set by plan_change_resolve. */
     int64_t start_ms; /* when it takes effect */

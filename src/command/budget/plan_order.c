@@ -38,6 +38,12 @@ static void advance(struct plan_order *o, const struct terms *t)
     if (o->restart_ms > 0 && t->plan.stage == PLAN_SWITCHED) o->restart_ms = later_ms(o->restart_ms, t->plan.switch_ms);
 }
 
+static int64_t latest_restart_ms(struct plan_order o, const struct terms *t)
+{
+    advance(&o, t);
+    return o.restart_ms;
+}
+
 static bool is_ahead(const struct plan_change *c, const struct terms *t)
 {
     return c->start_ms > later_ms(c->now_ms, t->credits.period_start_ms);
@@ -113,6 +119,7 @@ void plan_order_apply(struct balance *b, struct plan_change *c)
     call->is_replayed = c->as_of_ms > 0 && c->as_of_ms == o.as_of_ms && plan_order_has_call(&o, digest);
     if (call->is_outdated || call->is_replayed) return;
     const struct period_start start = c->period = current_start(t, &o);
+    c->latest_restart_ms = latest_restart_ms(o, t);
     if (!plan_change_is_latest(t, c) && plan_change_resolve(t, c)) call->is_outdated = !change_plan(b, c, &o);
     if (call->is_outdated) return;
     if (c->as_of_ms > 0) add_call(&o, c->as_of_ms, digest);
