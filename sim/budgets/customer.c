@@ -28,11 +28,20 @@ static void count(const struct customer *c, enum check check, bool has_occurred)
 
 /* --- The subscription --- */
 
+/* Whether the budget knows the current period only as a scheduled change, and the next one starts just after it. */
+static bool follows_announcement(const struct customer *c, int64_t start_ms)
+{
+    const struct paid_period *period = &c->period;
+    return c->newest_begun >= period->first_event && c->newest_confirmed < period->first_event &&
+           start_ms <= period->start_ms + PROVIDER_LAG_MS_MAX;
+}
+
 void customer_note_event(struct customer *c)
 {
     const struct subscription_event *e = &c->provider.latest;
     const bool keeps_spending = e->number != c->provider.renewal_event &&
-                                provider_may_pass_for_renewal(&c->provider, e->start_ms, c->newest_confirmed);
+                                (provider_may_pass_for_renewal(&c->provider, e->start_ms, c->newest_confirmed) ||
+                                 follows_announcement(c, e->start_ms));
     if (e->start_ms != c->period.start_ms)
         c->period = (struct paid_period){ e->start_ms, e->number, .paid = keeps_spending ? c->period.paid : 0 };
 }

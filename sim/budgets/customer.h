@@ -7,6 +7,7 @@
  *  (1) An informed budget has the provider's plan, scheduled change and end of the period.
  *  (2) It has at least the period's allowance, less what any allowance has paid since the period's start. A
  *      period that starts within minutes of a renewal, whose webhook is still to come, may count as that renewal.
+ *      So it may after a start whose webhook came early and without as_of, which looks like a scheduled change.
  *  (3) From the time it is first informed in a period, it pays at most that period's allowance.
  *  (4) Purchased credit pays only what the allowance cannot, and the oldest purchase pays first. A chargeback takes
  *      what is left of its purchase, and no refund restores what that has paid. A partial one takes at most its
