@@ -500,6 +500,16 @@ static bool change_node_id(struct deployment *d, uint32_t site)
     return true;
 }
 
+/* A member that was removed just before the nodes stopped may still have its seat. */
+static void forget_left_voters(struct deployment *d, uint32_t node)
+{
+    const struct view *view = sim_view(d->sim, node);
+    for (const struct view_member *m = view->members; m < view->members + view->members_count; m++) {
+        if (m->state == MEMBER_LEFT && m->lacks_quorum) deployment_forget(d, m->node, OVERRIDE_ALWAYS);
+    }
+    view_drop(view);
+}
+
 static bool change_all_addresses(struct deployment *d, uint32_t site)
 {
     const uint32_t nodes = deployment_nodes(d);
@@ -516,6 +526,7 @@ static bool change_all_addresses(struct deployment *d, uint32_t site)
     start_in_any_order(d, nodes);
     deployment_await_probe(d, nodes, PROBE_READY, PATIENCE_MS);
     FOR_EACH_NODE (node, nodes) deployment_forget(d, former[node], OVERRIDE_ALWAYS);
+    forget_left_voters(d, (uint32_t)__builtin_ctz(nodes));
     await_nodes(d, nodes);
     return true;
 }
