@@ -87,7 +87,7 @@ static const struct subcommand subcommands[] = {
       "role.",
       "  quipu accept-usage\n" },
     { "budget", "get NAME | STEP NAME... [AMOUNT]", subcommand_budget, 1, INT_MAX, ON_KEYS | TAKES_ID | TAKES_TTL,
-      "read, list, set, import, move or delete budgets; top up and spend",
+      "list, set, import, move or delete budgets; top up and spend",
       "Get prints the amounts that are spent, held and available, and the cap, then any allowance and expiring credit. "
       "A terminal and --json name them, and add any scheduled plan, purchased credit and carried credit. STEP is "
       "topup, revoke, reserve, renew, release, settle, charge or refund. Each step needs --id, and applies to all the "
