@@ -16,6 +16,7 @@ import (
 	"regexp"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -57,6 +58,25 @@ func prepare(connection net.Conn, user, password string) error {
 type watched struct {
 	*net.TCPConn
 	onTimeout func()
+	isSkipped func() bool // the client has moved on to another node
+}
+
+var errSkipped = errors.New("the connection's node has failed")
+
+// SyscallConn makes the pool drop its idle connections to a failed node, each of which would cost another timeout.
+func (w watched) SyscallConn() (syscall.RawConn, error) {
+	if w.isSkipped() {
+		return nil, errSkipped
+	}
+	return w.TCPConn.SyscallConn()
+}
+
+// Write does the same where the pool does not check its connections.
+func (w watched) Write(buffer []byte) (int, error) {
+	if w.isSkipped() {
+		return 0, errSkipped
+	}
+	return w.TCPConn.Write(buffer)
 }
 
 func (w watched) Read(buffer []byte) (int, error) {
@@ -85,7 +105,8 @@ func ConnectAs(user, password string, nodes ...string) *redis.Client {
 				if err = prepare(connection, user, password); err == nil {
 					atomic.StoreUint32(&last, at)
 					skip := func() { atomic.CompareAndSwapUint32(&last, at, (at+1)%uint32(len(nodes))) }
-					return watched{connection.(*net.TCPConn), skip}, nil
+					isSkipped := func() bool { return atomic.LoadUint32(&last) != at }
+					return watched{connection.(*net.TCPConn), skip, isSkipped}, nil
 				}
 				connection.Close()
 			}
