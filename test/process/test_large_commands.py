@@ -68,7 +68,7 @@ def test_the_table_has_every_type():
 
 
 def test_the_table_has_every_storing_command():
-    stores = set(re.findall(r'NAME\("(\w+store)"\)', (ROOT / "src/resp/table.c").read_text()))
+    stores = set(re.findall(r'NAME\("((?!restore)\w+store)"\)', (ROOT / "src/resp/table.c").read_text()))
     assert {command.split()[0].lower() for row in TYPES.values() for command in row.stores} == stores
 
 

@@ -352,6 +352,8 @@ def test_answer_is_complete_once_the_only_configured_peer_is_forgotten(cluster):
     b.stop()
     b.flags += ["--peers", a.id]
     b.start()
+    wait_mesh([a, b])  # a member that dies before its new link has worked may have had events
+    eventually(lambda: usage(b, "m", TODAY - DAY, TODAY).get("reason") is None)
     a.kill()
     eventually(lambda: b.http("DELETE", f"/v1/cluster/members/{a.id}").status == 204)
     eventually(lambda: usage(b, "m", TODAY - DAY, TODAY).get("reason") is None)

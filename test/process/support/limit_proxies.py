@@ -166,11 +166,12 @@ class Site:
         """The first can have disk faults."""
         users = self.cluster.folder / "users"
         self.token = run_quipu("create-token", users, "proxy", "spender", "api:").stdout.strip()
+        own_token = run_quipu("create-token", users, "test", "writer", "api:").stdout.strip()
         self.faults, self.nodes = self.cluster.folder / "faults", []
         self.faults.mkdir()
         for _ in range(3):
             node = self.cluster.new("--users-file", users, *flags, peers=self.nodes)
-            node.login = tuple(self.token.split("."))
+            node.login = tuple(own_token.split("."))
             node.http = node.new_http()
             self.nodes.append(node)
         first = self.nodes[0]
