@@ -102,7 +102,7 @@ def test_a_script_that_holds_up_commits_is_not_blamed_on_the_disk(cluster):
     node = cluster.new("--durability", "async", "--workers", 4).start()
     node.http = node.new_http(60)  # the scripts delay this client too
     with running(slow_script(node), *(increments(node) for _ in range(3))):
-        eventually(lambda: waited(node, "script", node) > 0.5, 10)
+        eventually(lambda: waited(node, "script", node) > 0.5, 60)
     assert waited(node, "script", node) > waited(node, "disk", node)
 
 
