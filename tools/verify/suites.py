@@ -27,7 +27,8 @@ QUICK_SCENARIOS = [f"SIM-{name}" for name in (
     "66", "66b", "83",  # whole transactions, and cursors
     "43", "43a", "43c", "43j", "43m", "43o", "43p", "43q",  # strict consistency
     "90", "90b", "90c", "91")]  # budgets and rate limits
-SLOW_SCENARIOS = ["SIM-17b"]  # these take minutes, so only the full suite runs them
+# Each takes over ten seconds in the debug build, so only the full suite runs them.
+SLOW_SCENARIOS = ["SIM-12", "SIM-17", "SIM-17b", "SIM-19c", "SIM-19e"]
 SMALL_SEEDS = ("--seeds", "1001..1020", "--small", "--no-scenarios")
 RANDOM_SEEDS = range(1, 301)
 # These start first, so that no suite ends with one long file running alone.
@@ -130,6 +131,5 @@ class Suites:
         jobs += self.process_tests("release", sorted(path.name for path in FOLDER.glob("test_*.py")))
         sim = self.simulator("sim")
         runs = sim.scenarios(sim.scenario_names()) + [sim.job("--seed", str(seed)) for seed in RANDOM_SEEDS]
-        runs += sim.regressions(slow=False)
-        return [*jobs, *runs, sim.job(*SMALL_SEEDS), *sim.regressions(slow=True), sim.coverage(runs),
-                *self.mutants(mutants)]
+        runs += sim.regressions(slow=False) + sim.regressions(slow=True)
+        return [*jobs, *runs, sim.job(*SMALL_SEEDS), sim.coverage(runs), *self.mutants(mutants)]
