@@ -49,6 +49,7 @@ struct query {
     database_row *row; /* or NULL */
     void *context;
     uint64_t *changes; /* grows by the number of rows that an INSERT, UPDATE or DELETE has changed; or NULL */
+    bool is_long;      /* lifts the limit on the statement's running time, but not on waits for a lock or a dead host */
 };
 
 /* Streams the rows, so a result of any size needs little memory. */
