@@ -7,6 +7,7 @@ import pytest
 import redis
 
 from cluster import wait_digests, wait_mesh
+from releases import release
 from support.budget_stories import crash
 from support.budgets import FLAGS, HttpBudgets, Resending, RespBudgets, fails, run_many, start, take_by_force
 from support.cli import output_at, run_quipu
@@ -14,6 +15,7 @@ from support.forwarding import by_name, forwarding, needs_route, start_three, st
 from support.ledger_consumer import Consumer, acknowledge, brief, due, enable, read
 from support.levels import PATIENT, wait_strict
 from support.voters import EAST, WEST, list_each_other, start_together, wait_voters
+from waiting import eventually
 
 RESERVED = b"\xf5\xf5quipu:"
 
@@ -30,6 +32,36 @@ def test_a_chain_continues_on_every_node_and_after_crashes(cluster):
         crash(node)
     rows = consumer.drain(wait_strict(nodes)[0])
     assert [row["seq"] for row in rows] == [1, 2, 3, 4, 5, 6] and len({row["chain"] for row in rows}) == 1
+
+
+def test_concurrent_checkpoints_do_not_add_up(cluster):
+    first, second = nodes = start_three(cluster)[:2]
+    enable(first)
+    assert acknowledge(first, [], checkpoint=10).status == 200
+    wait_digests(cluster.nodes)
+    for node in cluster.nodes:
+        node.stop()
+    for node, checkpoint in (first, 100), (second, 1000):
+        body = {"consumer": "test", "checkpoint": checkpoint}
+        assert node.start().http("POST", "/v1/ledger/ack?consistency=local", body).status == 200
+        node.stop()
+    wait_digests(start_together(nodes))
+    assert read(first)["checkpoint"] == read(second)["checkpoint"] in (100, 1000)
+
+
+def test_release_0_9_0_keeps_the_checkpoint(cluster):
+    nodes = [cluster.new(*FLAGS) for _ in range(2)]
+    new, old = list_each_other(nodes)
+    old.program = release("0.9.0")
+    wait_mesh(start_together(nodes))
+    wait_strict(nodes)
+    enable(new)
+    assert acknowledge(new, [], checkpoint=7).status == 200
+    eventually(lambda: read(old).get("consumer") == "test")
+    enable(old, when_full="refuse")
+    client(old).topup("a", "pay", 1)
+    assert brief(Consumer().drain(old)) == ["topup 1 = 1"]
+    assert read(new, "consistency=strict")["checkpoint"] == 7
 
 
 def test_the_cursor_of_due_rows_works_on_every_node(cluster):

@@ -3,6 +3,7 @@
 from decimal import Decimal
 
 import pytest
+import redis
 
 import test_budget_plans
 import test_budget_purchases
@@ -333,7 +334,39 @@ def test_only_the_consumer_acknowledges(node, api):
     assert acknowledge(node, [], "7").status == 409 and "oldest_ms" not in read(node)
 
 
+def test_the_checkpoint_only_rises_until_the_ledger_is_discarded(node):
+    def checkpoint_after(checkpoint, consumer="test", status=200, **options):
+        assert acknowledge(node, [], consumer, checkpoint=checkpoint, **options).status == status
+        return read(node)["checkpoint"]
+
+    assert checkpoint_after(3) == 0 and node.metric("quipu_counters") == 0, "it was never enabled"
+    enable(node)
+    assert [checkpoint_after(number) for number in (0, 5, 4, 0, 8e2)] == [0, 5, 5, 5, 800]
+    assert checkpoint_after(900, "laptop", 409) == checkpoint_after(900, status=400, keys=["x"]) == 800
+    assert checkpoint_after(1, "laptop", replace=True) == 800
+    assert acknowledge(node, [], "laptop").status == 200 and read(node)["checkpoint"] == 800
+    assert checkpoint_after(2**63 - 1, "laptop") == 2**63 - 1
+    assert node.http("PUT", "/v1/ledger", {"enabled": False}).json["checkpoint"] == 2**63 - 1
+    assert node.http("DELETE", "/v1/ledger").status == 204
+    enable(node)
+    assert read(node)["checkpoint"] == 0 and checkpoint_after(2) == 2
+
+
+@pytest.mark.parametrize("level", ["local", "fresh", "exact", "strict"])
+def test_the_checkpoint_is_stored_at_the_memory_limit(cluster, level):
+    [node] = start(cluster, 1, "--max-memory", 8 << 20)
+    enable(node)
+    with pytest.raises(redis.ResponseError, match="memory"):
+        for number in range(1000):
+            node.redis().set(number, "x" * 50_000)
+    for checkpoint in 1, 10**18:
+        body = {"consumer": "test", "checkpoint": checkpoint}
+        assert node.http("POST", f"/v1/ledger/ack?consistency={level}", body).status == 200
+        assert read(node)["checkpoint"] == checkpoint
+
+
 @pytest.mark.parametrize("method, path, body, cause", [
+    *[("POST", "/ack", {"consumer": "c", "checkpoint": bad}, "checkpoint") for bad in (-1, 1.5, 2**63, "x", None)],
     ("GET", "?limit=4001", None, "limit"), ("GET", "/due?cursor=x", None, "cursor"), ("PUT", "", {}, "enabled"),
     ("PUT", "", {"enabled": "yes"}, "enabled"), ("PUT", "", {"enabled": True, "when_full": "drop"}, "when_full"),
     ("POST", "/ack", {"keys": []}, "consumer"), ("POST", "/ack", {"consumer": "c" * 201}, "consumer"),

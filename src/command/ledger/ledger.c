@@ -75,11 +75,27 @@ static enum err claim(struct command_context *c, const struct ledger_ack *ack)
     return err;
 }
 
+/* Another consumer may have taken over since the claim, so the section checks the name again. */
+static enum err raise_checkpoint(struct command_context *c, const struct ledger_ack *ack)
+{
+    if (ack->checkpoint == 0 || ledger_settings_read(c).since_ms == 0) return ERR_OK;
+    enum err err = begin_section(c);
+    if (err != ERR_OK) return err;
+    const struct ledger_consumer consumer = ledger_consumer_read(c);
+    int64_t stored = 0;
+    err = has_name(&consumer, ack->consumer) ? ledger_checkpoint_read(c, &stored) : ERR_EXISTS;
+    if (err == ERR_OK && ack->checkpoint > stored) err = ledger_checkpoint_write(c, ack->checkpoint);
+    command_atomic_end(c);
+    return err;
+}
+
+/* The checkpoint is written first, so that no commit removes rows without it. */
 enum err ledger_acknowledge(struct command_context *c, struct ledger_ack *ack)
 {
     REQUIRE(ack->consumer.len > 0 && ack->consumer.len <= CONSUMER_BYTES_MAX);
     ack->acknowledged = 0;
-    const enum err err = c->is_unrestricted ? claim(c, ack) : ERR_DENIED;
+    enum err err = c->is_unrestricted ? claim(c, ack) : ERR_DENIED;
+    if (err == ERR_OK) err = raise_checkpoint(c, ack);
     return err == ERR_OK ? queue_remove(c, ack->keys, ack->count, &ack->acknowledged) : err;
 }
 

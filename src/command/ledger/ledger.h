@@ -41,6 +41,7 @@ MUST_USE enum err ledger_read(struct command_context *c, uint32_t limit, ledger_
 struct ledger_ack {
     struct bytes consumer; /* 1 to CONSUMER_BYTES_MAX */
     bool replaces;         /* the stored consumer */
+    int64_t checkpoint;    /* it is stored if it is higher than the stored one */
     struct row_key *keys;  /* they are sorted in place */
     uint32_t count;
     uint32_t acknowledged; /* a result: the rows that were waiting */

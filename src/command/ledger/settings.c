@@ -5,7 +5,8 @@
 
 #define SETTINGS_KEY RESERVED_KEY("settings")
 #define CONSUMER_FIELD "consumer"
-#define CONSUMER_MARK '='
+#define CHECKPOINT_FIELD "checkpoint"
+#define TEXT_MARK '='
 
 const char *const ledger_when_full_names[WHEN_FULL_COUNT] = { "summarize", "refuse" };
 
@@ -54,7 +55,7 @@ struct ledger_consumer ledger_consumer_read(struct command_context *c)
     struct bytes name;
     if (reserved_read_field(c, ledger_key(c, SETTINGS_KEY), bytes_of_text(CONSUMER_FIELD), &room, &name) != ERR_OK)
         name = bytes_of_text("=\xff"); /* JSON has no such text */
-    if (bytes_take_byte(&name, CONSUMER_MARK)) consumer.len = lesser(name.len, CONSUMER_BYTES_MAX);
+    if (bytes_take_byte(&name, TEXT_MARK)) consumer.len = lesser(name.len, CONSUMER_BYTES_MAX);
     if (consumer.len > 0) memcpy(consumer.name, name.ptr, consumer.len);
     buffer_release(&room);
     return consumer;
@@ -63,8 +64,32 @@ struct ledger_consumer ledger_consumer_read(struct command_context *c)
 /* The mark keeps a name such as 7 from being stored as a number. */
 enum err ledger_consumer_write(struct command_context *c, struct bytes name)
 {
-    uint8_t value[1 + CONSUMER_BYTES_MAX] = { CONSUMER_MARK };
+    uint8_t value[1 + CONSUMER_BYTES_MAX] = { TEXT_MARK };
     memcpy(value + 1, name.ptr, name.len);
     return reserved_write_field(c, ledger_key(c, SETTINGS_KEY), bytes_of_text(CONSUMER_FIELD),
                                 bytes_of(value, 1 + name.len), 0);
+}
+
+enum err ledger_checkpoint_read(struct command_context *c, int64_t *ret_checkpoint)
+{
+    struct buffer room = { 0 };
+    struct bytes text;
+    int64_t checkpoint = 0;
+    enum err err = reserved_read_field(c, ledger_key(c, SETTINGS_KEY), bytes_of_text(CHECKPOINT_FIELD), &room, &text);
+    if (err == ERR_OK && bytes_take_byte(&text, TEXT_MARK)) err = bytes_to_int64(text, &checkpoint);
+    buffer_release(&room);
+    if (err == ERR_NOMEM) return err;
+    *ret_checkpoint = err == ERR_OK ? checkpoint : 0; /* a client of release 0.8.0 has used the key's name */
+    return ERR_OK;
+}
+
+/* It is stored as text, because a merge keeps one of two concurrent texts, but adds up numbers. */
+enum err ledger_checkpoint_write(struct command_context *c, int64_t checkpoint)
+{
+    char room[INT128_TEXT_BYTES];
+    const struct bytes digits = bytes_of_text(int128_text(checkpoint, room));
+    uint8_t value[1 + INT128_TEXT_BYTES] = { TEXT_MARK };
+    memcpy(value + 1, digits.ptr, digits.len);
+    return reserved_write_field(c, ledger_key(c, SETTINGS_KEY), bytes_of_text(CHECKPOINT_FIELD),
+                                bytes_of(value, 1 + digits.len), 0);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* settings: the ledger's replicated settings, and the name of its consumer. */
+/* settings: the ledger's replicated settings, and the name and checkpoint of its consumer. */
 #ifndef QUIPU_COMMAND_LEDGER_SETTINGS_H
 #define QUIPU_COMMAND_LEDGER_SETTINGS_H
 
@@ -26,10 +26,13 @@ struct ledger_consumer {
 struct ledger_settings ledger_settings_read(struct command_context *c);
 /* Without memory for the name, it reports a consumer that no client can be. */
 struct ledger_consumer ledger_consumer_read(struct command_context *c);
+/* 0 if there is none. ERR_NOMEM. */
+MUST_USE enum err ledger_checkpoint_read(struct command_context *c, int64_t *ret_checkpoint);
 
 /* The writes need a section with this lock. */
 lock_set ledger_settings_lock(const struct command_context *c);
 MUST_USE enum err ledger_settings_write(struct command_context *c, const struct ledger_settings *settings);
 MUST_USE enum err ledger_consumer_write(struct command_context *c, struct bytes name);
+MUST_USE enum err ledger_checkpoint_write(struct command_context *c, int64_t checkpoint);
 
 #endif

@@ -39,10 +39,13 @@ static void answer_page(struct exchange *x, uint32_t limit)
 {
     struct buffer *body = &x->answer->body;
     struct ledger_status status;
+    int64_t checkpoint = 0;
+    if (!exchange_succeeded(x, ledger_checkpoint_read(x->context, &checkpoint))) return;
     ledger_read_status(x->service, &status);
     buffer_printf(body, "{\"enabled\":%s,\"when_full\":\"%s\",\"waiting\":%llu,\"waiting_max\":%llu,\"time_ms\":%lld",
                   status.settings.is_enabled ? "true" : "false", ledger_when_full_names[status.settings.when_full],
                   (unsigned long long)status.waiting, (unsigned long long)status.waiting_max, (long long)status.now_ms);
+    buffer_printf(body, ",\"checkpoint\":%lld", (long long)checkpoint);
     if (status.settings.since_ms > 0) buffer_printf(body, ",\"since_ms\":%lld", (long long)status.settings.since_ms);
     if (status.oldest_ms > 0) buffer_printf(body, ",\"oldest_ms\":%lld", (long long)status.oldest_ms);
     if (status.consumer.len > 0) {
@@ -125,6 +128,16 @@ static struct bytes text_of(const json_t *string)
     return json_is_string(string) ? bytes_of(json_string_value(string), json_string_length(string)) : bytes_of("", 0);
 }
 
+/* The body's parser has quoted a number such as 8e2. */
+static bool read_checkpoint(struct key_body *b, int64_t *checkpoint)
+{
+    const json_t *value = json_object_get(b->root, "checkpoint");
+    *checkpoint = json_integer_value(value);
+    const bool is_integer = !value || json_is_integer(value) || json_parse_integer(text_of(value), checkpoint);
+    return (is_integer && *checkpoint >= 0) ||
+           key_body_fail(b, "checkpoint must be an integer from 0 to %lld", (long long)INT64_MAX);
+}
+
 static bool read_ack(struct key_body *b, struct ledger_ack *ack)
 {
     const json_t *keys = json_object_get(b->root, "keys");
@@ -139,7 +152,7 @@ static bool read_ack(struct key_body *b, struct ledger_ack *ack)
         if (!ledger_json_parse_key(text_of(json_array_get(keys, ack->count)), &ack->keys[ack->count]))
             return key_body_fail(b, "keys[%u] must be the key of a row, as GET /v1/ledger returns it", ack->count);
     }
-    return read_flag(b, "replace", &ack->replaces);
+    return read_flag(b, "replace", &ack->replaces) && read_checkpoint(b, &ack->checkpoint);
 }
 
 static void acknowledge(struct exchange *x, struct ledger_ack *ack)
@@ -160,7 +173,7 @@ void ledger_post_ack(struct exchange *x)
 {
     struct key_body body;
     struct ledger_ack ack = { 0 };
-    if (key_body_read(x, "consumer, keys, replace", &body) && read_ack(&body, &ack)) acknowledge(x, &ack);
+    if (key_body_read(x, "consumer, keys, replace, checkpoint", &body) && read_ack(&body, &ack)) acknowledge(x, &ack);
     mem_free(ack.keys);
     key_body_release(&body);
 }
