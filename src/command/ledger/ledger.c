@@ -82,9 +82,8 @@ static enum err raise_checkpoint(struct command_context *c, const struct ledger_
     enum err err = begin_section(c);
     if (err != ERR_OK) return err;
     const struct ledger_consumer consumer = ledger_consumer_read(c);
-    int64_t stored = 0;
-    err = has_name(&consumer, ack->consumer) ? ledger_checkpoint_read(c, &stored) : ERR_EXISTS;
-    if (err == ERR_OK && ack->checkpoint > stored) err = ledger_checkpoint_write(c, ack->checkpoint);
+    if (!has_name(&consumer, ack->consumer)) err = ERR_EXISTS;
+    if (err == ERR_OK && ack->checkpoint > ledger_checkpoint_read(c)) err = ledger_checkpoint_write(c, ack->checkpoint);
     command_atomic_end(c);
     return err;
 }

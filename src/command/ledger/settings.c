@@ -6,7 +6,7 @@
 #define SETTINGS_KEY RESERVED_KEY("settings")
 #define CONSUMER_FIELD "consumer"
 #define CHECKPOINT_FIELD "checkpoint"
-#define TEXT_MARK '='
+#define CONSUMER_MARK '='
 
 const char *const ledger_when_full_names[WHEN_FULL_COUNT] = { "summarize", "refuse" };
 
@@ -18,15 +18,27 @@ static void name_fields(struct member_value fields[FIELDS])
     for (size_t i = 0; i < FIELDS; i++) fields[i].name = bytes_of_text(names[i]);
 }
 
-struct ledger_settings ledger_settings_read(struct command_context *c)
+/* False if a client of release 0.8.0 has used the key's name for another type. */
+static bool read_integers(struct command_context *c, struct member_value *fields, uint32_t count)
 {
     const struct key_ref key = ledger_key(c, SETTINGS_KEY);
-    struct member_value fields[FIELDS] = { 0 };
     struct read_result hash = { 0 };
-    name_fields(fields);
-    const enum err err = keyspace_members_read(c->service->keyspace, &key, KEY_HASH, fields, FIELDS, NULL, &hash);
+    const enum err err = keyspace_members_read(c->service->keyspace, &key, KEY_HASH, fields, count, NULL, &hash);
     command_depend_on(c, hash.commit);
-    if (err != ERR_OK) return (struct ledger_settings){ 0 }; /* a client of release 0.8.0 has used the name */
+    return err == ERR_OK;
+}
+
+static enum err write_integers(struct command_context *c, struct member_value *fields, uint32_t count)
+{
+    return reserved_write(c, ledger_key(c, SETTINGS_KEY), KEY_HASH, (struct member_write){ .kind = CHANGE_SET }, fields,
+                          count);
+}
+
+struct ledger_settings ledger_settings_read(struct command_context *c)
+{
+    struct member_value fields[FIELDS] = { 0 };
+    name_fields(fields);
+    if (!read_integers(c, fields, FIELDS)) return (struct ledger_settings){ 0 };
     return (struct ledger_settings){ fields[IS_ENABLED].value != 0,
                                      fields[WHEN_FULL].value != 0 ? WHEN_FULL_REFUSE : WHEN_FULL_SUMMARIZE,
                                      fields[SINCE].value, fields[ENABLED_AT].value };
@@ -44,8 +56,7 @@ enum err ledger_settings_write(struct command_context *c, const struct ledger_se
                                            [SINCE] = { .value = settings->since_ms },
                                            [ENABLED_AT] = { .value = settings->enabled_ms } };
     name_fields(fields);
-    return reserved_write(c, ledger_key(c, SETTINGS_KEY), KEY_HASH, (struct member_write){ .kind = CHANGE_SET }, fields,
-                          FIELDS);
+    return write_integers(c, fields, FIELDS);
 }
 
 struct ledger_consumer ledger_consumer_read(struct command_context *c)
@@ -55,7 +66,7 @@ struct ledger_consumer ledger_consumer_read(struct command_context *c)
     struct bytes name;
     if (reserved_read_field(c, ledger_key(c, SETTINGS_KEY), bytes_of_text(CONSUMER_FIELD), &room, &name) != ERR_OK)
         name = bytes_of_text("=\xff"); /* JSON has no such text */
-    if (bytes_take_byte(&name, TEXT_MARK)) consumer.len = lesser(name.len, CONSUMER_BYTES_MAX);
+    if (bytes_take_byte(&name, CONSUMER_MARK)) consumer.len = lesser(name.len, CONSUMER_BYTES_MAX);
     if (consumer.len > 0) memcpy(consumer.name, name.ptr, consumer.len);
     buffer_release(&room);
     return consumer;
@@ -64,32 +75,19 @@ struct ledger_consumer ledger_consumer_read(struct command_context *c)
 /* The mark keeps a name such as 7 from being stored as a number. */
 enum err ledger_consumer_write(struct command_context *c, struct bytes name)
 {
-    uint8_t value[1 + CONSUMER_BYTES_MAX] = { TEXT_MARK };
+    uint8_t value[1 + CONSUMER_BYTES_MAX] = { CONSUMER_MARK };
     memcpy(value + 1, name.ptr, name.len);
     return reserved_write_field(c, ledger_key(c, SETTINGS_KEY), bytes_of_text(CONSUMER_FIELD),
                                 bytes_of(value, 1 + name.len), 0);
 }
 
-enum err ledger_checkpoint_read(struct command_context *c, int64_t *ret_checkpoint)
+int64_t ledger_checkpoint_read(struct command_context *c)
 {
-    struct buffer room = { 0 };
-    struct bytes text;
-    int64_t checkpoint = 0;
-    enum err err = reserved_read_field(c, ledger_key(c, SETTINGS_KEY), bytes_of_text(CHECKPOINT_FIELD), &room, &text);
-    if (err == ERR_OK && bytes_take_byte(&text, TEXT_MARK)) err = bytes_to_int64(text, &checkpoint);
-    buffer_release(&room);
-    if (err == ERR_NOMEM) return err;
-    *ret_checkpoint = err == ERR_OK ? checkpoint : 0; /* a client of release 0.8.0 has used the key's name */
-    return ERR_OK;
+    struct member_value field = { .name = bytes_of_text(CHECKPOINT_FIELD) };
+    return read_integers(c, &field, 1) ? field.value : 0;
 }
 
-/* It is stored as text, because a merge keeps one of two concurrent texts, but adds up numbers. */
 enum err ledger_checkpoint_write(struct command_context *c, int64_t checkpoint)
 {
-    char room[INT128_TEXT_BYTES];
-    const struct bytes digits = bytes_of_text(int128_text(checkpoint, room));
-    uint8_t value[1 + INT128_TEXT_BYTES] = { TEXT_MARK };
-    memcpy(value + 1, digits.ptr, digits.len);
-    return reserved_write_field(c, ledger_key(c, SETTINGS_KEY), bytes_of_text(CHECKPOINT_FIELD),
-                                bytes_of(value, 1 + digits.len), 0);
+    return write_integers(c, &(struct member_value){ .name = bytes_of_text(CHECKPOINT_FIELD), .value = checkpoint }, 1);
 }

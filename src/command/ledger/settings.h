@@ -26,8 +26,8 @@ struct ledger_consumer {
 struct ledger_settings ledger_settings_read(struct command_context *c);
 /* Without memory for the name, it reports a consumer that no client can be. */
 struct ledger_consumer ledger_consumer_read(struct command_context *c);
-/* 0 if there is none. ERR_NOMEM. */
-MUST_USE enum err ledger_checkpoint_read(struct command_context *c, int64_t *ret_checkpoint);
+/* 0 if there is none. */
+int64_t ledger_checkpoint_read(struct command_context *c);
 
 /* The writes need a section with this lock. */
 lock_set ledger_settings_lock(const struct command_context *c);

@@ -39,13 +39,11 @@ static void answer_page(struct exchange *x, uint32_t limit)
 {
     struct buffer *body = &x->answer->body;
     struct ledger_status status;
-    int64_t checkpoint = 0;
-    if (!exchange_succeeded(x, ledger_checkpoint_read(x->context, &checkpoint))) return;
     ledger_read_status(x->service, &status);
     buffer_printf(body, "{\"enabled\":%s,\"when_full\":\"%s\",\"waiting\":%llu,\"waiting_max\":%llu,\"time_ms\":%lld",
                   status.settings.is_enabled ? "true" : "false", ledger_when_full_names[status.settings.when_full],
                   (unsigned long long)status.waiting, (unsigned long long)status.waiting_max, (long long)status.now_ms);
-    buffer_printf(body, ",\"checkpoint\":%lld", (long long)checkpoint);
+    buffer_printf(body, ",\"checkpoint\":%lld", (long long)ledger_checkpoint_read(x->context));
     if (status.settings.since_ms > 0) buffer_printf(body, ",\"since_ms\":%lld", (long long)status.settings.since_ms);
     if (status.oldest_ms > 0) buffer_printf(body, ",\"oldest_ms\":%lld", (long long)status.oldest_ms);
     if (status.consumer.len > 0) {
