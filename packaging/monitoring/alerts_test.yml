@@ -513,7 +513,26 @@ tests:
         exp_alerts:
           - exp_labels: { instance: bad, severity: critical }
             exp_annotations:
-              summary: Waiting ledger rows use a quarter of their limit. Export them, or raise --max-memory.
+              summary: The ledger is a quarter full, and by default refuses charges once full. Run quipu ledger export.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_ledger_enabled{instance="bad"}', values: '1x60' }
+      - { series: 'quipu_ledger_waiting_rows{instance="bad"}', values: '1000x60' }
+      - { series: 'quipu_ledger_waiting_rows_limit{instance="bad"}', values: '1000x60' }
+      - { series: 'quipu_ledger_enabled{instance="good"}', values: '1x60' }
+      - { series: 'quipu_ledger_waiting_rows{instance="good"}', values: '999x60' }
+      - { series: 'quipu_ledger_waiting_rows_limit{instance="good"}', values: '1000x60' }
+      - { series: 'quipu_ledger_enabled{instance="disabled"}', values: '0x60' }
+      - { series: 'quipu_ledger_waiting_rows{instance="disabled"}', values: '1000x60' }
+      - { series: 'quipu_ledger_waiting_rows_limit{instance="disabled"}', values: '1000x60' }
+    alert_rule_test:
+      - alertname: QuipuLedgerFull
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: critical }
+            exp_annotations:
+              summary: >-
+                The ledger is full, so charges and holds are refused unless it summarizes. Run quipu ledger export.
   - interval: 1m
     input_series:
       - { series: 'quipu_ledger_unlisted_costs_total{instance="bad"}', values: '0+5x60' }
@@ -524,4 +543,4 @@ tests:
         exp_alerts:
           - exp_labels: { instance: bad, severity: critical }
             exp_annotations:
-              summary: The ledger is full, so statements show costs only as sums. Run quipu ledger export.
+              summary: The ledger is full and set to summarize, so costs lose their ids. Run quipu ledger export.

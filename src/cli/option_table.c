@@ -115,7 +115,7 @@ const struct option_row option_table[] = {
       "how long import and delete --match retry without progress (default: 60s)" },
 
     { "ledger", "--when-full", "POLICY", FIELD(flags.when_full), ONLY_ONCE,
-      "for enable: if too many rows wait, summarize costs (default) or refuse new ones" },
+      "for enable: if too many rows wait, refuse new costs (default) or summarize them" },
     { "ledger", "--discard", NULL, FIELD(flags.discard), ONLY_ONCE, "disable also deletes the rows that wait" },
     { "ledger", "--max-age", "DURATION", FIELD(flags.max_age), ONLY_ONCE,
       "status warns if a row has waited longer (default: 10m)" },

@@ -58,7 +58,7 @@ def test_release_0_9_0_keeps_the_checkpoint(cluster):
     enable(new)
     assert acknowledge(new, [], checkpoint=7).status == 200
     eventually(lambda: read(old).get("consumer") == "test")
-    enable(old, when_full="refuse")
+    enable(old, when_full="summarize")
     client(old).topup("a", "pay", 1)
     assert brief(Consumer().drain(old)) == ["topup 1 = 1"]
     assert read(new, "consistency=strict")["checkpoint"] == 7

@@ -684,8 +684,8 @@ def test_enable_status_and_disable(cluster, sqlite):
     node, = start(cluster, 1)
     assert output_at(node, "ledger", "status") == "ledger: disabled\n"
     assert "not enabled" in output_at(node, "ledger", "status", "--check", status=1)
-    assert "when full: refuse" in output_at(node, "ledger", "enable", "--when-full", "refuse")
-    assert "when full: refuse" in output_at(node, "ledger", "enable")
+    assert "when full: summarize" in output_at(node, "ledger", "enable", "--when-full", "summarize")
+    assert "when full: summarize" in output_at(node, "ledger", "enable")
     top_up(node, range(2))
     assert json.loads(output_at(node, "ledger", "status", "--check", "--json"))["waiting"] == 2
     assert "has waited" in eventually(
@@ -723,7 +723,7 @@ def test_a_refused_login_is_not_retried(cluster, sqlite, tmp_path):
     ("export a.db --follow --timeout 5s", "never gives up"),
     ("export a.db --timeout soon", "--timeout"),
     ("enable --discard", "--discard does not apply to enable"),
-    ("enable --when-full drop", "summarize or refuse"),
+    ("enable --when-full drop", "refuse or summarize"),
     ("status --max-age old", "--max-age")])
 def test_usage_errors(words, message):
     run = run_quipu("ledger", *words.split(), "--port", free_port())

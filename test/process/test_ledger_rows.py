@@ -9,9 +9,12 @@ import test_budget_plans
 import test_budget_purchases
 import test_budget_subscriptions
 from holds import start_unguarded, upgrade
+from releases import release
 from support.budget_stories import import_export, lines, run_line
-from support.budgets import DAY, HOUR, HttpBudgets, RespBudgets, fails, meter, run_many, start
+from support.budgets import DAY, FLAGS, HOUR, HttpBudgets, RespBudgets, fails, meter, run_many, start
 from support.budgets import clock, protocol  # noqa: F401 (fixtures)
+from support.cli import output_at
+from support.ledger import SqliteDatabase
 from support.ledger_consumer import Consumer, acknowledge, brief, day, due, enable, read
 from support.levels import wait_strict
 
@@ -282,7 +285,7 @@ def fill(node):
 def test_a_full_ledger_summarizes_costs(cluster, clock):  # noqa: F811
     [node] = start(cluster, 1, "--max-memory", 8 << 20, environment=clock.environment)
     api, consumer = HttpBudgets(node), Consumer()
-    enable(node)
+    enable(node, when_full="summarize")
     limit = fill(node)
     for number in range(3):
         api.charge("a", f"first day {number}", 2, cap=10**6)
@@ -303,14 +306,14 @@ def test_waiting_rows_do_not_take_the_last_memory(cluster):
     [node] = start(cluster, 1, "--max-memory", 16 << 20)
     for number in range(270):
         node.redis().set(number, "x" * 50_000)
-    enable(node)
+    enable(node, when_full="summarize")
     run_many(node, [("CHARGE", "a", number, 1, "CAP", 10**6) for number in range(20_000)])
     assert 600 < read(node)["waiting"] < 10_000 and HttpBudgets(node).balance("a")[0] == 20_000
 
 
-def test_a_full_ledger_can_refuse_new_requests(cluster):
+def test_a_full_ledger_refuses_new_requests(cluster):
     [node] = start(cluster, 1, "--max-memory", 8 << 20)
-    enable(node, when_full="refuse")
+    enable(node)
     HttpBudgets(node).reserve("a", "job", 1, HOUR, cap=5)
     limit = fill(node)
     for api, code in (RespBudgets(node), "OOM"), (HttpBudgets(node), "NOREPLICAS"):
@@ -320,6 +323,48 @@ def test_a_full_ledger_can_refuse_new_requests(cluster):
         assert api.charge("a", "0", 1) == "charged" and api.settle("a", "job", 1) == "settled"
     assert brief(Consumer().drain(node)[limit:]) == [f"settle -1 = {-limit - 1}"]
     assert api.charge("a", "x", 1, cap=10**6) == "charged"
+
+
+def test_by_default_no_cost_loses_its_row(cluster, clock):  # noqa: F811
+    [node] = start(cluster, 1, "--max-memory", 8 << 20, environment=clock.environment)
+    api, path = HttpBudgets(node), cluster.folder / "ledger.db"
+    assert "when full: refuse" in output_at(node, "ledger", "enable")
+    for job, ttl_ms in ("open", DAY), ("expired", HOUR), ("released", DAY):
+        api.reserve("a", job, 1, ttl_ms, cap=10**6)
+    api.release("a", "released")
+    limit = fill(node)
+    clock.advance(2 * HOUR)
+    charge = "budget", "charge", "a", 1, "--id", "retried", "--cap", 10**6
+    assert "the ledger is full" in (message := output_at(node, *charge, status=1)) and "ledger export" in message
+    with fails("the ledger is full"):
+        api.renew("a", "open", DAY, amount=2)
+    assert api.renew("a", "open", DAY) == "held"
+    for job in "open", "expired", "released", "unreserved":
+        assert api.settle("a", job, 1) == "settled"
+    api.settle("a", "shared", 1, budgets=[{"name": "b"}])
+    api.refund("a", "back", 1)
+    assert read(node)["waiting"] == limit + 7
+    output_at(node, "ledger", "export", path)
+    output_at(node, *charge)
+    output_at(node, "ledger", "export", path)
+    rows = SqliteDatabase(path).rows("budget = 'a'")
+    assert [row["id"] for row in rows] == [
+        *map(str, range(limit)), "open", "expired", "released", "unreserved", "shared", "back", "retried"]
+    assert -rows[-1]["balance"] == api.balance("a")[0] and node.metric("quipu_ledger_unlisted_costs_total") == 0
+
+
+def test_the_choice_for_a_full_ledger_stays_until_it_is_discarded(cluster):
+    node = cluster.new(*FLAGS)
+    current, node.program = node.program, release("0.9.0")
+    enable(wait_strict([node.start()])[0])
+    node.stop()
+    node.program = current
+    assert read(wait_strict([node.start()])[0])["when_full"] == "summarize"
+    for action in "enable", "disable", "enable":
+        output_at(node, "ledger", action)
+        assert read(node)["when_full"] == "summarize"
+    output_at(node, "ledger", "disable", "--discard")
+    assert read(node)["when_full"] == "refuse" and "when full: refuse" in output_at(node, "ledger", "enable")
 
 
 def test_only_the_consumer_acknowledges(node, api):

@@ -135,7 +135,7 @@ int ledger_enable(const struct options *o, struct output *out, const struct ledg
     const char *policy = o->flags.when_full;
     if (!policy || strcmp(policy, "summarize") == 0 || strcmp(policy, "refuse") == 0)
         return fan_out_reports(o, out, enable_shard, "enabled");
-    output_refuse(out, "--when-full", policy, "summarize or refuse");
+    output_refuse(out, "--when-full", policy, "refuse or summarize");
     return EXIT_USAGE;
 }
 

@@ -38,9 +38,9 @@ struct ledger_settings ledger_settings_read(struct command_context *c)
 {
     struct member_value fields[FIELDS] = { 0 };
     name_fields(fields);
-    if (!read_integers(c, fields, FIELDS)) return (struct ledger_settings){ 0 };
-    return (struct ledger_settings){ fields[IS_ENABLED].value != 0,
-                                     fields[WHEN_FULL].value != 0 ? WHEN_FULL_REFUSE : WHEN_FULL_SUMMARIZE,
+    if (!read_integers(c, fields, FIELDS)) return (struct ledger_settings){ .when_full = WHEN_FULL_REFUSE };
+    const bool summarizes = fields[WHEN_FULL].exists && fields[WHEN_FULL].value == WHEN_FULL_SUMMARIZE;
+    return (struct ledger_settings){ fields[IS_ENABLED].value != 0, summarizes ? WHEN_FULL_SUMMARIZE : WHEN_FULL_REFUSE,
                                      fields[SINCE].value, fields[ENABLED_AT].value };
 }
 

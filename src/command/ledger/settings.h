@@ -7,10 +7,11 @@
 
 #define CONSUMER_BYTES_MAX 200u
 
+/* The values are stored. */
 enum ledger_when_full { WHEN_FULL_SUMMARIZE, WHEN_FULL_REFUSE, WHEN_FULL_COUNT };
 extern const char *const ledger_when_full_names[WHEN_FULL_COUNT];
 
-/* All zeroes if the ledger was never enabled. */
+/* If the ledger was never enabled, when_full is WHEN_FULL_REFUSE and the rest is zero. */
 struct ledger_settings {
     bool is_enabled;
     enum ledger_when_full when_full;

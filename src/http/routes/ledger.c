@@ -183,7 +183,7 @@ static bool read_when_full(struct key_body *b, enum ledger_when_full *ret_when_f
     enum ledger_when_full i = 0;
     while (i < WHEN_FULL_COUNT && !bytes_equal(text_of(value), bytes_of_text(ledger_when_full_names[i]))) i++;
     *ret_when_full = i;
-    return !value || i < WHEN_FULL_COUNT || key_body_fail(b, "when_full must be summarize or refuse");
+    return !value || i < WHEN_FULL_COUNT || key_body_fail(b, "when_full must be refuse or summarize");
 }
 
 static void configure(struct exchange *x, struct key_body *b)

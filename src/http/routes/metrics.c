@@ -88,7 +88,7 @@ static void write_ledger(struct buffer *out, const struct service *service)
     metric_gauge(out, "quipu_ledger_enabled", status.settings.is_enabled, "Whether budget steps write ledger rows.");
     metric_gauge(out, "quipu_ledger_waiting_rows", status.waiting, "Ledger rows that have not been exported yet.");
     metric_gauge(out, "quipu_ledger_waiting_rows_limit", status.waiting_max,
-                 "Waiting rows at which costs get no row of their own, or are refused.");
+                 "Waiting rows at which new charges and holds are refused, or costs are summarized.");
     metric_gauge(out, "quipu_ledger_oldest_row_age_seconds", ledger_oldest_age_ms(&status) / 1000,
                  "How long the oldest ledger row has waited for its export, 0 if none waits.");
 }

@@ -170,12 +170,17 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: Waiting ledger rows use a quarter of their limit. Export them, or raise --max-memory.
+          summary: The ledger is a quarter full, and by default refuses charges once full. Run quipu ledger export.
+      - alert: QuipuLedgerFull
+        expr: quipu_ledger_waiting_rows >= quipu_ledger_waiting_rows_limit and quipu_ledger_enabled == 1
+        labels: { severity: critical }
+        annotations:
+          summary: The ledger is full, so charges and holds are refused unless it summarizes. Run quipu ledger export.
       - alert: QuipuLedgerCostsUnlisted
         expr: increase(quipu_ledger_unlisted_costs_total[10m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: The ledger is full, so statements show costs only as sums. Run quipu ledger export.
+          summary: The ledger is full and set to summarize, so costs lose their ids. Run quipu ledger export.
   - name: quipu-storage
     rules:
       - alert: QuipuMemoryHigh
