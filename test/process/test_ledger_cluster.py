@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The ledger's chains through restarts, restores, failovers and upgrades, and the protection of its keys."""
 import itertools
+import json
 import shutil
 
 import pytest
@@ -12,9 +13,10 @@ from support.budget_stories import crash
 from support.budgets import FLAGS, HttpBudgets, Resending, RespBudgets, fails, run_many, start, take_by_force
 from support.cli import output_at, run_quipu
 from support.forwarding import by_name, forwarding, needs_route, start_three, start_voters, wait_forwarding
+from support.ledger import SqliteDatabase
 from support.ledger_consumer import Consumer, acknowledge, brief, due, enable, read
 from support.levels import PATIENT, wait_strict
-from support.voters import EAST, WEST, list_each_other, start_together, wait_voters
+from support.voters import EAST, WEST, list_each_other, start_regions, start_together, wait_voters
 from waiting import eventually
 
 RESERVED = b"\xf5\xf5quipu:"
@@ -125,6 +127,62 @@ def test_a_failover_forks_the_chain_and_the_return_merges_it(cluster):
     assert brief(rows) == ["unlisted -5 = 94", "charge -1 = 93", "charge -1 = 92"]
     assert (rows[0]["parent_chain"], rows[0]["detail"]) == (fork["chain"], {"merged": f"{unreplicated['chain']}:2"})
     assert len({row["chain"] for row in rows}) == 1
+
+
+def export(node, database):
+    """The regions that the exporter knows, and the time until which the database is complete."""
+    report = json.loads(output_at(node, "ledger", "export", database.location, "--json", "--timeout", "20s"))
+    rows = database.query("SELECT region FROM quipu_ledger_state WHERE name = 'complete_until'")
+    return sorted(row["region"] for row in rows), report["complete_until"]
+
+
+@pytest.mark.parametrize("version", ["current", "0.9.0"])
+def test_a_majority_of_a_named_region_suffices_for_the_export(cluster, version):
+    nodes = list_each_other([cluster.new(*FLAGS, *EAST) for _ in range(3)])
+    for node in nodes * (version != "current"):
+        node.program = release(version)
+    wait_mesh(start_together(nodes))
+    first, second, stopped = wait_voters(wait_strict(nodes))
+    database = SqliteDatabase(cluster.folder / "ledger.db")
+    enable(first)
+    _, before = export(first, database)
+    stopped.stop()
+    eventually(lambda: "consistency" not in first.members()[stopped.id])
+    client(second).topup("a", "pay", 1)
+    regions, after = export(first, database)
+    assert regions == ["east"] and after > before and [row["id"] for row in database.rows()] == ["pay"]
+
+
+def test_a_majority_of_each_region_suffices_for_the_export(cluster):
+    (east,), west = start_regions(cluster, 1, 3)
+    database = SqliteDatabase(cluster.folder / "ledger.db")
+    enable(wait_strict([east])[0])
+    wait_digests([east, *west])
+    west[2].kill()
+    eventually(lambda: "consistency" not in east.members()[west[2].id])
+    assert east.members()[west[2].id]["region"] == "west"
+    times = ["1971"]
+    for node in east, west[0], east:
+        regions, until = export(node, database)
+        assert regions == ["east", "west"] and until > times[-1]
+        times.append(until)
+        east.stop()  # it then no longer knows the region of the member that is down
+        wait_strict([east.start()])
+        eventually(lambda: all("consistency" in east.members()[other.id] for other in west[:2]))
+
+
+def test_a_region_that_is_down_keeps_periods_open_beside_two_others(cluster):
+    nodes = list_each_other([cluster.new(*FLAGS, "--region", name) for name in ("east", "west", "south")])
+    wait_mesh(start_together(nodes))
+    east, _, south = wait_strict(nodes)
+    database = SqliteDatabase(cluster.folder / "ledger.db")
+    enable(east)
+    wait_digests(nodes)
+    south.kill()
+    eventually(lambda: "consistency" not in east.members()[south.id])
+    assert "in region south" in output_at(east, "ledger", "export", database.location, "--timeout", "2s", status=1)
+    assert database.query("SELECT min(value) AS t FROM quipu_ledger_state WHERE name = 'complete_until'") == [
+        {"t": "1970-01-01T00:00:00.000Z"}]
 
 
 @needs_route

@@ -75,7 +75,7 @@ static void site_add(struct site *site, const struct endpoint *node)
 }
 
 /* An old home that is cut off from the new one cannot send it the budgets. It is asked only with --force, so that it at
- * least stops granting credit. Only a member that is up has a region in the list, so each is asked for its own. */
+ * least stops granting credit. The list may lack the region of a member that is down, so each is asked for its own. */
 static void add_member(struct shard_move *m, const json_t *member, bool is_contacted)
 {
     const struct options *o = m->options;
@@ -84,7 +84,8 @@ static void add_member(struct shard_move *m, const json_t *member, bool is_conta
     struct endpoint node = o->node;
     if (!name || ask_text_is(member, "state", "left") || !(is_up || o->flags.force)) return;
     if (version && bytes_starts_with(bytes_of_text(version), "0.")) m->old_member = name;
-    m->is_connected |= version && strcmp(region_of(member), m->all->from) == 0;
+    /* A member has its consistency level in the list only while it is reachable. */
+    m->is_connected |= ask_text(member, "consistency") && strcmp(region_of(member), m->all->from) == 0;
     if (!is_contacted && endpoint_parse(bytes_of_text(name), &node) != ERR_OK) return;
     json_t *own = ask_quietly(&node, &o->caller, "/v1/cluster", PROBE_TIMEOUT_MS, NULL);
     const json_t *self = sender_of(own);

@@ -77,19 +77,21 @@ static bool is_present(const json_t *member)
     return !ask_text_is(member, "state", "left") || json_is_true(json_object_get(member, "voter"));
 }
 
+/* A member has its consistency level in the list only while it is reachable. Otherwise a missing region may just be
+ * unknown, as it always is to a node of release 0.9.0. */
 static const char *reported_region(const json_t *member)
 {
     const char *region = ask_text(member, "region");
-    if (!region) return ask_text(member, "version") ? "" : NULL;
+    if (!region) return ask_text(member, "consistency") ? "" : NULL;
     return strlen(region) < REGION_BYTES ? region : NULL;
 }
 
-/* NULL if it is unknown. A member that the node has not reached since its start has not reported one. Without a
+/* NULL if it is unknown. An unreachable member is of the node's own region, unless the node knows otherwise. Without a
  * member, it is the node's own. */
 static const char *region_of(const json_t *cluster, const json_t *member)
 {
     const json_t *members = json_object_get(cluster, "members");
-    if (reported_region(member) || json_is_true(json_object_get(member, "other_region")))
+    if (ask_text(member, "consistency") || json_is_true(json_object_get(member, "other_region")))
         return reported_region(member);
     for (size_t i = 0; i < json_array_size(members); i++) {
         const json_t *other = json_array_get(members, i);

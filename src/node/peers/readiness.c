@@ -37,7 +37,10 @@ void readiness_link_up(struct node *n, const struct peer_link *l)
 
 struct member_status readiness_of(const struct member *m)
 {
-    return readiness_has_report(m) ? m->status : (struct member_status){ .usage = m->status.usage };
+    if (readiness_has_report(m)) return m->status;
+    struct member_status lasting = { .usage = m->status.usage };
+    memcpy(lasting.region, m->status.region, sizeof lasting.region);
+    return lasting;
 }
 
 uint32_t readiness_differing_settings(const struct node *n, const struct member *m)

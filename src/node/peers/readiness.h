@@ -30,7 +30,7 @@ static inline bool readiness_has_report(const struct member *m)
 }
 /* A bit for each enum shared_setting in which that report differs from this node. */
 uint32_t readiness_differing_settings(const struct node *n, const struct member *m);
-/* The member's last report, neither ready nor ranked if that has ended (4). */
+/* The member's last report, of which only the usage and the region remain if it has ended (4). */
 struct member_status readiness_of(const struct member *m);
 /* Call before the link becomes its member's. The last report stands if the link only replaces another. */
 void readiness_link_up(struct node *n, const struct peer_link *l);
