@@ -5,6 +5,7 @@
 #include "cli/help.h"
 #include "cli/kubernetes.h"
 #include "cli/login.h"
+#include "cli/process_list.h"
 #include "cli/shard_set.h"
 #include "config/settings.h"
 #include "config/shards_file.h"
@@ -385,6 +386,11 @@ int dispatch_command_line(int argc, char **argv)
     struct options options;
     struct output out;
     char error[OPTIONS_ERROR_BYTES];
+    if (process_list_hide_passwords(argc, argv) != ERR_OK) {
+        output_init(&out, NULL, false);
+        output_error(&out, "%s", err_text(ERR_NOMEM));
+        return EXIT_FAILED;
+    }
     if (options_parse(argc, argv, &options, error) != ERR_OK) {
         output_init(&out, NULL, false);
         return output_usage_error(&out, "%s", error);

@@ -14,6 +14,7 @@ cli_sources = files(
   'option_table.c',
   'options.c',
   'output.c',
+  'process_list.c',
   'quiet_request.c',
   'replies.c',
   'response.c',

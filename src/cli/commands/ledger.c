@@ -63,8 +63,8 @@ static const char *misplaced_option(const struct options *o, const struct action
 int subcommand_ledger(const struct options *o, struct output *out)
 {
     const struct action *action = find_action(o);
-    /* The word is not shown if it could be a URL with a password. */
-    if (!action && strchr(o->words[0], ':')) return output_usage_error(out, "the action must be " ACTION_NAMES);
+    /* The word is not shown if it could be a URL or a connection string with a password. */
+    if (!action && strpbrk(o->words[0], ":=")) return output_usage_error(out, "the action must be " ACTION_NAMES);
     if (!action) {
         (void)output_refuse(out, "ACTION", o->words[0], ACTION_NAMES);
         return EXIT_USAGE;

@@ -6,6 +6,7 @@
  *    white space and in the order of members.
  * 3. Users' text is stored as stored_text.h describes.
  * 4. No message contains the password of a URL.
+ * 5. Every wait for a host, a lock or a commit has a deadline. A writer's statement has one too, unless it `is_long`.
  *
  * The tables are in schema.c. A function that returns false leaves the reason in database_error. */
 #ifndef QUIPU_CLI_LEDGER_DATABASE_H
@@ -16,6 +17,7 @@
 #define DATABASE_VARIABLE "QUIPU_LEDGER_DATABASE" /* replaces the operand DATABASE */
 #define DATABASE_ERROR_BYTES 768
 #define DATABASE_COLUMNS_MAX 32
+#define DATABASE_IDENTITY_BYTES 201
 
 enum database_kind { DATABASE_SQLITE, DATABASE_POSTGRESQL };
 enum database_access {
@@ -29,12 +31,26 @@ struct database;
  * malformed URL or without libpq. ERR_IO: any other failure. Both come with a line in ret_error. */
 MUST_USE enum err database_open(const char *location, enum database_access access, struct database **ret_database,
                                 char ret_error[DATABASE_ERROR_BYTES]);
+
+/* For a writer that opens the database again after a failure. */
+struct database_attempt {
+    uint32_t failures; /* each one moves the start of the search to the URL's next host */
+    /* Waits end `timeout_ms` after *progress_ms, a time of clock_ms, but last at least two seconds. A query that
+     * `is_long` and succeeds adds its running time to *progress_ms. NULL leaves only the fixed deadlines. */
+    uint64_t *progress_ms;
+    uint64_t timeout_ms;
+};
+/* Like database_open with DATABASE_WRITE. */
+MUST_USE enum err database_open_attempt(const char *location, struct database_attempt attempt,
+                                        struct database **ret_database, char ret_error[DATABASE_ERROR_BYTES]);
 /* Rolls back an open transaction. NULL is fine. */
 void database_close(struct database *d);
 
 enum database_kind database_kind(const struct database *d);
 /* For messages: the path, or the database's name and host. */
 const char *database_name(const struct database *d);
+/* The name under which the cluster knows the database; see identity.h. Only with DATABASE_WRITE. */
+const char *database_identity(const struct database *d);
 /* One line that starts with the name. */
 const char *database_error(const struct database *d);
 
@@ -58,7 +74,8 @@ MUST_USE bool database_query(struct database *d, const struct query *query);
 MUST_USE bool database_run(struct database *d, const char *sql);
 
 /* With DATABASE_READ, all queries of a transaction see one snapshot. With DATABASE_WRITE, a transaction excludes those
- * of other exporters, and is durable once it is committed. After a failure, close the database. */
+ * of other exporters, and begins only in the database that was opened. Its commit always writes, so all that it has
+ * written or read is then on the disk and on any synchronous standby. After a failure, close the database. */
 MUST_USE bool database_begin(struct database *d);
 MUST_USE bool database_commit(struct database *d);
 

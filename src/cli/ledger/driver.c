@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/ledger/driver.h"
 
+#include "os/clock.h"
+
 #include <stdarg.h>
 #include <stdio.h>
+
+#define WAIT_MS_MIN 2000 /* so that a healthy database is not blamed for time that was spent elsewhere */
 
 bool driver_fail(struct database *d, const char *format, ...)
 {
@@ -23,6 +27,13 @@ bool driver_fail(struct database *d, const char *format, ...)
     return false;
 }
 
+uint64_t driver_wait_ms(const struct database *d, uint64_t max_ms)
+{
+    if (!d->attempt.progress_ms) return max_ms;
+    const uint64_t spent_ms = lesser(clock_ms() - *d->attempt.progress_ms, d->attempt.timeout_ms);
+    return lesser(greater(d->attempt.timeout_ms - spent_ms, WAIT_MS_MIN), max_ms);
+}
+
 bool driver_append_value(void *context, const char *const *columns)
 {
     if (columns[0]) buffer_text(context, columns[0]);
@@ -41,6 +52,11 @@ const char *database_name(const struct database *d)
     return d->name;
 }
 
+const char *database_identity(const struct database *d)
+{
+    return d->identity;
+}
+
 const char *database_error(const struct database *d)
 {
     return d->error;
@@ -48,7 +64,11 @@ const char *database_error(const struct database *d)
 
 bool database_query(struct database *d, const struct query *query)
 {
-    return d->driver->query(d, query);
+    if (!query->is_long || !d->attempt.progress_ms) return d->driver->query(d, query);
+    const uint64_t start_ms = clock_ms();
+    if (!d->driver->query(d, query)) return false;
+    *d->attempt.progress_ms = lesser(*d->attempt.progress_ms + clock_ms() - start_ms, clock_ms());
+    return true;
 }
 
 bool database_run(struct database *d, const char *sql)
@@ -56,12 +76,7 @@ bool database_run(struct database *d, const char *sql)
     return database_query(d, &(struct query){ .sql = sql });
 }
 
-bool database_begin(struct database *d)
-{
-    return d->driver->begin(d);
-}
-
 bool database_commit(struct database *d)
 {
-    return database_run(d, "COMMIT");
+    return d->driver->commit(d);
 }

@@ -83,7 +83,9 @@ static void open_database(struct run *run)
 {
     struct exporter *e = &run->exporter;
     char error[DATABASE_ERROR_BYTES], consumer[CONSUMER_BYTES];
-    const enum err err = database_open(run->location, DATABASE_WRITE, &e->database, error);
+    const struct database_attempt attempt = { run->database_retry.failures, run->follows ? NULL : &e->progress_ms,
+                                              (uint64_t)run->timeout_ms };
+    const enum err err = database_open_attempt(run->location, attempt, &e->database, error);
     if (err == ERR_INVALID && !e->consumer[0]) { /* a location that has worked may work again */
         run->status = output_usage_error(e->out, "%s", error);
     } else if (err != ERR_OK) {

@@ -2,6 +2,7 @@
 #include "cli/ledger/schema.h"
 
 #include "cli/ledger/driver.h"
+#include "cli/ledger/identity.h"
 #include "os/entropy.h"
 
 #define SCHEMA_VERSION "1"
@@ -63,7 +64,7 @@ static bool create_tables(struct database *d)
 enum err schema_prepare(struct database *d)
 {
     int64_t tables = 0, matches = 0;
-    if (!database_begin(d) || !query_integer(d, table_counts[d->driver->kind], &tables)) return ERR_IO;
+    if (!d->driver->begin(d) || !query_integer(d, table_counts[d->driver->kind], &tables)) return ERR_IO;
     if (tables != 2 && d->access == DATABASE_READ) {
         driver_fail(d, "it holds no ledger; run quipu ledger export first");
         return ERR_INVALID;
@@ -74,7 +75,8 @@ enum err schema_prepare(struct database *d)
             d, "SELECT count(*) FROM quipu_ledger_state WHERE name = 'version' AND value = '" SCHEMA_VERSION "'",
             &matches))
         return ERR_IO;
-    if (matches == 1) return database_commit(d) ? ERR_OK : ERR_IO;
+    if (matches == 1)
+        return (d->access == DATABASE_READ || identity_confirm(d)) && database_commit(d) ? ERR_OK : ERR_IO;
     driver_fail(d, "quipu_ledger_state does not have version " SCHEMA_VERSION
                    "; use the release of Quipu that wrote it, or drop that table if it was emptied");
     return ERR_INVALID;

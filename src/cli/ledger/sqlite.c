@@ -2,6 +2,8 @@
 /* The driver for SQLite. */
 #include "base/alloc.h"
 #include "cli/ledger/driver.h"
+#include "cli/ledger/sqlite_snapshot.h"
+#include "os/entropy.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -9,13 +11,13 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#define BUSY_TIMEOUT_MS 30000
 #define PREPARED_MAX 32
 
 struct sqlite {
     sqlite3 *handle;
     sqlite3_stmt *prepared[PREPARED_MAX]; /* the latest statements, replaced in a cycle */
     size_t prepared_next;
+    struct sqlite_snapshot snapshot;
 };
 
 static bool fail(struct database *d)
@@ -69,23 +71,29 @@ static int step_rows(sqlite3_stmt *statement, const struct query *query)
 
 static bool sqlite_query(struct database *d, const struct query *query)
 {
-    sqlite3_stmt *statement = prepare(d->connection, query->sql);
+    struct sqlite *s = d->connection;
+    sqlite3_stmt *statement = prepare(s, query->sql);
     if (!statement) return fail(d);
     const bool is_done =
         (bind_parameters(statement, query) == SQLITE_OK && step_rows(statement, query) == SQLITE_DONE) || fail(d);
     if (is_done && query->changes) *query->changes += (uint64_t)sqlite3_changes(sqlite3_db_handle(statement));
     sqlite3_reset(statement); /* it only repeats the error of the last step */
     sqlite3_clear_bindings(statement);
-    return is_done;
+    return sqlite_snapshot_check(&s->snapshot, d) && is_done;
+}
+
+static bool limit_lock_waits(struct database *d)
+{
+    const struct sqlite *s = d->connection;
+    return sqlite3_busy_timeout(s->handle, (int)driver_wait_ms(d, LOCK_WAIT_MS)) == SQLITE_OK || fail(d);
 }
 
 /* Without stable plans, a partial index makes SQLite compile a statement again for each new parameter. */
 static bool configure(struct database *d)
 {
     const struct sqlite *s = d->connection;
-    return (sqlite3_busy_timeout(s->handle, BUSY_TIMEOUT_MS) == SQLITE_OK &&
-            sqlite3_db_config(s->handle, SQLITE_DBCONFIG_ENABLE_QPSG, 1, (int *)NULL) == SQLITE_OK) ||
-           fail(d);
+    return limit_lock_waits(d) &&
+           (sqlite3_db_config(s->handle, SQLITE_DBCONFIG_ENABLE_QPSG, 1, (int *)NULL) == SQLITE_OK || fail(d));
 }
 
 /* With the -wal and -shm files left in place, a user who cannot write to the directory can still read. */
@@ -106,10 +114,13 @@ static enum err sqlite_open(struct database *d, const char *location)
     /* The prefix keeps SQLite from reading the name as a URI, which could select a database in memory. */
     char *path = sqlite3_mprintf("%s%s", location[0] == '/' ? "" : "./", location);
     const int flags = d->access == DATABASE_READ ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE;
+    const mode_t mask = umask(S_IRWXG | S_IRWXO); /* SQLite gives -wal and -shm the mode of the database */
     const bool is_open =
         s && path ? sqlite3_open_v2(path, &s->handle, flags | SQLITE_OPEN_NOMUTEX, NULL) == SQLITE_OK || fail(d)
                   : driver_fail(d, "%s", err_text(ERR_NOMEM));
+    umask(mask);
     sqlite3_free(path);
+    if (is_open && d->access == DATABASE_READ && !sqlite_snapshot_open(&s->snapshot, d, &s->handle)) return ERR_IO;
     if (is_open && configure(d) && (d->access == DATABASE_READ || configure_writer(d))) return ERR_OK;
     const int code = s ? sqlite3_errcode(s->handle) : SQLITE_NOMEM;
     return code == SQLITE_OK || code == SQLITE_CANTOPEN || code == SQLITE_NOTADB ? ERR_INVALID : ERR_IO;
@@ -121,6 +132,7 @@ static void sqlite_close(struct database *d)
     if (!s) return;
     for (size_t i = 0; i < PREPARED_MAX; i++) sqlite3_finalize(s->prepared[i]);
     sqlite3_close_v2(s->handle);
+    sqlite_snapshot_close(&s->snapshot);
     mem_free(s);
 }
 
@@ -140,18 +152,24 @@ static bool check_not_moved(struct database *d)
 static bool sqlite_begin(struct database *d)
 {
     if (d->access == DATABASE_READ) return database_run(d, "BEGIN");
-    return check_not_moved(d) && database_run(d, "BEGIN IMMEDIATE");
+    return limit_lock_waits(d) && check_not_moved(d) && database_run(d, "BEGIN IMMEDIATE");
+}
+
+static bool sqlite_commit(struct database *d)
+{
+    return database_run(d, "COMMIT");
 }
 
 /* Not the device, whose number can change with a reboot or a new mount. */
-static bool sqlite_instance(struct database *d, struct buffer *text)
+static bool sqlite_instance(struct database *d, struct instance *instance)
 {
     const struct sqlite *s = d->connection;
     struct stat status;
     if (stat(sqlite3_db_filename(s->handle, "main"), &status) != 0) return driver_fail(d, "%s", strerror(errno));
-    buffer_printf(text, "sqlite:%" PRIu64, (uint64_t)status.st_ino);
+    snprintf(instance->location, sizeof instance->location, "sqlite:%" PRIu64, (uint64_t)status.st_ino);
+    snprintf(instance->next_fingerprint, sizeof instance->next_fingerprint, "%" PRIx64, entropy_u64());
     return true;
 }
 
-const struct driver sqlite_driver = { DATABASE_SQLITE, sqlite_open,  sqlite_close,
-                                      sqlite_query,    sqlite_begin, sqlite_instance };
+const struct driver sqlite_driver = { DATABASE_SQLITE, sqlite_open,   sqlite_close,   sqlite_query,
+                                      sqlite_begin,    sqlite_commit, sqlite_instance };

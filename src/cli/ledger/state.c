@@ -10,15 +10,8 @@
 
 bool state_read_consumer(struct database *d, char ret_name[CONSUMER_BYTES])
 {
-    struct buffer name = { 0 };
-    const struct query id = { "SELECT ':' || value FROM quipu_ledger_state WHERE name = 'id'",
-                              .row = driver_append_value, .context = &name };
-    bool is_ok = d->driver->instance(d, &name) && database_query(d, &id);
-    buffer_u8(&name, '\0');
-    if (is_ok && name.failed) is_ok = driver_fail(d, "%s", err_text(ERR_NOMEM));
-    if (is_ok) snprintf(ret_name, CONSUMER_BYTES, "%s", (const char *)name.ptr);
-    buffer_release(&name);
-    return is_ok;
+    snprintf(ret_name, CONSUMER_BYTES, "%s", database_identity(d));
+    return true;
 }
 
 struct stale_sources {

@@ -34,10 +34,12 @@ def postgres_programs() -> Path:
 
 
 class Postgres:
-    """A server that listens only on a Unix socket in its own directory. Its superuser is `quipu`."""
+    """A server that listens on a Unix socket in its own directory, and on loopback if it has a `port`. Its superuser is
+    `quipu`. With `standby_of`, it starts from a base backup of that server, and follows it."""
 
-    def __init__(self):
+    def __init__(self, port=None, standby_of=None):
         self.programs = postgres_programs()
+        self.port, self.address = port or 5432, "127.0.0.1" if port else ""
         self.folder = Path(tempfile.mkdtemp(prefix="quipu-pg-"))  # pytest's folders are closed to other users
         self.account = {}
         if os.geteuid() == 0:  # PostgreSQL refuses to run as root
@@ -46,8 +48,20 @@ class Postgres:
             self.account = {"user": nobody.pw_uid, "group": nobody.pw_gid, "extra_groups": []}
         self.process = None
         self.numbers = itertools.count()
-        subprocess.run([self.programs / "initdb", "--no-sync", "--auth=trust", "--username=quipu", "--encoding=UTF8",
-                        "--locale=C", "data"], cwd=self.folder, check=True, stdout=subprocess.DEVNULL, **self.account)
+        if standby_of:
+            self.run("pg_basebackup", "--no-sync", "--checkpoint=fast", "--write-recovery-conf", "--pgdata=data",
+                     "--dbname", standby_of.url("postgres"))
+        else:
+            self.initialize()
+
+    def run(self, program, *words):
+        done = subprocess.run([self.programs / program, *words], cwd=self.folder, capture_output=True, text=True,
+                              **self.account)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    def initialize(self):
+        self.run("initdb", "--no-sync", "--auth=trust", "--username=quipu", "--encoding=UTF8", "--locale=C", "data")
 
     def start(self):
         """The time zone and date style are unusual, so that nothing depends on the defaults."""
@@ -55,7 +69,8 @@ class Postgres:
             if self.process is None or self.process.poll() is not None:  # it exits while killed backends remain
                 with open(self.folder / "log", "a") as log:
                     self.process = subprocess.Popen(
-                        [self.programs / "postgres", "-D", "data", "-k", self.folder, "-c", "listen_addresses=",
+                        [self.programs / "postgres", "-D", "data", "-k", self.folder, "-p", str(self.port),
+                         "-c", f"listen_addresses={self.address}",
                          "-c", "fsync=off", "-c", "timezone=Asia/Kolkata", "-c", "datestyle=German"],
                         cwd=self.folder, stdout=log, stderr=log, **self.account)
             return self.psql("postgres", "SELECT 1", check=False) == "1"
@@ -68,8 +83,43 @@ class Postgres:
             self.process.wait()
             self.process = None
 
+    def remove(self):
+        self.kill()
+        shutil.rmtree(self.folder)
+
+    @contextlib.contextmanager
+    def frozen(self):
+        """Stops all its processes. The kernel still accepts connections and data for them."""
+        pid = self.process.pid
+        os.kill(pid, signal.SIGSTOP)
+        children = [int(child) for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
+        try:
+            for child in children:
+                os.kill(child, signal.SIGSTOP)
+            yield
+        finally:
+            for stopped in *children, pid:
+                os.kill(stopped, signal.SIGCONT)
+
+    def promote(self):
+        assert self.psql("postgres", "SELECT pg_promote()") == "t"
+
+    def configure(self, name, value):
+        self.psql("postgres", f"ALTER SYSTEM SET {name} = '{value}'; SELECT pg_reload_conf()")
+        eventually(lambda: self.psql("postgres", f"SHOW {name}") == value)
+
+    def upgrade(self):
+        """Runs pg_upgrade. Even within one version, it moves the data into a new cluster."""
+        self.process.send_signal(signal.SIGINT)
+        self.process.wait()
+        old = (self.folder / "data").rename(self.folder / f"old{next(self.numbers)}")
+        self.initialize()
+        self.run("pg_upgrade", "--no-sync", "--username=quipu", "--old-bindir", self.programs, "--old-datadir", old,
+                 "--new-datadir=data")
+        self.start()
+
     def url(self, name, user="quipu"):
-        return f"postgresql://{user}@/{name}?host={self.folder}"
+        return f"postgresql://{user}@/{name}?host={self.folder}" + (f"&port={self.port}" if self.address else "")
 
     def psql(self, name, sql, check=True):
         done = subprocess.run([self.programs / "psql", "-XqAt", "-v", "ON_ERROR_STOP=1", self.url(name)], input=sql,
@@ -169,6 +219,16 @@ class PostgresDatabase(Database):
     def copy(self):
         return self.server.create(f"TEMPLATE {self.name}")
 
+    def on(self, server):
+        """The database of the same name, as on a standby."""
+        return PostgresDatabase(server, self.name)
+
+    def restore_on(self, server):
+        """Loads a dump into a new database."""
+        restored = server.create()
+        restored.execute(self.server.run("pg_dump", self.location))
+        return restored
+
 
 @pytest.fixture(scope="module")
 def postgres():
@@ -177,8 +237,7 @@ def postgres():
         server.start()
         yield server
     finally:
-        server.kill()
-        shutil.rmtree(server.folder)
+        server.remove()
 
 
 @pytest.fixture(params=["sqlite", "postgresql"])
