@@ -45,7 +45,7 @@ static void check_page(struct bytes input)
 {
     json_t *items = json_loadb((const char *)input.ptr, input.len, JSON_ALLOW_NUL, NULL);
     struct due_page page;
-    const bool is_valid = due_page_read(items, 0, 0, &page);
+    const bool is_valid = due_page_read(items, 0, &page);
     for (size_t i = 0; is_valid && i < json_array_size(items); i++) {
         const json_t *rows = json_array_get(page.rows, i);
         for (size_t k = 0; k < json_array_size(rows); k++) check_row(json_array_get(rows, k));

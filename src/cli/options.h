@@ -26,7 +26,7 @@ struct option_flags {
     const char *db, *types;
     /* record, usage, import and export */
     const char *at, *file, *zone, *date_order, *decimal, *amount, *source, *format, *encoding, *skip, *timeout;
-    const char *from, *to, *month, *last, *by, *round, *match, *source_password_file, *source_tls_ca;
+    const char *from, *to, *month, *last, *by, *request_id, *round, *match, *source_password_file, *source_tls_ca;
     const char *saved_data; /* export --from */
     const char *tag_budgets;
     bool merge, allow_overlap;

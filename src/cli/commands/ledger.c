@@ -7,13 +7,13 @@
 
 #include <stdlib.h>
 
-#define ACTION_NAMES "enable, disable, status, export, statement or balances"
-#define ACTION_OPTIONS_MAX 8
+#define ACTION_NAMES "enable, disable, status, export, statement, balances or copy"
+#define ACTION_OPTIONS_MAX 9
 
 struct action {
     const char *name;
     ledger_action *run;
-    bool has_database, has_budget, is_offline;
+    bool has_database, has_budget, has_target, is_offline;
     const char *options[ACTION_OPTIONS_MAX];
 };
 
@@ -23,9 +23,10 @@ static const struct action actions[] = {
     { "status", ledger_show_status, .options = { "--check", "--max-age" } },
     { "export", ledger_export, .has_database = true, .options = { "--follow", "--take-over", "--timeout" } },
     { "statement", ledger_statement, .has_database = true, .has_budget = true, .is_offline = true,
-      .options = { "--month", "--from", "--to", "--tz", "--format", "--db", "--check" } },
+      .options = { "--month", "--from", "--to", "--tz", "--format", "--db", "--check", "--by", "--id" } },
     { "balances", ledger_balances, .has_database = true, .is_offline = true,
-      .options = { "--at", "--tz", "--format", "--db", "--check" } },
+      .options = { "--at", "--tz", "--format", "--db", "--check", "--by" } },
+    { "copy", ledger_copy, .has_database = true, .has_target = true, .is_offline = true },
 };
 
 static const struct action *find_action(const struct options *o)
@@ -71,15 +72,19 @@ int subcommand_ledger(const struct options *o, struct output *out)
     }
     const char *misplaced = misplaced_option(o, action);
     if (misplaced) return output_usage_error(out, "%s does not apply to %s", misplaced, action->name);
-    const int given = o->words_count - 1, wanted = action->has_database + action->has_budget;
+    const int given = o->words_count - 1, wanted = action->has_database + action->has_budget + action->has_target;
     const char *variable = action->has_database ? getenv(DATABASE_VARIABLE) : NULL;
     const bool uses_variable = variable && *variable && given == wanted - 1;
     if (given != wanted && !uses_variable)
         return output_usage_error(out, "%s; usage: quipu ledger %s%s%s%s",
                                   given < wanted ? "missing argument" : "too many arguments", action->name,
-                                  action->has_database ? " DATABASE" : "", action->has_budget ? " BUDGET" : "",
+                                  action->has_database ? " DATABASE" : "",
+                                  action->has_budget   ? " BUDGET"
+                                  : action->has_target ? " TARGET"
+                                                       : "",
                                   action->has_database ? " (" DATABASE_VARIABLE " can replace DATABASE)" : "");
-    struct ledger_operands operands = { .budget = action->has_budget ? o->words[given] : NULL };
+    struct ledger_operands operands = { .budget = action->has_budget ? o->words[given] : NULL,
+                                        .target = action->has_target ? o->words[given] : NULL };
     if (action->has_database) operands.database = uses_variable ? variable : o->words[1];
     return action->run(o, out, &operands);
 }

@@ -8,13 +8,13 @@
 #include "cli/output.h"
 
 struct ledger_operands {
-    const char *database, *budget; /* NULL if the action has none */
+    const char *database, *budget, *target; /* NULL if the action has none */
 };
 
 typedef int ledger_action(const struct options *o, struct output *out, const struct ledger_operands *operands);
 
 ledger_action ledger_enable, ledger_disable, ledger_show_status, ledger_export;
-/* These two contact no node, so the connection's fields of the options are not set. */
-ledger_action ledger_statement, ledger_balances;
+/* These contact no node, so the connection's fields of the options are not set. */
+ledger_action ledger_statement, ledger_balances, ledger_copy;
 
 #endif

@@ -1,72 +1,61 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* balances: prints every budget's balance at one time. One query finds a page of budgets, and for each the last row
- * before that time. That row's balance is the answer if the budget's history is plain: each chain follows the row just
- * before it, nothing is merged, and no resend after an import can reach across the time. Other budgets take the same
- * path as a statement. */
+ * before that time. That row has the answer, unless it counts otherwise than it is stored, open rows may need a
+ * correction, or the balance may be uncertain. Such budgets take the same path as a statement. */
 #include "cli/ledger/actions.h"
 
-#include "cli/ledger/lineage_uncertainty.h"
-#include "cli/ledger/statement_report.h"
+#include "cli/ledger/breaks.h"
+#include "cli/ledger/ledger_sql.h"
+#include "cli/ledger/lineage_copies.h"
 #include "cli/ledger/statement_rows.h"
+#include "cli/ledger/topups_left.h"
 
 #include <inttypes.h>
 
-#define PAGE_BUDGETS "1000"
+#define CHECKED_MS (31 * INT64_C(86400000)) /* --check looks for breaks this far back */
 
-/* The parts of the query. `k` is a budget, and `f` the first row of one of its chains. */
-#define OF_BUDGET(INDEX) " FROM quipu_ledger" INDEX " WHERE budget = k.budget AND db = k.db"
-#define LAST(WHAT, INDEX, CONDITION) "(SELECT " WHAT OF_BUDGET(INDEX) " AND " CONDITION NEWEST_FIRST " LIMIT 1)"
-#define BEFORE_F "at <= f.at AND (at, chain, seq) < (f.at, f.chain, f.seq)"
-/* The chain that began last. The earliest stands in if its first row was removed. */
-#define NEWEST_CHAIN(FIRSTS, CONDITION)                                                                                \
-    "coalesce(" LAST("chain", FIRSTS, FIRST_ROWS " AND " CONDITION) ", (SELECT chain" OF_BUDGET("") OLDEST_FIRST       \
-        " LIMIT 1))"
-
+/* The parts of the query. $2 is the time, $3 is closed_until, and $4 a day before that. */
 /* clang-format off */
-#define HAS_IRREGULAR_CHAIN(FIRSTS)                                                                                    \
-    "EXISTS (SELECT 1" OF_BUDGET(" AS f" FIRSTS) " AND " FIRST_ROWS " AND (CAST(detail AS text) LIKE '%\"merged\"%'"   \
-    " OR coalesce(" LAST("chain || ':' || seq", "", BEFORE_F) ", '')"                                                  \
-    " <> coalesce(parent_chain || ':' || parent_seq, '')"                                                              \
-    " OR (parent_chain IS NOT NULL AND parent_chain <> " NEWEST_CHAIN(FIRSTS, BEFORE_F) ")))"
-#define IS_PLAIN(FIRSTS, EVENTS)                                                                                       \
-    LAST("chain", "", "true") " = " NEWEST_CHAIN(FIRSTS, "true")                                                       \
-    " AND " LAST("chain", "", "at < $2") " = " NEWEST_CHAIN(FIRSTS, "at < $2")                                         \
-    " AND NOT " HAS_IRREGULAR_CHAIN(FIRSTS)                                                                            \
-    " AND (" LAST("at", EVENTS, UNLISTED_ROWS " AND at >= $3 AND at < $2") " IS NULL"                                  \
-    " OR " LAST("at", "", "at >= $2") " IS NULL)"
-/* Rules (1) and (2) of lineage_uncertainty.h. Summarized costs from $4 on are of a day that begins at or after $2. */
-#define DETAIL_TEXT "replace(coalesce(CAST(detail AS text), ''), ' ', '')"
-#define IS_UNCERTAIN                                                                                                   \
-    "(SELECT " UNLISTED_ROWS " AND (" DETAIL_TEXT " NOT LIKE '%\"costs\":%'"                                           \
-    " OR (at < $4 AND " DETAIL_TEXT " NOT LIKE '%\"costs\":\"1\"%'))"                                                  \
-    OF_BUDGET("") " AND at >= $2" OLDEST_FIRST " LIMIT 1)"
-/* The recursions skip from one name to the next in the index. */
-#define PAGE_QUERY(FIRSTS, EVENTS)                                                                                     \
-    "WITH RECURSIVE names (name, number) AS (SELECT (SELECT min(budget) FROM quipu_ledger WHERE budget > $1), 1"       \
-    " UNION ALL SELECT (SELECT min(budget) FROM quipu_ledger WHERE budget > name), number + 1"                         \
-    " FROM names WHERE name IS NOT NULL AND number < " PAGE_BUDGETS "),"                                               \
-    " budgets (budget, db) AS (SELECT name, (SELECT min(db) FROM quipu_ledger WHERE budget = name) FROM names"         \
-    " UNION ALL SELECT budget, (SELECT min(db) FROM quipu_ledger WHERE budget = k.budget AND db > k.db)"               \
-    " FROM budgets AS k WHERE db IS NOT NULL)"                                                                         \
-    " SELECT budget, db, " LAST("type || ' ' || balance || ' ' || purchased", "", "at < $2") ", "                      \
-    "CASE WHEN " IS_PLAIN(FIRSTS, EVENTS) " THEN coalesce(" IS_UNCERTAIN ", false) END"                                \
+#define LAST_ROW(EXPIRING)                                                                                             \
+    "(SELECT CASE WHEN chain = '" LINEAGE_CORRECTIONS "' OR " HAS_DETAIL("book_change") " THEN '?' ELSE type END"      \
+    " || ' ' || balance || ' ' || purchased || ' ' || coalesce(" EXPIRING ", '')"                                      \
+    OF_BUDGET("") " AND at < $2" NEWEST_FIRST " LIMIT 1)"
+#define HAS_UNLISTED(EVENTS, FROM)                                                                                     \
+    "(SELECT 1" OF_BUDGET(EVENTS) " AND " UNLISTED_ROWS " AND at >= " FROM " LIMIT 1) IS NOT NULL"
+#define MAY_BE_UNCERTAIN(EVENTS)                                                                                       \
+    "CASE WHEN " HAS_UNLISTED(EVENTS, "$2") " THEN (SELECT type IN ('unlisted', 'correction') OR at >= $3 OR "         \
+    HAS_DETAIL("book_change") OF_BUDGET("") " AND at >= $2" OLDEST_FIRST " LIMIT 1) ELSE false END"
+/* An open chain merges rows, or does not begin at the row before it. */
+#define HAS_OPEN_FORK(FIRSTS)                                                                                          \
+    "(SELECT 1" OF_BUDGET(" AS f" FIRSTS) " AND " FIRST_ROWS " AND at >= $3 AND (" HAS_DETAIL("merged")                \
+    " OR coalesce(parent_chain || ':' || parent_seq, '') <> coalesce((SELECT chain || ':' || seq" OF_BUDGET("")        \
+    " AND at <= f.at AND (at, chain, seq) < (f.at, f.chain, f.seq)" NEWEST_FIRST " LIMIT 1), '')) LIMIT 1) IS NOT NULL"
+#define PAGE_QUERY(EXPIRING, IS_IRREGULAR)                                                                             \
+    BUDGETS_AFTER " SELECT budget, db, " LAST_ROW(EXPIRING) ", " IS_IRREGULAR                                          \
     " FROM budgets AS k WHERE db IS NOT NULL ORDER BY budget, db"
+#define PAGE_QUERIES(EXPIRING, FIRSTS, EVENTS)                                                                         \
+    { [AT_CLOSED] = PAGE_QUERY(EXPIRING, MAY_BE_UNCERTAIN(EVENTS)),                                                    \
+      [AT_END] = PAGE_QUERY(EXPIRING, HAS_OPEN_FORK(FIRSTS)),                                                          \
+      [AT_OPEN] = PAGE_QUERY(EXPIRING, HAS_OPEN_FORK(FIRSTS) " OR " HAS_UNLISTED(EVENTS, "$4")) }
 /* clang-format on */
 
-/* UNCERTAIN is NULL unless the history is plain. */
-enum { BUDGET, DB, LAST_ROW, UNCERTAIN, COLUMNS };
+enum time_kind { AT_CLOSED, AT_END, AT_OPEN, TIME_KINDS };
+
+static const char *const page_queries[][TIME_KINDS] = {
+    [DATABASE_SQLITE] = PAGE_QUERIES("json_extract(detail, '$.expiring')", SQLITE_FIRST_ROWS, SQLITE_EVENT_ROWS),
+    [DATABASE_POSTGRESQL] = PAGE_QUERIES("detail->>'expiring'", "", ""),
+};
+
+enum { BUDGET, DB, LAST, IS_IRREGULAR, COLUMNS };
 
 struct balances {
     struct ledger_report report;
-    int64_t at_ms;
+    int64_t at_ms, checked_from_ms;
+    bool is_by_topup;
     struct buffer page;  /* the columns of its budgets, each with a NUL */
     struct buffer after; /* the last budget of the previous page */
+    struct breaks breaks;
     uint64_t uncertain_count;
-};
-
-struct budget_balance {
-    decimal balance, purchased;
-    bool exists, is_uncertain;
 };
 
 static bool keep_budget(void *context, const char *const *columns)
@@ -78,64 +67,114 @@ static bool keep_budget(void *context, const char *const *columns)
     return true;
 }
 
-/* The functions below return false after a message. */
-
-static bool read_page(struct balances *b)
+/* False if the row does not have the answer. */
+static bool read_last_row(struct bytes text, struct period_end *end)
 {
-    struct database *d = b->report.database;
-    const struct database_time at = database_time(b->at_ms), recent = database_time(b->at_ms - COPIES_WINDOW_MS);
-    const int64_t until_midnight_ms = (UNCERTAINTY_DAY_MS - b->at_ms % UNCERTAINTY_DAY_MS) % UNCERTAINTY_DAY_MS;
-    const struct database_time midnight = b->at_ms == LINEAGE_END_MS ? at : database_time(b->at_ms + until_midnight_ms);
-    const char *const parameters[] = { b->after.len > 0 ? (const char *)b->after.ptr : "", at.text, recent.text,
-                                       midnight.text };
-    const char *sql =
-        database_kind(d) == DATABASE_SQLITE ? PAGE_QUERY(SQLITE_FIRST_ROWS, SQLITE_EVENT_ROWS) : PAGE_QUERY("", "");
-    const struct query query = { sql, parameters, 4, keep_budget, .context = &b->page };
-    buffer_clear(&b->page);
-    if (!b->after.failed && !database_query(d, &query)) return output_error(b->report.out, "%s", database_error(d));
-    return (!b->after.failed && !b->page.failed) || output_error(b->report.out, "%s", err_text(ERR_NOMEM));
+    struct row_summary *last = &end->last;
+    const struct bytes type = bytes_take_until(&text, ' ');
+    last->name.seq = 1;
+    last->type = bytes_equal(type, bytes_of_text("delete")) ? ENTRY_DELETE : ENTRY_UNLISTED;
+    if (bytes_equal(type, bytes_of_text("?")) || !ledger_amount_parse(bytes_take_until(&text, ' '), &end->balance) ||
+        !ledger_amount_parse(bytes_take_until(&text, ' '), &last->purchased))
+        return false;
+    last->has_expiring = text.len > 0;
+    return !last->has_expiring || ledger_amount_parse(text, &last->expiring);
 }
 
-static bool trace_balance(const struct balances *b, const char *const *columns, struct budget_balance *ret_balance)
+/* Rows that were deleted to save space are no break, if those after them give the balance. */
+static void note_break(void *context, const struct chain_break *found)
 {
-    struct statement_rows rows;
-    struct lineage lineage;
-    struct period period = { 0 };
-    statement_rows_init(&rows, b->report.database, columns[BUDGET], columns[DB]);
-    enum err err = lineage_init(&lineage, &rows.source);
-    if (err == ERR_OK) err = period_init(&period, &lineage, b->at_ms, b->at_ms);
-    if (err == ERR_OK) {
-        *ret_balance = (struct budget_balance){ period.balance, period.last.purchased,
-                                                period.last.name.seq > 0 && period.last.type != ENTRY_DELETE,
-                                                uncertainty_estimate(&period, b->at_ms).change != 0 };
-        err = lineage.err;
+    struct balances *b = context;
+    const bool lacks_only_oldest = found->kind == BREAK_MISSING_ROWS && found->other.seq == 0;
+    if (!lacks_only_oldest || found->row.at_ms >= b->at_ms) breaks_add(&b->breaks, found);
+}
+
+static struct period_end trace_balance(struct balances *b, struct statement_rows *rows)
+{
+    struct period period = { &rows->source,
+                             b->report.closed_ms,
+                             b->checked_from_ms,
+                             b->at_ms,
+                             .chain_break = b->report.o->check ? note_break : NULL,
+                             .context = b };
+    b->breaks.budget = rows->budget;
+    period_walk(&period);
+    b->breaks.budget = NULL;
+    return period.closing;
+}
+
+static void print_name(struct ledger_report *r, const struct statement_rows *rows)
+{
+    ledger_report_stored_text(r, rows->budget);
+    ledger_report_integer(r, rows->db);
+}
+
+static void print_topups(struct ledger_report *r, struct statement_rows *rows, const struct row_summary *last)
+{
+    decimal unknown;
+    json_t *left = topups_left_read(&rows->source, last, &unknown);
+    for (const char *id = NULL; rows->source.err == ERR_OK && (id = ledger_report_next_name(left, id));) {
+        const char *amount = json_string_value(json_object_get(left, id));
+        if (strcmp(amount, "0") == 0) continue;
+        print_name(r, rows);
+        ledger_report_stored_text(r, id);
+        ledger_report_word(r, amount);
     }
-    period_release(&period);
-    lineage_release(&lineage);
-    return err == ERR_OK || statement_rows_report(&rows, b->report.out, err);
+    json_decref(left);
+    if (unknown == 0 || rows->source.err != ERR_OK) return;
+    print_name(r, rows);
+    ledger_report_word(r, NULL);
+    ledger_report_word(r, ledger_amount_text(unknown).text);
 }
+
+static void print_balance(struct ledger_report *r, const struct statement_rows *rows, const struct period_end *end)
+{
+    print_name(r, rows);
+    ledger_report_word(r, ledger_amount_text(end->balance).text);
+    ledger_report_word(r, ledger_amount_text(end->last.purchased).text);
+    ledger_report_word(r, end->last.has_expiring ? ledger_amount_text(end->last.expiring).text : NULL);
+}
+
+/* The functions below return false after a message. */
 
 static bool print_budget(struct balances *b, const char *const *columns)
 {
     struct ledger_report *r = &b->report;
-    struct bytes last = bytes_of_text(columns[LAST_ROW]);
+    struct statement_rows rows;
+    struct period_end end = { 0 };
     int64_t db;
     if (bytes_to_int64(bytes_of_text(columns[DB]), &db) != ERR_OK)
         return output_error(r->out, "%s: a row has an invalid db", database_name(r->database));
-    if (last.len == 0 || (r->o->has_db && db != r->o->db)) return true;
-    struct budget_balance found = { .exists = !bytes_equal(bytes_take_until(&last, ' '), bytes_of_text("delete")),
-                                    .is_uncertain = strcmp(columns[UNCERTAIN], "1") == 0 };
-    const bool is_known = columns[UNCERTAIN][0] != '\0' &&
-                          ledger_amount_parse(bytes_take_until(&last, ' '), &found.balance) &&
-                          ledger_amount_parse(last, &found.purchased);
-    if (!is_known && !trace_balance(b, columns, &found)) return false;
-    b->uncertain_count += found.is_uncertain;
-    if (!found.exists && found.balance == 0) return true;
-    ledger_report_stored_text(r, columns[BUDGET]);
-    ledger_report_integer(r, columns[DB]);
-    ledger_report_word(r, ledger_amount_text(found.balance).text);
-    ledger_report_word(r, ledger_amount_text(found.purchased).text);
-    return !r->has_write_failed;
+    if ((columns[LAST][0] == '\0' && !r->o->check) || (r->o->has_db && db != r->o->db)) return true;
+    statement_rows_init(&rows, r->database, columns[BUDGET], columns[DB]);
+    const bool is_known = strcmp(columns[IS_IRREGULAR], "1") != 0 && read_last_row(bytes_of_text(columns[LAST]), &end);
+    if (!is_known || r->o->check || (b->is_by_topup && end.last.purchased + end.last.expiring != 0))
+        end = trace_balance(b, &rows);
+    b->uncertain_count += end.uncertainty.change != 0;
+    const bool exists = end.last.name.seq > 0 && end.last.type != ENTRY_DELETE;
+    if (rows.source.err == ERR_OK && b->is_by_topup) print_topups(r, &rows, &end.last);
+    if (rows.source.err == ERR_OK && !b->is_by_topup && (exists || end.balance != 0)) print_balance(r, &rows, &end);
+    return rows.source.err == ERR_OK ? !r->has_write_failed : statement_rows_report(&rows, r->out);
+}
+
+static bool read_page(struct balances *b)
+{
+    struct database *d = b->report.database;
+    const int64_t closed_ms = b->report.closed_ms;
+    const enum time_kind kind = b->at_ms <= closed_ms ? AT_CLOSED : b->at_ms == LINEAGE_END_MS ? AT_END : AT_OPEN;
+    const struct database_time at = database_time(b->at_ms), closed = database_time(closed_ms);
+    const struct database_time recent = database_time(closed_ms - COPIES_WINDOW_MS);
+    const char *const parameters[] = { b->after.len > 0 ? (const char *)b->after.ptr : "", at.text, closed.text,
+                                       recent.text };
+    const struct query query = { page_queries[database_kind(d)][kind],
+                                 parameters,
+                                 kind == AT_OPEN ? 4 : 3,
+                                 keep_budget,
+                                 .context = &b->page,
+                                 .is_long = true };
+    buffer_clear(&b->page);
+    if (!b->after.failed && !database_query(d, &query)) return output_error(b->report.out, "%s", database_error(d));
+    return (!b->after.failed && !b->page.failed) || output_error(b->report.out, "%s", err_text(ERR_NOMEM));
 }
 
 static bool print_page(struct balances *b)
@@ -153,14 +192,30 @@ static bool print_page(struct balances *b)
     return true;
 }
 
+/* A loss may have taken all rows of a budget. */
+static void prepare_check(struct balances *b)
+{
+    const struct ledger_report *r = &b->report;
+    const struct loss *losses = (const void *)r->losses.ptr;
+    b->checked_from_ms = b->at_ms;
+    if (!r->o->check) return;
+    b->checked_from_ms = (b->at_ms == LINEAGE_END_MS ? r->closed_ms : b->at_ms) - CHECKED_MS;
+    for (size_t i = 0; i < r->losses.len / sizeof *losses; i++) {
+        if (losses[i].from_ms < b->at_ms && losses[i].to_ms >= b->checked_from_ms)
+            breaks_add_loss(&b->breaks, &losses[i], &(struct row_summary){ 0 });
+    }
+}
+
 static int print_balances(struct balances *b)
 {
     struct ledger_report *r = &b->report;
-    r->sheet = (struct sheet){ .titles = { "BUDGET", "DB", "BALANCE", "PURCHASED" } };
+    r->sheet = b->is_by_topup ? (struct sheet){ .titles = { "BUDGET", "DB", "TOPUP", "LEFT" } }
+                              : (struct sheet){ .titles = { "BUDGET", "DB", "BALANCE", "PURCHASED", "EXPIRING" } };
     if (r->format == REPORT_JSON) {
         ledger_report_json_time(r, "{\"at\":", b->at_ms);
-        buffer_text(&r->out->text, ",\"budgets\":");
+        buffer_text(&r->out->text, b->is_by_topup ? ",\"topups\":" : ",\"budgets\":");
     }
+    prepare_check(b);
     ledger_report_begin_rows(r);
     do {
         if (read_page(b) && print_page(b)) continue;
@@ -169,19 +224,21 @@ static int print_balances(struct balances *b)
     } while (b->page.len > 0);
     ledger_report_end_rows(r);
     const int status = ledger_report_end(r);
-    if (status != EXIT_FAILED && b->uncertain_count > 0)
+    if (status == EXIT_FAILED) return status;
+    if (b->uncertain_count > 0)
         (void)output_error(r->out,
                            "warning: the balance of %" PRIu64 " budget%s may lack an unlisted change that is dated "
                            "later; quipu ledger statement shows the amount",
                            b->uncertain_count, output_plural(b->uncertain_count));
-    return status;
+    return breaks_report(&b->breaks, status);
 }
 
 int ledger_balances(const struct options *o, struct output *out, const struct ledger_operands *operands)
 {
-    struct balances b = { .at_ms = LINEAGE_END_MS };
+    struct balances b = { .at_ms = LINEAGE_END_MS, .is_by_topup = o->flags.by, .breaks.report = &b.report };
     const bool is_valid =
-        ledger_report_init(&b.report, o, out) && ledger_report_read_time(&b.report, "--at", o->flags.at, &b.at_ms);
+        ledger_report_init(&b.report, o, out) && ledger_report_read_time(&b.report, "--at", o->flags.at, &b.at_ms) &&
+        (!o->flags.by || strcmp(o->flags.by, "topup") == 0 || output_refuse(out, "--by", o->flags.by, "topup"));
     int status = is_valid ? ledger_report_open(&b.report, operands->database, b.at_ms) : EXIT_USAGE;
     if (status == EXIT_OK) status = print_balances(&b);
     buffer_release(&b.page);

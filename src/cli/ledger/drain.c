@@ -2,7 +2,9 @@
 #include "cli/ledger/drain.h"
 
 #include "cli/ask.h"
-#include "cli/ledger/provisional.h"
+#include "cli/ledger/closing.h"
+#include "cli/ledger/intake.h"
+#include "cli/ledger/losses.h"
 #include "os/clock.h"
 
 #include <stdio.h>
@@ -17,10 +19,12 @@ bool ledger_page_read(const json_t *response, struct ledger_page *ret_page)
     const json_t *enabled = json_object_get(response, "enabled");
     *ret_page = (struct ledger_page){ .is_enabled = json_is_true(enabled),
                                       .consumer = ask_text(response, "consumer"),
+                                      .checkpoint = -1,
                                       .oldest_ms = INT64_MAX,
                                       .rows = json_object_get(response, "rows") };
     return json_is_boolean(enabled) && ask_integer(response, "waiting", &ret_page->waiting) && ret_page->waiting >= 0 &&
            ask_integer(response, "time_ms", &ret_page->time_ms) && ret_page->time_ms > 0 &&
+           (!json_object_get(response, "checkpoint") || ask_integer(response, "checkpoint", &ret_page->checkpoint)) &&
            (!json_object_get(response, "oldest_ms") || ask_integer(response, "oldest_ms", &ret_page->oldest_ms));
 }
 
@@ -96,8 +100,9 @@ static bool send_ack(const struct exporter *e, const struct source *s, json_t *k
                      int64_t *acknowledged)
 {
     const bool is_claim = s->drain.claim != CLAIM_OWNED;
-    json_t *object = json_pack("{s:s,s:o,s:b}", "consumer", e->consumer, "keys", keys, "replace",
-                               is_claim && s->drain.may_take_over);
+    json_t *object = json_pack("{s:s,s:o,s:b,s:o*}", "consumer", e->consumer, "keys", keys, "replace",
+                               is_claim && s->drain.may_take_over, "checkpoint",
+                               !is_claim && s->drain.checkpoint > 0 ? json_integer(s->drain.checkpoint) : NULL);
     char *body = json_dumps(object, JSON_COMPACT);
     json_decref(object);
     *r = (struct request){ is_claim ? "/v1/ledger/ack?consistency=strict" : "/v1/ledger/ack?consistency=local",
@@ -158,19 +163,33 @@ static json_t *convert_rows(const json_t *sources, size_t count)
     return rows;
 }
 
-static enum turn store_rows(struct exporter *e, const struct source *s, const json_t *sources, size_t count,
+bool drain_begin(struct exporter *e, struct source *s, const struct ledger_page *page, int64_t *ret_closed_ms)
+{
+    struct database *d = e->database;
+    if (!database_begin(d) || !closing_catch_up(d, page->time_ms, ret_closed_ms)) return false;
+    struct checkpoint checkpoint = { s->shard, page->checkpoint, *ret_closed_ms, .now_ms = page->time_ms };
+    if (!losses_raise_checkpoint(d, &checkpoint)) return false;
+    s->drain.checkpoint = page->checkpoint < 0 ? 0 : checkpoint.raised;
+    if (checkpoint.found.to_ms > 0)
+        output_error(e->out, "warning: %s lacks rows that were exported until %s; statements will show a break",
+                     database_name(d), database_time(checkpoint.found.to_ms).text);
+    return true;
+}
+
+static enum turn store_rows(struct exporter *e, struct source *s, const struct ledger_page *page, size_t count,
                             struct request *r)
 {
     if (count == 0) return TURN_DONE;
-    json_t *rows = convert_rows(sources, count);
+    json_t *rows = convert_rows(page->rows, count);
     if (!rows) {
         fail_unexpected(s, r);
         return TURN_NODE_FAILED;
     }
     uint64_t added;
-    struct database *d = e->database;
-    const bool is_stored =
-        database_begin(d) && provisional_keep_times(d, rows) && store_add_rows(d, rows, &added) && database_commit(d);
+    int64_t closed_ms;
+    const bool is_stored = drain_begin(e, s, page, &closed_ms) &&
+                           intake_store(e->database, rows, page->rows, closed_ms, &added) &&
+                           database_commit(e->database);
     json_decref(rows);
     if (is_stored) e->added_rows += added;
     return is_stored ? TURN_DONE : TURN_DATABASE_FAILED;
@@ -183,7 +202,7 @@ static enum turn export_page(struct exporter *e, struct source *s, const struct 
     const size_t count = count_whole_steps(page);
     const bool is_last = count >= (uint64_t)page->waiting;
     int64_t acknowledged = 0;
-    const enum turn turn = store_rows(e, s, page->rows, count, r);
+    const enum turn turn = store_rows(e, s, page, count, r);
     if (turn != TURN_DONE) return turn;
     if (!acknowledge(e, s, page->rows, count, r, &acknowledged)) return TURN_NODE_FAILED;
     const bool is_awaited = !drain->is_caught_up || drain->wanted_ms != 0;

@@ -179,3 +179,35 @@ int64_t export_row_integer(const json_t *row, enum export_column column)
 {
     return json_integer_value(json_array_get(row, column));
 }
+
+int64_t export_row_ms(const json_t *row)
+{
+    int64_t ms;
+    return database_time_read(export_row_text(row, EXPORT_AT), &ms) ? ms : 0;
+}
+
+const char *export_row_detail(const json_t *row, const char *name)
+{
+    return ask_text(json_array_get(row, EXPORT_DETAIL), name);
+}
+
+bool export_row_has_detail(const json_t *row, const char *name, const char *value)
+{
+    const char *own = export_row_detail(row, name);
+    return own && value ? strcmp(own, value) == 0 : own == value;
+}
+
+bool export_row_set_detail(json_t *row, const char *name, const char *value)
+{
+    json_t *detail = json_array_get(row, EXPORT_DETAIL);
+    if (!value) return !json_object_get(detail, name) || json_object_del(detail, name) == 0;
+    if (json_is_object(detail)) return json_object_set_new(detail, name, json_string(value)) == 0;
+    return json_array_set_new(row, EXPORT_DETAIL, json_pack("{s:s}", name, value)) == 0;
+}
+
+bool export_row_note_checked(json_t *row, int64_t closed_ms)
+{
+    return closed_ms == 0 || strcmp(export_row_text(row, EXPORT_TYPE), "unlisted") != 0 ||
+           strcmp(export_row_text(row, EXPORT_CHANGE), "0") == 0 || export_row_integer(row, EXPORT_SEQ) == 1 ||
+           export_row_set_detail(row, "checked_at", database_time(closed_ms).text);
+}

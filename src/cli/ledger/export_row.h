@@ -45,5 +45,17 @@ json_t *export_row_read_text(const json_t *object, const char *member);
 /* Empty or 0 if the row is NULL or has no such value. */
 const char *export_row_text(const json_t *row, enum export_column column);
 int64_t export_row_integer(const json_t *row, enum export_column column);
+int64_t export_row_ms(const json_t *row);
+
+/* A member of `detail`, or NULL. */
+const char *export_row_detail(const json_t *row, const char *name);
+bool export_row_has_detail(const json_t *row, const char *name, const char *value);
+
+/* These two return false without memory. */
+
+/* NULL removes the member. */
+MUST_USE bool export_row_set_detail(json_t *row, const char *name, const char *value);
+/* If the row has a change that no step explains, this records that the surveys until closed_ms have not seen it. */
+MUST_USE bool export_row_note_checked(json_t *row, int64_t closed_ms);
 
 #endif

@@ -6,7 +6,6 @@
 
 /* The server keeps a deleted budget's head for 90 days. The last day allows for clocks that differ. */
 #define FORGOTTEN_AFTER_MS (89 * SECONDS_PER_DAY * 1000)
-#define SUM_MAX ((decimal)1 << 125) /* a few such sums can still be added */
 
 struct chain_start {
     struct row_summary first;
@@ -16,54 +15,6 @@ struct chain_start {
     uint32_t *spans;      /* in the order of their rows */
     uint32_t spans_count, spans_cap;
 };
-
-static void fail(struct lineage *l, enum err err)
-{
-    if (l->err == ERR_OK) l->err = err;
-}
-
-void lineage_read(struct lineage *l, struct row_filter filter, row_visitor *visit, void *context)
-{
-    if (l->err == ERR_OK && filter.from_ms < filter.to_ms) fail(l, l->source->read(l->source, &filter, visit, context));
-}
-
-static void keep_summary(void *context, const struct lineage_row *row)
-{
-    *(struct row_summary *)context = row->summary;
-}
-
-struct row_summary lineage_read_one(struct lineage *l, struct row_filter filter)
-{
-    struct row_summary found = { 0 };
-    filter.limit = 1;
-    lineage_read(l, filter, keep_summary, &found);
-    return found;
-}
-
-void lineage_add(struct lineage *l, decimal *sum, decimal amount)
-{
-    if (*sum + amount > SUM_MAX || *sum + amount < -SUM_MAX)
-        fail(l, ERR_RANGE);
-    else
-        *sum += amount;
-}
-
-void *lineage_remember(struct lineage *l, struct lineage_table *table, struct row_digest key)
-{
-    void *value = lineage_table_add(table, key);
-    if (!value) fail(l, ERR_NOMEM);
-    return value;
-}
-
-static bool is_named(const struct row_summary *row, const struct row_name *name)
-{
-    return row->name.seq == name->seq && strcmp(row->name.chain, name->chain) == 0;
-}
-
-bool row_is_same(const struct row_summary *a, const struct row_summary *b)
-{
-    return a->at_ms == b->at_ms && is_named(a, &b->name);
-}
 
 /* For rows of one chain. Their time comes first, because a damaged chain can repeat a seq. */
 static bool precedes(const struct row_summary *a, const struct row_summary *b)
@@ -93,29 +44,30 @@ static struct chain_start *find_chain(const struct lineage *l, const char *name)
     return lineage_table_find(&l->chains, chain_key(name));
 }
 
-static void add_chain(void *context, const struct lineage_row *row)
+static bool add_chain(void *context, const struct lineage_row *row)
 {
     struct lineage *l = context;
-    struct chain_start *chain = lineage_remember(l, &l->chains, chain_key(row->summary.name.chain));
+    struct chain_start *chain = rows_remember(l->source, &l->chains, chain_key(row->summary.name.chain));
     struct parsed_time since;
-    if (!chain || chain->first.name.seq > 0) return;
+    if (!chain || chain->first.name.seq > 0) return true;
     chain->first = row->summary;
     chain->parent = row->parent;
     if (calendar_parse(bytes_of_text(lineage_row_detail(row, "since")), &since)) chain->since_ms = since.ms;
     struct bytes merged = bytes_of_text(lineage_row_detail(row, "merged"));
     for (struct row_name name; row_name_take(&merged, &name);)
         buffer_bytes(&chain->merged, bytes_of(&name, sizeof name));
-    fail(l, buffer_end(&chain->merged));
+    rows_fail(l->source, buffer_end(&chain->merged));
+    return true;
 }
 
 /* If the chain's first row is missing, its earliest one stands in. NULL after a failure. */
 static struct chain_start *chain_of(struct lineage *l, const struct row_summary *row)
 {
     const struct row_filter earliest = { .chain = row->name.chain, .to_ms = LINEAGE_END_MS, .limit = 1 };
-    if (!find_chain(l, row->name.chain)) lineage_read(l, earliest, add_chain, l);
+    if (!find_chain(l, row->name.chain)) rows_read(l->source, earliest, add_chain, l);
     struct chain_start *chain = find_chain(l, row->name.chain);
-    if (!chain) fail(l, ERR_CORRUPT);
-    return l->err == ERR_OK ? chain : NULL;
+    if (!chain) rows_fail(l->source, ERR_CORRUPT);
+    return l->source->err == ERR_OK ? chain : NULL;
 }
 
 const struct span *lineage_find_span(const struct lineage *l, const struct row_summary *row)
@@ -139,38 +91,12 @@ static struct span *add_span(struct lineage *l, struct chain_start *chain, const
     struct span span = { .first = chain->first, .last = *last, .parent = chain->parent };
     if (chain->spans_count > 0) span.before = l->spans[chain->spans[chain->spans_count - 1]].last;
     if (precedes(last, &chain->first) || (chain->spans_count > 0 && !precedes(&span.before, last))) return NULL;
-    fail(l, mem_reserve(&l->spans, &l->spans_cap, l->spans_count + 1, sizeof span));
-    fail(l, mem_reserve(&chain->spans, &chain->spans_cap, chain->spans_count + 1, sizeof *chain->spans));
-    if (l->err != ERR_OK) return NULL;
+    rows_fail(l->source, mem_reserve(&l->spans, &l->spans_cap, l->spans_count + 1, sizeof span));
+    rows_fail(l->source, mem_reserve(&chain->spans, &chain->spans_cap, chain->spans_count + 1, sizeof *chain->spans));
+    if (l->source->err != ERR_OK) return NULL;
     chain->spans[chain->spans_count++] = l->spans_count;
     l->spans[l->spans_count] = span;
     return &l->spans[l->spans_count++];
-}
-
-/* The index is by time, and the row is usually the last of its chain before near_ms. If it is missing, this returns the
- * one before it, or none. */
-static struct row_summary find_row(struct lineage *l, const struct row_name *name, int64_t near_ms)
-{
-    const struct chain_start *chain = find_chain(l, name->chain);
-    struct row_filter filter = { .chain = name->chain,
-                                 .seq_max = name->seq,
-                                 .from_ms = chain ? chain->first.at_ms : 0,
-                                 .to_ms = near_ms + 1,
-                                 .is_newest_first = true };
-    struct row_summary row = lineage_read_one(l, filter);
-    if (row.name.seq == name->seq) return row;
-    row = lineage_read_one(l, (struct row_filter){ .chain = name->chain,
-                                                   .seq_min = name->seq,
-                                                   .seq_max = name->seq,
-                                                   .from_ms = near_ms + 1,
-                                                   .to_ms = LINEAGE_END_MS });
-    filter.to_ms = LINEAGE_END_MS;
-    return row.name.seq > 0 ? row : lineage_read_one(l, filter);
-}
-
-static struct row_summary latest_before(struct lineage *l, enum row_set set, int64_t to_ms)
-{
-    return lineage_read_one(l, (struct row_filter){ set, .to_ms = to_ms, .is_newest_first = true });
 }
 
 /* The line */
@@ -179,9 +105,9 @@ static bool descends_from(const struct chain_start *chain, const struct row_summ
 {
     const struct row_name *merged = (const void *)chain->merged.ptr;
     for (size_t i = 0; i < chain->merged.len / sizeof *merged; i++) {
-        if (is_named(row, &merged[i])) return true;
+        if (row_name_equal(&row->name, &merged[i])) return true;
     }
-    return is_named(row, &chain->parent);
+    return row_name_equal(&row->name, &chain->parent);
 }
 
 static const struct chain_start *latest_child(const struct lineage *l, const struct row_summary *row)
@@ -196,15 +122,15 @@ static const struct chain_start *latest_child(const struct lineage *l, const str
 /* Rule (1). */
 static struct row_summary find_tip(struct lineage *l)
 {
-    struct row_summary tip = latest_before(l, ROWS_ALL, LINEAGE_END_MS);
+    struct row_summary tip = rows_latest(l->source, ROWS_CHAINS, LINEAGE_END_MS);
     const struct chain_start *chain = find_chain(l, LINEAGE_PROVISIONAL);
     if (!chain && tip.name.seq > 0) chain = latest_child(l, &tip);
     /* The bound ends a cycle of damaged rows. */
-    for (uint32_t i = 0; chain && i < l->chains.count && l->err == ERR_OK; i++, chain = latest_child(l, &tip))
-        tip = lineage_read_one(l, (struct row_filter){ .chain = chain->first.name.chain,
-                                                       .from_ms = chain->first.at_ms,
-                                                       .to_ms = LINEAGE_END_MS,
-                                                       .is_newest_first = true });
+    for (uint32_t i = 0; chain && i < l->chains.count && l->source->err == ERR_OK; i++, chain = latest_child(l, &tip))
+        tip = rows_read_one(l->source, (struct row_filter){ .chain = chain->first.name.chain,
+                                                            .from_ms = chain->first.at_ms,
+                                                            .to_ms = LINEAGE_END_MS,
+                                                            .is_newest_first = true });
     return tip;
 }
 
@@ -212,25 +138,31 @@ static struct row_summary find_tip(struct lineage *l)
 static int64_t find_birth_ms(struct lineage *l, const struct span *root)
 {
     if (root->first.type != ENTRY_UNLISTED) return root->first.at_ms;
-    if (row_is_same(&root->first, &root->last)) return root > l->spans ? root[-1].first.at_ms : LINEAGE_END_MS;
+    if (row_is_same(&root->first, &root->last)) return root > l->spans ? root[-1].first.at_ms : root->first.at_ms;
     const struct row_filter second = {
         .chain = root->first.name.chain, .seq_min = 2, .from_ms = root->first.at_ms, .to_ms = LINEAGE_END_MS
     };
-    return lineage_read_one(l, second).at_ms;
+    return rows_read_one(l->source, second).at_ms;
+}
+
+/* None if a survey has found the budget without that deletion before the server could have forgotten it. */
+static struct row_summary find_forgotten_deletion(struct lineage *l, const struct span *root)
+{
+    const struct row_summary deleted = rows_latest(l->source, ROWS_DELETE, find_birth_ms(l, root) - FORGOTTEN_AFTER_MS);
+    const struct row_filter undone = { ROWS_ALL, deleted.at_ms + 1, deleted.at_ms + FORGOTTEN_AFTER_MS,
+                                       LINEAGE_PROVISIONAL, .seq_max = deleted.name.seq };
+    return deleted.name.seq > 0 && rows_read_one(l->source, undone).name.seq == 0 ? deleted : (struct row_summary){ 0 };
 }
 
 /* Rules (2) and (6). */
 static struct row_summary find_predecessor(struct lineage *l, const struct span *span, int64_t since_ms)
 {
     if (!span_is_root(span)) {
-        const struct row_summary parent =
-            span->parent.seq > 0 ? find_row(l, &span->parent, span->first.at_ms) : (struct row_summary){ 0 };
-        return parent.name.seq > 0 ? parent : latest_before(l, ROWS_ALL, span->first.at_ms);
+        const struct row_summary parent = rows_find(l->source, &span->parent, span->first.at_ms);
+        return parent.name.seq > 0 ? parent : rows_latest(l->source, ROWS_CHAINS, span->first.at_ms);
     }
-    const struct row_summary discarded = latest_before(l, ROWS_ALL, since_ms);
-    const int64_t birth_ms = find_birth_ms(l, span);
-    const struct row_summary deleted =
-        latest_before(l, ROWS_DELETE, birth_ms == LINEAGE_END_MS ? birth_ms : birth_ms - FORGOTTEN_AFTER_MS);
+    const struct row_summary discarded = rows_latest(l->source, ROWS_CHAINS, since_ms);
+    const struct row_summary deleted = find_forgotten_deletion(l, span);
     return deleted.name.seq > 0 && deleted.at_ms >= discarded.at_ms ? deleted : discarded;
 }
 
@@ -270,8 +202,7 @@ static void merge_up_to(struct lineage *l, uint32_t owner, const struct row_name
     const struct chain_start *known = find_chain(l, name->chain);
     if (known && known->spans_count > 0 && l->spans[known->spans[known->spans_count - 1]].last.name.seq >= name->seq)
         return;
-    const struct row_summary last = find_row(l, name, l->spans[owner].first.at_ms);
-    if (last.name.seq != name->seq) l->spans[owner].lacking = *name;
+    const struct row_summary last = rows_find(l->source, name, l->spans[owner].first.at_ms);
     struct chain_start *chain = last.name.seq > 0 ? chain_of(l, &last) : NULL;
     struct span *span = chain ? add_span(l, chain, &last) : NULL;
     if (!span) return;
@@ -280,10 +211,6 @@ static void merge_up_to(struct lineage *l, uint32_t owner, const struct row_name
     if (chain->spans_count > 1) return;
     buffer_bytes(waiting, buffer_view(&chain->merged));
     if (chain->parent.seq > 0) buffer_bytes(waiting, bytes_of(&chain->parent, sizeof chain->parent));
-    if (chain->parent.seq == 0 && chain->first.name.seq > 1) {
-        l->spans[owner].lacking = chain->first.name;
-        l->spans[owner].lacking.seq--;
-    }
 }
 
 /* Rule (3). */
@@ -291,20 +218,20 @@ static void find_merged(struct lineage *l, uint32_t owner)
 {
     struct buffer waiting = { 0 };
     buffer_bytes(&waiting, buffer_view(&find_chain(l, l->spans[owner].first.name.chain)->merged));
-    for (struct row_name name; waiting.len > 0 && !waiting.failed && l->err == ERR_OK;) {
+    for (struct row_name name; waiting.len > 0 && !waiting.failed && l->source->err == ERR_OK;) {
         waiting.len -= sizeof name;
         memcpy(&name, waiting.ptr + waiting.len, sizeof name);
         merge_up_to(l, owner, &name, &waiting);
     }
-    fail(l, buffer_end(&waiting));
+    rows_fail(l->source, buffer_end(&waiting));
     buffer_release(&waiting);
 }
 
-static void keep_first_unsummarized(void *context, const struct lineage_row *row)
+static bool keep_first_unsummarized(void *context, const struct lineage_row *row)
 {
     struct row_summary *found = context;
-    if (found->name.seq == 0 && (row->summary.type != ENTRY_UNLISTED || lineage_row_is_difference(row)))
-        *found = row->summary;
+    if (row->summary.type != ENTRY_UNLISTED || lineage_row_is_difference(row)) *found = row->summary;
+    return found->name.seq == 0;
 }
 
 /* Rule (5). A chain begins with at most one row of summarized costs. */
@@ -313,23 +240,42 @@ static void find_carrier(struct lineage *l, struct span *span)
     struct row_summary row = { 0 };
     const struct row_filter filter = { ROWS_UNTIMED, span->first.at_ms, span->last.at_ms + 1, span->first.name.chain,
                                        .limit = 2 };
-    lineage_read(l, filter, keep_first_unsummarized, &row);
+    rows_read(l->source, filter, keep_first_unsummarized, &row);
     span->adds_carrier = row.type != ENTRY_UNLISTED || lineage_find_span(l, &row) != span;
     span->carrier = span->adds_carrier ? span->first : row;
     if (span->has_merged) widen_merge(span, span->carrier.at_ms, span->carrier.at_ms);
 }
 
-enum err lineage_init(struct lineage *l, struct row_source *source)
+void lineage_init(struct lineage *l, struct row_source *source)
 {
     *l = (struct lineage){ .source = source, .chains.value_bytes = sizeof(struct chain_start) };
-    lineage_read(l, (struct row_filter){ ROWS_FIRST, .to_ms = LINEAGE_END_MS }, add_chain, l);
+    rows_read(l->source, (struct row_filter){ ROWS_FIRST, .to_ms = LINEAGE_END_MS }, add_chain, l);
     find_line(l, find_tip(l));
-    if (l->line_count == 0) fail(l, ERR_NOT_FOUND);
-    for (uint32_t i = 0; i < l->line_count && l->err == ERR_OK; i++) {
+    for (uint32_t i = 0; i < l->line_count && l->source->err == ERR_OK; i++) {
         find_merged(l, i);
         if (l->spans[i].has_merged || (i > 0 && span_is_root(&l->spans[i]))) find_carrier(l, &l->spans[i]);
     }
-    return l->err;
+}
+
+int64_t lineage_first_fork_ms(const struct lineage *l)
+{
+    int64_t fork_ms = LINEAGE_END_MS;
+    for (uint32_t i = 0; i < l->chains.count; i++) {
+        const struct chain_start *chain = lineage_table_at(&l->chains, i);
+        const struct span *span = lineage_find_span(l, &chain->first);
+        int64_t ms = fork_ms;
+        if (!span || !lineage_is_on_line(l, span)) {
+            ms = rows_find(l->source, &chain->parent, chain->first.at_ms).at_ms;
+        } else if (span < l->spans + l->line_count - 1) {
+            const struct row_filter rest = { .from_ms = span->last.at_ms,
+                                             .to_ms = LINEAGE_END_MS,
+                                             .chain = span->last.name.chain,
+                                             .seq_min = span->last.name.seq + 1 };
+            if (span->last.at_ms < fork_ms && rows_read_one(l->source, rest).name.seq > 0) ms = span->last.at_ms;
+        }
+        if (ms < fork_ms) fork_ms = ms;
+    }
+    return fork_ms;
 }
 
 void lineage_release(struct lineage *l)

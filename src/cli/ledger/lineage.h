@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* lineage: which of a budget's rows are in effect. It reads the first row of each chain and the rows that those name,
- * and no others. test/model/ledger.py has the same rules; lineage_copies.h and lineage_period.h have the rest of them.
+ * and no others. test/model/ledger.py has the same rules; lineage_copies.h has the rest of them.
  *
  *  (1) The tip is the last provisional row. Without one, it is the latest row, or that row's last descendant if a clock
  *      has stepped back.
@@ -16,8 +16,7 @@
 #ifndef QUIPU_CLI_LEDGER_LINEAGE_H
 #define QUIPU_CLI_LEDGER_LINEAGE_H
 
-#include "cli/ledger/lineage_row.h"
-#include "cli/ledger/lineage_table.h"
+#include "cli/ledger/row_source.h"
 
 /* Consecutive rows of one chain that are in effect. */
 struct span {
@@ -30,19 +29,17 @@ struct span {
     struct row_summary carrier; /* `first` if the statement adds one */
     bool adds_carrier, has_merged;
     int64_t merged_from_ms, merged_last_ms; /* no merged row, nor the carrier, is outside these times */
-    struct row_name lacking;                /* a merged row that is not stored */
 };
 
 struct lineage {
     struct row_source *source;
-    enum err err;       /* the first failure; ERR_RANGE if a sum has overflowed */
     struct span *spans; /* the line from its start, then the merged ones */
     uint32_t line_count, spans_count, spans_cap;
     struct lineage_table chains;
 };
 
-/* ERR_NOT_FOUND if the budget has no rows. Call lineage_release also after an error. */
-MUST_USE enum err lineage_init(struct lineage *l, struct row_source *source);
+/* The line is empty if the budget has no rows. Call lineage_release also after a failure. */
+void lineage_init(struct lineage *l, struct row_source *source);
 void lineage_release(struct lineage *l);
 
 /* NULL if the row was rolled back. */
@@ -50,14 +47,7 @@ const struct span *lineage_find_span(const struct lineage *l, const struct row_s
 bool lineage_is_on_line(const struct lineage *l, const struct span *span);
 /* Whether it begins a life, so that its balances start at 0. */
 bool span_is_root(const struct span *span);
-bool row_is_same(const struct row_summary *a, const struct row_summary *b);
-
-/* These do nothing after a failure, and leave their own in l->err. */
-void lineage_read(struct lineage *l, struct row_filter filter, row_visitor *visit, void *context);
-/* The first row that matches, or none. */
-struct row_summary lineage_read_one(struct lineage *l, struct row_filter filter);
-void lineage_add(struct lineage *l, decimal *sum, decimal amount);
-/* As lineage_table_add. */
-MUST_USE void *lineage_remember(struct lineage *l, struct lineage_table *table, struct row_digest key);
+/* The time from which the budget has had more than one history; LINEAGE_END_MS if all its rows are on the line. */
+int64_t lineage_first_fork_ms(const struct lineage *l);
 
 #endif

@@ -1,29 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/ledger/lineage_copies.h"
 
-#define RESENT_WITHIN_MS (7 * COPIES_WINDOW_MS)
-#define LISTED_IDS_MAX 10000u /* with more, all rows are read */
-
 struct line_copy {
-    int64_t at_ms;
+    int64_t occurred_ms;
     uint64_t number; /* among the visited rows of the line */
 };
 
 struct merged_copy {
-    int64_t at_ms;              /* of the latest */
-    struct row_summary counted; /* or none */
+    struct row_summary row;
+    int64_t occurred_ms;
     uint32_t owner;
-};
-
-/* The latest copies of each step. Two generations of a day each bound the memory. */
-struct recent {
-    struct lineage_table current, previous;
 };
 
 struct search {
     struct copies *copies;
-    struct recent line, merged;
-    int64_t generation_ms;
+    struct row_source *source;
+    struct lineage_table merged;           /* by step and day */
+    struct lineage_table today, yesterday; /* the latest copy of each step on the line; two days bound the memory */
+    int64_t today_ms;
+    int64_t earliest_ms; /* of the rows that may have copies */
     uint64_t number, difference_number;
     struct row_summary difference;
     uint32_t difference_span, life_span; /* the second is the latest that follows a `delete` */
@@ -48,108 +43,131 @@ static struct row_digest step_key(const struct lineage_row *row)
     key = row_digest_add(key, bytes_of_text(row->id ? row->id : ""));
     key = row_digest_add(key, bytes_of_text(lineage_row_detail(row, is_timed ? "of" : "first_budget")));
     key = row_digest_add(key, bytes_of_text(lineage_row_detail(row, "revoke_id")));
-    return add_number(key, is_timed ? row->summary.at_ms : row->amount);
+    return add_number(key, is_timed ? row->occurred_ms : row->amount);
 }
 
-/* Corrections */
-
-static void correct(struct copies *c, const struct row_summary *row, bool is_added, decimal change)
+static bool has_identity(const struct lineage_row *row)
 {
-    struct correction *correction = lineage_remember(c->lineage, &c->corrections, row_key(row, is_added));
-    if (correction) lineage_add(c->lineage, &correction->added, change);
-    if (row->at_ms < c->from_ms) lineage_add(c->lineage, &c->opening, change);
+    return row->id || lineage_row_is_timed(row);
 }
 
-static void mark_copy(struct copies *c, const struct row_summary *row)
+static bool are_near(int64_t a_ms, int64_t b_ms)
 {
-    struct correction *correction = lineage_remember(c->lineage, &c->corrections, row_key(row, false));
-    if (correction) correction->is_copy = true;
+    return a_ms - b_ms < COPIES_WINDOW_MS && b_ms - a_ms < COPIES_WINDOW_MS;
 }
 
-/* A merge that ends before the period, or begins after it, has no net effect on its balances. */
-static bool merges_in_period(const struct copies *c, const struct span *span)
+/* Adjustments */
+
+static void adjust(struct copies *c, const struct row_summary *row, bool is_added, struct adjustment more)
 {
-    return span->has_merged && span->merged_from_ms < c->to_ms && span->merged_last_ms >= c->from_ms;
+    struct adjustment *a = rows_remember(c->lineage->source, &c->adjustments, row_key(row, is_added));
+    if (!a) return;
+    rows_add(c->lineage->source, &a->added, more.added);
+    a->is_copy |= more.is_copy;
+    a->needs_correction |= more.needs_correction;
 }
 
-/* Moves a change from a carrier to the time of a merged row. */
-static void count_merged(struct copies *c, uint32_t owner, int64_t at_ms, decimal change)
+static void adjust_carrier(struct copies *c, uint32_t owner, decimal change)
 {
     const struct span *span = &c->lineage->spans[owner];
-    if (!merges_in_period(c, span)) return;
-    correct(c, &span->carrier, span->adds_carrier, -change);
-    if (at_ms < c->from_ms) lineage_add(c->lineage, &c->opening, change);
+    adjust(c, &span->carrier, span->adds_carrier, (struct adjustment){ .added = change });
 }
 
-struct correction copies_correction(const struct copies *c, const struct row_summary *row)
+struct adjustment copies_adjustment(const struct copies *c, const struct row_summary *row)
 {
-    const struct correction *found =
-        c->corrections.count > 0 ? lineage_table_find(&c->corrections, row_key(row, false)) : NULL;
-    return found ? *found : (struct correction){ 0 };
+    const struct adjustment *found =
+        c->adjustments.count > 0 ? lineage_table_find(&c->adjustments, row_key(row, false)) : NULL;
+    return found ? *found : (struct adjustment){ 0 };
 }
 
 decimal copies_added_carrier(const struct copies *c, const struct span *span)
 {
-    const struct correction *found = lineage_table_find(&c->corrections, row_key(&span->first, true));
+    const struct adjustment *found = lineage_table_find(&c->adjustments, row_key(&span->first, true));
     return found ? found->added : 0;
 }
 
-/* Copies that are in effect */
-
-static void *recent_find(const struct recent *r, struct row_digest key)
+bool copies_cover_merge(const struct copies *c, const struct span *owner)
 {
-    void *found = lineage_table_find(&r->current, key);
-    return found ? found : lineage_table_find(&r->previous, key);
+    return owner->has_merged && owner->merged_last_ms >= c->closed_ms;
 }
 
-static void recent_age(struct recent *r)
+bool copies_was_resent(const struct copies *c, const struct lineage_row *row)
 {
-    lineage_table_release(&r->previous);
-    r->previous = r->current;
-    r->current = (struct lineage_table){ .value_bytes = r->previous.value_bytes };
+    const int64_t *latest_ms = lineage_row_is_request(row) ? lineage_table_find(&c->rolled_back, step_key(row)) : NULL;
+    return latest_ms && *latest_ms > row->occurred_ms - COPIES_WINDOW_MS;
+}
+
+/* The first pass: rows that are off the line */
+
+static const struct merged_copy *find_merged(const struct search *s, struct row_digest key, int64_t occurred_ms)
+{
+    for (int64_t day = -1; day <= 1 && s->merged.count > 0; day++) {
+        const struct merged_copy *copy =
+            lineage_table_find(&s->merged, add_number(key, occurred_ms / COPIES_WINDOW_MS + day));
+        if (copy && are_near(copy->occurred_ms, occurred_ms)) return copy;
+    }
+    return NULL;
 }
 
 /* Rule (2). */
-static void visit_merged_step(struct search *s, const struct lineage_row *row, uint32_t owner)
+static void visit_merged(struct search *s, const struct lineage_row *row, uint32_t owner)
 {
-    const int64_t at_ms = row->summary.at_ms;
     const struct row_digest key = step_key(row);
-    const struct line_copy *on_line = recent_find(&s->line, key);
-    const struct merged_copy *earlier = recent_find(&s->merged, key);
-    struct merged_copy copy = earlier ? *earlier : (struct merged_copy){ 0 };
-    if ((on_line && at_ms - on_line->at_ms < COPIES_WINDOW_MS) ||
-        (earlier && at_ms - earlier->at_ms < COPIES_WINDOW_MS)) {
-        mark_copy(s->copies, &row->summary);
-    } else {
-        copy = (struct merged_copy){ .counted = row->summary, .owner = owner };
-        count_merged(s->copies, owner, at_ms, row->summary.change);
+    if (lineage_row_is_difference(row) || (row->booking.marks & MARK_LATE && !lineage_row_is_request(row))) return;
+    if (has_identity(row) && find_merged(s, key, row->occurred_ms)) {
+        adjust(s->copies, &row->summary, false, (struct adjustment){ .is_copy = true });
+        return;
     }
-    copy.at_ms = at_ms;
-    struct merged_copy *stored = lineage_remember(s->copies->lineage, &s->merged.current, key);
-    if (stored) *stored = copy;
+    adjust_carrier(s->copies, owner, -row->summary.change);
+    if (!has_identity(row)) return;
+    struct merged_copy *copy =
+        rows_remember(s->source, &s->merged, add_number(key, row->occurred_ms / COPIES_WINDOW_MS));
+    if (copy) *copy = (struct merged_copy){ row->summary, row->occurred_ms, owner };
 }
 
-/* Rules (2) and (3). */
-static void visit_line_step(struct search *s, const struct lineage_row *row)
+static bool visit_off_line(void *context, const struct lineage_row *row)
+{
+    struct search *s = context;
+    struct copies *c = s->copies;
+    const struct span *span = lineage_find_span(c->lineage, &row->summary);
+    if (span && !lineage_is_on_line(c->lineage, span) && copies_cover_merge(c, &c->lineage->spans[span->owner])) {
+        visit_merged(s, row, span->owner);
+    } else if (!span && lineage_row_is_request(row) && row->summary.at_ms >= c->closed_ms) {
+        int64_t *latest_ms = rows_remember(s->source, &c->rolled_back, step_key(row));
+        if (latest_ms) *latest_ms = INT64_MIN;
+    } else {
+        return true;
+    }
+    if (row->occurred_ms < s->earliest_ms) s->earliest_ms = row->occurred_ms;
+    return true;
+}
+
+/* The second pass: their copies, and those on the line */
+
+/* Rule (3). */
+static void compare_on_line(struct search *s, const struct lineage_row *row, struct row_digest key)
 {
     struct copies *c = s->copies;
-    const struct row_summary *summary = &row->summary;
-    const struct row_digest key = step_key(row);
-    struct merged_copy *merged = recent_find(&s->merged, key);
-    if (merged && merged->counted.name.seq > 0 && summary->at_ms - merged->counted.at_ms < COPIES_WINDOW_MS) {
-        mark_copy(c, &merged->counted);
-        count_merged(c, merged->owner, merged->counted.at_ms, -merged->counted.change);
-        merged->counted.name.seq = 0;
-    }
-    const struct line_copy *earlier = recent_find(&s->line, key);
-    if (earlier && summary->at_ms - earlier->at_ms < COPIES_WINDOW_MS && earlier->number < s->difference_number &&
+    const struct line_copy *earlier = lineage_table_find(&s->today, key);
+    if (!earlier) earlier = lineage_table_find(&s->yesterday, key);
+    if (earlier && are_near(earlier->occurred_ms, row->occurred_ms) && earlier->number < s->difference_number &&
         s->difference_span >= s->life_span) {
-        mark_copy(c, summary);
-        correct(c, &s->difference, false, summary->change);
-        if (summary->at_ms < c->from_ms) lineage_add(c->lineage, &c->opening, -summary->change);
+        const bool is_closed =
+            s->difference.at_ms < (row->summary.at_ms < c->closing_ms ? c->closed_ms : c->closing_ms);
+        adjust(c, &row->summary, false, (struct adjustment){ .is_copy = true, .needs_correction = is_closed });
+        if (!is_closed) adjust(c, &s->difference, false, (struct adjustment){ .added = row->summary.change });
     }
-    struct line_copy *stored = lineage_remember(c->lineage, &s->line.current, key);
-    if (stored) *stored = (struct line_copy){ summary->at_ms, s->number };
+    struct line_copy *stored = rows_remember(s->source, &s->today, key);
+    if (stored) *stored = (struct line_copy){ row->occurred_ms, s->number };
+}
+
+/* Rule (2). */
+static void compare_with_merged(struct search *s, const struct lineage_row *row, struct row_digest key)
+{
+    const struct merged_copy *copy = find_merged(s, key, row->occurred_ms);
+    if (!copy || copies_adjustment(s->copies, &copy->row).is_copy) return;
+    adjust(s->copies, &copy->row, false, (struct adjustment){ .is_copy = true });
+    adjust_carrier(s->copies, copy->owner, copy->row.change);
 }
 
 /* Whether the row was written together with the plan that has created a deleted budget again. */
@@ -159,126 +177,61 @@ static bool continues_first_plan(const struct span *span, const struct row_summa
            row->name.seq == span->first.name.seq + 1 && row->at_ms == span->first.at_ms;
 }
 
-static void search_row(void *context, const struct lineage_row *row)
+static bool visit_in_effect(void *context, const struct lineage_row *row)
 {
     struct search *s = context;
     const struct span *span = lineage_find_span(s->copies->lineage, &row->summary);
-    const bool has_identity = row->id || lineage_row_is_timed(row);
-    if (!span) return;
-    if (row->summary.at_ms - s->generation_ms >= COPIES_WINDOW_MS) {
-        recent_age(&s->line);
-        recent_age(&s->merged);
-        s->generation_ms = row->summary.at_ms;
-    }
-    if (!lineage_is_on_line(s->copies->lineage, span)) {
-        if (lineage_row_is_difference(row)) return;
-        if (has_identity) visit_merged_step(s, row, span->owner);
-        if (!has_identity) count_merged(s->copies, span->owner, row->summary.at_ms, row->summary.change);
-        return;
+    if (!span) return true;
+    const struct row_digest key = step_key(row);
+    int64_t *resent_ms = lineage_table_find(&s->copies->rolled_back, key); /* rule (4) */
+    if (resent_ms) *resent_ms = row->occurred_ms;
+    if (!lineage_is_on_line(s->copies->lineage, span)) return true;
+    if (row->summary.at_ms - s->today_ms >= COPIES_WINDOW_MS) {
+        lineage_table_release(&s->yesterday);
+        s->yesterday = s->today;
+        s->today = (struct lineage_table){ .value_bytes = sizeof(struct line_copy) };
+        s->today_ms = row->summary.at_ms;
     }
     s->number++;
     /* The `delete` itself may be visited later, if it has the same time as the next chain's first rows. */
     if (span->before.type == ENTRY_DELETE && span->owner > s->life_span) s->life_span = span->owner;
-    if (has_identity) visit_line_step(s, row);
+    if (has_identity(row)) compare_with_merged(s, row, key);
+    if (has_identity(row)) compare_on_line(s, row, key);
     if (lineage_row_is_difference(row) && row->summary.change != 0 && !continues_first_plan(span, &row->summary)) {
         s->difference = row->summary;
         s->difference_number = s->number;
         s->difference_span = span->owner;
     }
+    return true;
 }
 
-static void widen(struct row_filter *filter, int64_t from_ms, int64_t last_ms)
+void copies_init(struct copies *c, const struct lineage *l, int64_t closed_ms, int64_t closing_ms)
 {
-    if (from_ms - COPIES_WINDOW_MS < filter->from_ms) filter->from_ms = from_ms - COPIES_WINDOW_MS;
-    if (last_ms + COPIES_WINDOW_MS > filter->to_ms) filter->to_ms = last_ms + COPIES_WINDOW_MS;
-}
-
-/* Rule (3) affects the period only if the difference is before its end, and the second copy is not before its start. */
-static void widen_to_differences(const struct copies *c, struct row_filter *filter)
-{
-    struct row_filter differences = { ROWS_UNLISTED, .from_ms = c->from_ms - COPIES_WINDOW_MS, .to_ms = c->to_ms };
-    const struct row_summary first = lineage_read_one(c->lineage, differences);
-    if (first.name.seq == 0) return;
-    differences.is_newest_first = true;
-    widen(filter, first.at_ms > c->from_ms ? first.at_ms : c->from_ms, lineage_read_one(c->lineage, differences).at_ms);
-}
-
-void copies_init(struct copies *c, struct lineage *l, int64_t from_ms, int64_t to_ms)
-{
-    *c = (struct copies){ l, from_ms, to_ms, .corrections.value_bytes = sizeof(struct correction),
+    *c = (struct copies){ l, closed_ms, closing_ms, .adjustments.value_bytes = sizeof(struct adjustment),
                           .rolled_back.value_bytes = sizeof(int64_t) };
-    struct row_filter filter = { .from_ms = LINEAGE_END_MS };
-    bool has_later_rows = false;
-    for (const struct span *span = l->spans; span < l->spans + l->line_count; span++) {
-        if (span > l->spans && span_is_root(span))
-            correct(c, &span->carrier, span->adds_carrier, -span->before.balance);
-        if (merges_in_period(c, span)) widen(&filter, span->merged_from_ms, span->merged_last_ms);
-        has_later_rows |= span->last.at_ms >= from_ms;
+    struct search s = { c, l->source, .merged.value_bytes = sizeof(struct merged_copy),
+                        .today.value_bytes = sizeof(struct line_copy), .earliest_ms = LINEAGE_END_MS };
+    struct row_filter filter = { .from_ms = closed_ms, .to_ms = LINEAGE_END_MS };
+    for (uint32_t i = 0; i < l->line_count; i++) {
+        const struct span *span = &l->spans[i];
+        if (i > 0 && span_is_root(span)) adjust_carrier(c, i, -span->before.balance);
+        if (copies_cover_merge(c, span) && span->merged_from_ms < filter.from_ms) filter.from_ms = span->merged_from_ms;
     }
-    if (has_later_rows) widen_to_differences(c, &filter);
-    struct search s = { c, .line.current.value_bytes = sizeof(struct line_copy),
-                        .merged.current.value_bytes = sizeof(struct merged_copy) };
-    lineage_read(l, filter, search_row, &s);
-    lineage_table_release(&s.line.current);
-    lineage_table_release(&s.line.previous);
-    lineage_table_release(&s.merged.current);
-    lineage_table_release(&s.merged.previous);
+    if (l->chains.count > 1) rows_read(l->source, filter, visit_off_line, &s);
+
+    const struct row_summary difference = rows_read_one(
+        l->source, (struct row_filter){ ROWS_UNLISTED, closed_ms - COPIES_WINDOW_MS, .to_ms = LINEAGE_END_MS });
+    const int64_t difference_ms = difference.at_ms > closed_ms ? difference.at_ms : closed_ms;
+    if (difference.name.seq > 0 && difference_ms < s.earliest_ms) s.earliest_ms = difference_ms;
+    filter.from_ms = s.earliest_ms - COPIES_WINDOW_MS;
+    if (s.earliest_ms != LINEAGE_END_MS) rows_read(l->source, filter, visit_in_effect, &s);
+    lineage_table_release(&s.merged);
+    lineage_table_release(&s.today);
+    lineage_table_release(&s.yesterday);
 }
 
 void copies_release(struct copies *c)
 {
-    lineage_table_release(&c->corrections);
+    lineage_table_release(&c->adjustments);
     lineage_table_release(&c->rolled_back);
-}
-
-/* Rule (4) */
-
-struct resend_search {
-    struct copies *copies;
-    json_t *ids; /* NULL if they cannot be listed */
-    int64_t first_ms;
-};
-
-static bool can_be_resent(const struct lineage_row *row)
-{
-    return row->id && !lineage_row_is_timed(row);
-}
-
-static void note_rolled_back(void *context, const struct lineage_row *row)
-{
-    struct resend_search *s = context;
-    struct copies *c = s->copies;
-    if (!can_be_resent(row) || lineage_find_span(c->lineage, &row->summary)) return;
-    if (c->rolled_back.count == 0) s->first_ms = row->summary.at_ms;
-    int64_t *latest_ms = lineage_remember(c->lineage, &c->rolled_back, step_key(row));
-    if (latest_ms) *latest_ms = INT64_MIN;
-    if (s->ids &&
-        (json_array_size(s->ids) == LISTED_IDS_MAX || json_array_append_new(s->ids, json_string(row->id)) != 0)) {
-        json_decref(s->ids);
-        s->ids = NULL;
-    }
-}
-
-static void note_in_effect(void *context, const struct lineage_row *row)
-{
-    const struct copies *c = context;
-    int64_t *latest_ms = can_be_resent(row) ? lineage_table_find(&c->rolled_back, step_key(row)) : NULL;
-    if (latest_ms && lineage_find_span(c->lineage, &row->summary)) *latest_ms = row->summary.at_ms;
-}
-
-void copies_find_resent(struct copies *c)
-{
-    if (c->lineage->chains.count == 1) return;
-    struct resend_search s = { c, .ids = json_array() };
-    lineage_read(c->lineage, (struct row_filter){ .from_ms = c->from_ms, .to_ms = c->to_ms }, note_rolled_back, &s);
-    const int64_t to_ms = c->to_ms == LINEAGE_END_MS ? c->to_ms : c->to_ms + RESENT_WITHIN_MS;
-    const struct row_filter later = { .from_ms = s.first_ms - COPIES_WINDOW_MS, .to_ms = to_ms, .ids = s.ids };
-    if (c->rolled_back.count > 0) lineage_read(c->lineage, later, note_in_effect, c);
-    json_decref(s.ids);
-}
-
-bool copies_was_resent(const struct copies *c, const struct lineage_row *row)
-{
-    const int64_t *latest_ms = can_be_resent(row) ? lineage_table_find(&c->rolled_back, step_key(row)) : NULL;
-    return latest_ms && *latest_ms > row->summary.at_ms - COPIES_WINDOW_MS;
 }

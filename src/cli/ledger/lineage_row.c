@@ -3,17 +3,50 @@
 
 #include "cli/ledger/database.h"
 
+#include <stdio.h>
+
 #define WHOLE_DIGITS_MAX 21u
 #define SEQ_MAX (INT64_MAX / 2)
 
 /* In the order of LINEAGE_COLUMNS. */
-enum { CHAIN, SEQ, AT, TYPE, CHANGE, BALANCE, PURCHASED, PARENT_CHAIN, PARENT_SEQ, AMOUNT, ID, USER, METERS, DETAIL };
+enum {
+    CHAIN,
+    SEQ,
+    AT,
+    TYPE,
+    CHANGE,
+    BALANCE,
+    PURCHASED,
+    PARENT_CHAIN,
+    PARENT_SEQ,
+    AMOUNT,
+    ID,
+    USER,
+    METERS,
+    DETAIL,
+    PROVISIONAL
+};
+
+static const char *const mark_names[] = { "provisional", "rolled_back", "resent", "duplicate",
+                                          "merged",      "adjusted",    "late",   "break" };
+#define MARKS (sizeof mark_names / sizeof *mark_names)
 
 const char *entry_type_name(enum entry_type type)
 {
-    static const char *const names[ENTRY_TYPES] = { "charge",  "settle", "topup",  "refund",   "revoke", "plan",
-                                                    "renewal", "expiry", "delete", "unlisted", "break" };
+    static const char *const names[ENTRY_TYPES] = { "charge",  "settle", "topup",  "refund",   "revoke",     "plan",
+                                                    "renewal", "expiry", "delete", "unlisted", "correction", "break" };
     return names[type];
+}
+
+struct marks_text entry_marks_text(unsigned marks)
+{
+    struct marks_text result = { "" };
+    for (size_t i = 0; i < MARKS; i++) {
+        const size_t len = strlen(result.text);
+        if (marks & 1U << i)
+            snprintf(result.text + len, sizeof result.text - len, "%s%s", len ? " " : "", mark_names[i]);
+    }
+    return result;
 }
 
 static bool append_digits(struct bytes digits, decimal *value)
@@ -63,7 +96,7 @@ static struct bytes text_or_empty(const char *text)
 static bool read_chain(struct bytes text, struct row_name *name)
 {
     if (text.len == 0 || text.len >= sizeof name->chain) return false;
-    for (size_t i = 0; i < text.len; i++) {
+    for (size_t i = 0; i < text.len && !bytes_equal(text, bytes_of_text(LINEAGE_CORRECTIONS)); i++) {
         if ((text.ptr[i] < '0' || text.ptr[i] > '9') && (text.ptr[i] < 'a' || text.ptr[i] > 'z')) return false;
     }
     memset(name->chain, 0, sizeof name->chain);
@@ -98,13 +131,46 @@ static const char *parse_summary(const char *const *columns, struct row_summary 
     return ledger_amount_parse(text_or_empty(columns[PURCHASED]), &s->purchased) ? NULL : "purchased";
 }
 
-static bool has_valid_detail(const struct lineage_row *row)
+static bool read_marks(struct bytes text, unsigned *marks)
 {
+    while (text.len > 0) {
+        const struct bytes word = bytes_take_until(&text, ' ');
+        size_t i = 0;
+        while (i < MARKS && !bytes_equal(word, bytes_of_text(mark_names[i]))) i++;
+        if (i == MARKS) return false;
+        *marks |= 1U << i;
+    }
+    return true;
+}
+
+/* Moves it out of the detail. */
+static bool take_booking(struct lineage_row *row)
+{
+    static const char *const names[] = { BOOKING_NAMES };
+    struct booking *b = &row->booking;
+    if (!json_object_get(row->detail, "book_change")) return true;
+    b->is_off_line = json_object_get(row->detail, "book_off_line") != NULL;
+    const bool is_valid = ledger_amount_parse(bytes_of_text(lineage_row_detail(row, "book_change")), &b->change) &&
+                          ledger_amount_parse(bytes_of_text(lineage_row_detail(row, "book_balance")), &b->balance) &&
+                          read_marks(bytes_of_text(lineage_row_detail(row, "book_mark")), &b->marks);
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        (void)json_object_del(row->detail, names[i]); /* optional */
+    if (json_object_size(row->detail) == 0) lineage_row_release(row);
+    return is_valid;
+}
+
+static bool read_detail(struct lineage_row *row)
+{
+    struct row_summary *s = &row->summary;
     struct bytes merged = bytes_of_text(lineage_row_detail(row, "merged"));
+    const char *expiring = lineage_row_detail(row, "expiring"), *occurred = lineage_row_detail(row, "occurred_at");
     for (struct row_name name; merged.len > 0;) {
         if (!row_name_take(&merged, &name)) return false;
     }
-    return json_is_object(row->detail);
+    s->has_expiring = *expiring != '\0';
+    if (*occurred) row->booking.marks |= MARK_LATE;
+    return json_is_object(row->detail) && (!*expiring || ledger_amount_parse(bytes_of_text(expiring), &s->expiring)) &&
+           (!*occurred || database_time_read(occurred, &row->occurred_ms)) && take_booking(row);
 }
 
 const char *lineage_row_parse(const char *const *columns, struct lineage_row *ret_row)
@@ -117,8 +183,12 @@ const char *lineage_row_parse(const char *const *columns, struct lineage_row *re
     if (columns[PARENT_CHAIN] && !read_chain(bytes_of_text(columns[PARENT_CHAIN]), &row.parent)) return "parent_chain";
     if (columns[PARENT_CHAIN] && !read_seq(text_or_empty(columns[PARENT_SEQ]), &row.parent)) return "parent_seq";
     if (row.has_amount && !ledger_amount_parse(bytes_of_text(columns[AMOUNT]), &row.amount)) return "amount";
+    const bool is_provisional = columns[PROVISIONAL] && strcmp(columns[PROVISIONAL], "1") == 0;
+    row.booking = (struct booking){ row.summary.change, row.summary.balance, is_provisional ? MARK_PROVISIONAL : 0,
+                                    row_is_of_chain(&row.summary, LINEAGE_CORRECTIONS) };
+    row.occurred_ms = row.summary.at_ms;
     if (columns[DETAIL]) row.detail = json_loads(columns[DETAIL], 0, NULL);
-    if (columns[DETAIL] && !has_valid_detail(&row)) {
+    if (columns[DETAIL] && !read_detail(&row)) {
         lineage_row_release(&row);
         return "detail";
     }
@@ -130,6 +200,33 @@ void lineage_row_release(struct lineage_row *row)
 {
     json_decref(row->detail);
     row->detail = NULL;
+}
+
+/* The other marks follow from the row itself. */
+static unsigned stored_marks(const struct lineage_row *row)
+{
+    return row->booking.marks & ~(unsigned)(MARK_PROVISIONAL | MARK_LATE);
+}
+
+bool lineage_row_is_plain(const struct lineage_row *row)
+{
+    const struct booking *b = &row->booking;
+    return stored_marks(row) == 0 && b->change == row->summary.change && b->balance == row->summary.balance;
+}
+
+json_t *lineage_row_booked_detail(const struct lineage_row *row)
+{
+    const struct booking *b = &row->booking;
+    const struct marks_text marks = entry_marks_text(stored_marks(row));
+    json_t *detail =
+        lineage_row_is_plain(row)
+            ? json_object()
+            : json_pack("{s:s,s:s,s:s*,s:s*}", "book_change", ledger_amount_text(b->change).text, "book_balance",
+                        ledger_amount_text(b->balance).text, "book_mark", marks.text[0] ? marks.text : NULL,
+                        "book_off_line", b->is_off_line ? "true" : NULL);
+    if (!row->detail || json_object_update(detail, row->detail) == 0) return detail;
+    json_decref(detail);
+    return NULL;
 }
 
 const char *lineage_row_detail(const struct lineage_row *row, const char *name)
@@ -146,4 +243,37 @@ bool lineage_row_is_difference(const struct lineage_row *row)
 bool lineage_row_is_timed(const struct lineage_row *row)
 {
     return row->summary.type == ENTRY_RENEWAL || row->summary.type == ENTRY_EXPIRY;
+}
+
+bool lineage_row_is_request(const struct lineage_row *row)
+{
+    return row->id && row->summary.type <= ENTRY_REVOKE;
+}
+
+bool lineage_row_is_counted(const struct lineage_row *row)
+{
+    const unsigned marks = row->booking.marks;
+    return !(marks & (MARK_ROLLED_BACK | MARK_RESENT | MARK_DUPLICATE)) &&
+           !(marks & MARK_MERGED && lineage_row_is_difference(row)) &&
+           !(marks & MARK_LATE && !lineage_row_is_request(row));
+}
+
+bool lineage_row_begins_chain(const struct lineage_row *row)
+{
+    return row->summary.name.seq == 1 || row->parent.seq > 0;
+}
+
+bool row_is_of_chain(const struct row_summary *row, const char *chain)
+{
+    return strcmp(row->name.chain, chain) == 0;
+}
+
+bool row_name_equal(const struct row_name *a, const struct row_name *b)
+{
+    return a->seq == b->seq && strcmp(a->chain, b->chain) == 0;
+}
+
+bool row_is_same(const struct row_summary *a, const struct row_summary *b)
+{
+    return a->at_ms == b->at_ms && row_name_equal(&a->name, &b->name);
 }

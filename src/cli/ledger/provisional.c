@@ -3,6 +3,9 @@
 
 #include "cli/ask.h"
 #include "cli/ledger/driver.h"
+#include "cli/ledger/lineage_row.h"
+#include "cli/ledger/provisional_chain.h"
+#include "cli/ledger/state.h"
 
 static bool read_item(const json_t *item, uint32_t db, struct due_page *page)
 {
@@ -22,9 +25,9 @@ static bool read_item(const json_t *item, uint32_t db, struct due_page *page)
     return true;
 }
 
-bool due_page_read(const json_t *items, uint32_t db, int64_t survey_ms, struct due_page *ret_page)
+bool due_page_read(const json_t *items, uint32_t db, struct due_page *ret_page)
 {
-    *ret_page = (struct due_page){ items, json_array(), json_array(), survey_ms };
+    *ret_page = (struct due_page){ items, json_array(), json_array() };
     bool is_ok = json_is_array(items) && ret_page->budgets && ret_page->rows;
     for (size_t i = 0; is_ok && i < json_array_size(items); i++)
         is_ok = read_item(json_array_get(items, i), db, ret_page);
@@ -37,160 +40,121 @@ void due_page_release(struct due_page *page)
     json_decref(page->rows);
 }
 
-static bool is_unlisted(const json_t *row)
-{
-    return strcmp(export_row_text(row, EXPORT_TYPE), "unlisted") == 0;
-}
+/* --- Comparing a budget with the database --- */
 
-static const char *detail_of(const json_t *row, const char *name)
-{
-    return ask_text(json_array_get(row, EXPORT_DETAIL), name);
-}
-
-/* --- Changes that no step has made. A node dates them when it finds them, which is later each time. --- */
-
-static bool is_difference(const json_t *row)
-{
-    const bool is_deletion = strcmp(export_row_text(row, EXPORT_TYPE), "delete") == 0;
-    return is_deletion ? json_is_null(json_array_get(row, EXPORT_USER_NAME))
-                       : is_unlisted(row) && !detail_of(row, "costs") && export_row_integer(row, EXPORT_SEQ) > 1;
-}
-
-/* False without memory. */
-static bool keep_time(json_t *row, const json_t *stored)
-{
-    static const enum export_column columns[] = { EXPORT_SEQ, EXPORT_TYPE, EXPORT_CHANGE, EXPORT_BALANCE };
-    if (!is_difference(row) || strcmp(export_row_text(stored, EXPORT_AT), export_row_text(row, EXPORT_AT)) >= 0)
-        return true;
-    for (size_t i = 0; i < sizeof columns / sizeof *columns; i++) {
-        if (!json_equal(json_array_get(row, columns[i]), json_array_get(stored, columns[i]))) return true;
-    }
-    return json_array_set(row, EXPORT_AT, json_array_get(stored, EXPORT_AT)) == 0;
-}
-
-/* A row of 0 marks the time at which a chain began, so it keeps its own. */
-bool provisional_keep_times(struct database *d, json_t *rows)
-{
-    json_t *differences = json_array();
-    bool has_memory = differences != NULL;
-    for (size_t i = 0; has_memory && i < json_array_size(rows); i++) {
-        json_t *row = json_array_get(rows, i);
-        if (is_difference(row) && strcmp(export_row_text(row, EXPORT_CHANGE), "0") != 0)
-            has_memory = json_array_append(differences, row) == 0;
-    }
-    json_t *stored = has_memory ? store_read_earlier_difference(d, differences) : NULL;
-    for (size_t i = 0; has_memory && i < json_array_size(stored); i++)
-        has_memory = keep_time(json_array_get(differences, i), json_array_get(json_array_get(stored, i), 0));
-    const bool is_ok = has_memory ? stored != NULL : driver_fail(d, "%s", err_text(ERR_NOMEM));
-    json_decref(differences);
-    json_decref(stored);
-    return is_ok;
-}
-
-/* --- A page of budgets --- */
-
-/* New voters start a new chain although nothing was lost, as when a node was replaced. */
-static bool says_nothing(const json_t *due, const json_t *latest)
-{
-    const json_t *row = json_array_get(due, 0);
-    return json_array_size(due) == 1 && latest && is_unlisted(row) &&
-           strcmp(export_row_text(row, EXPORT_CHANGE), "0") == 0 && !detail_of(row, "merged") &&
-           json_equal(json_array_get(row, EXPORT_PARENT_CHAIN), json_array_get(latest, EXPORT_CHAIN)) &&
-           json_equal(json_array_get(row, EXPORT_PARENT_SEQ), json_array_get(latest, EXPORT_SEQ));
-}
-
-static bool predates_ledger(const json_t *latest, const json_t *due)
-{
-    const char *since = detail_of(json_array_get(due, 0), "since");
-    int64_t since_ms, at_ms;
-    return since && bytes_to_int64(bytes_of_text(since), &since_ms) == ERR_OK &&
-           database_time_read(export_row_text(latest, EXPORT_AT), &at_ms) && at_ms < since_ms;
-}
-
-struct comparison {
-    const json_t *item, *due, *latest;
-    bool has_other_regions;
+struct update {
+    struct database *database;
+    struct due_context context;
+    int64_t forgotten_ms;
+    json_t *ended, *added; /* provisional rows */
 };
 
-/* Whether the database has later rows that are still in effect, although the item's region has not received them. */
-static bool check_outdated(struct database *d, const struct comparison *c, bool *ret_is_outdated)
+struct comparison {
+    const json_t *item, *due;
+    const json_t *latest, *stored; /* the database's latest row of a step, and its provisional rows */
+    const char *chain;             /* these three are of the node's latest row */
+    int64_t seq, at_ms;
+};
+
+static bool follows_latest(const struct comparison *c)
 {
-    const char *chain = ask_text(c->item, "chain");
-    const int64_t seq = json_integer_value(json_object_get(c->item, "seq"));
-    if (!c->latest || json_is_true(json_object_get(c->item, "reset")))
+    return strcmp(c->chain ? c->chain : "", export_row_text(c->latest, EXPORT_CHAIN)) == 0 &&
+           c->seq == export_row_integer(c->latest, EXPORT_SEQ);
+}
+
+static const char *detail_of_first(const struct comparison *c, const char *name)
+{
+    return export_row_detail(json_array_get(c->due, 0), name);
+}
+
+static bool merges_latest(const struct comparison *c)
+{
+    const char *merged = detail_of_first(c, "merged");
+    struct bytes names = bytes_of_text(merged ? merged : "");
+    for (struct row_name name; row_name_take(&names, &name);) {
+        if (strcmp(name.chain, export_row_text(c->latest, EXPORT_CHAIN)) == 0)
+            return name.seq >= export_row_integer(c->latest, EXPORT_SEQ);
+    }
+    return false;
+}
+
+/* Whether the database has later rows that are still in effect, although the item's region has not received them. */
+static bool check_outdated(const struct update *u, const struct comparison *c, bool *ret_is_outdated)
+{
+    if (!c->latest || json_is_true(json_object_get(c->item, "reset")) || merges_latest(c) ||
+        export_row_ms(c->latest) < u->forgotten_ms)
         *ret_is_outdated = false;
-    else if (!chain)
-        *ret_is_outdated = c->has_other_regions && !predates_ledger(c->latest, c->due);
-    else if (strcmp(chain, export_row_text(c->latest, EXPORT_CHAIN)) == 0)
-        *ret_is_outdated = export_row_integer(c->latest, EXPORT_SEQ) > seq;
+    else if (!c->chain)
+        *ret_is_outdated = u->context.has_other_regions && export_row_ms(c->latest) >= u->context.since_ms;
+    else if (strcmp(c->chain, export_row_text(c->latest, EXPORT_CHAIN)) == 0)
+        *ret_is_outdated = export_row_integer(c->latest, EXPORT_SEQ) > c->seq;
     else
-        return store_has_row(d, c->latest, chain, seq, ret_is_outdated);
+        return store_has_row(u->database, c->latest, c->chain, c->seq, ret_is_outdated);
     return true;
 }
 
-/* A row of 0 that follows the item's latest one. A statement then names the missing rows, and has the right balance. */
-static bool add_checkpoint(json_t *due, const json_t *item, const json_t *budget)
+/* Whether a step has run since the survey began, so that its rows may still wait. Those may be only the due ones. */
+static bool has_waiting_rows(const struct update *u, const struct comparison *c)
 {
-    const json_int_t seq = json_integer_value(json_object_get(item, "seq"));
-    json_t *source = json_pack(
-        "{s:s,s:O,s:s,s:I,s:O,s:s,s:s,s:O,s:O,s:O,s:I}", "budget", "", "db", json_array_get(budget, EXPORT_DB), "chain",
-        PROVISIONAL_CHAIN, "seq", seq + (seq < INT64_MAX), "at_ms", json_object_get(item, "at_ms"), "type", "unlisted",
-        "change", "0", "balance", json_object_get(item, "balance"), "purchased", json_object_get(item, "purchased"),
-        "parent_chain", json_object_get(item, "chain"), "parent_seq", seq);
-    json_t *row = source ? export_row_from_node(source) : NULL;
-    json_decref(source);
-    return json_array_append_new(due, row) == 0 &&
-           json_array_set(row, EXPORT_BUDGET, json_array_get(budget, EXPORT_BUDGET)) == 0;
+    const json_t *last = json_array_get(c->stored, json_array_size(c->stored) - 1);
+    return !follows_latest(c) && (c->at_ms >= u->context.survey_ms ||
+                                  (last && json_array_size(c->due) == 0 && c->at_ms == export_row_ms(last) &&
+                                   c->seq == export_row_integer(last, EXPORT_SEQ)));
 }
 
-/* Whether the database has lost the budget's latest rows, as in a restore. Those since the survey began may still wait.
- */
-static bool lacks_rows(const json_t *item, const json_t *latest, int64_t survey_ms)
+static bool plan_item(struct update *u, const struct comparison *c, const json_t *budget)
 {
-    int64_t at_ms;
-    return ask_integer(item, "at_ms", &at_ms) && at_ms < survey_ms &&
-           export_row_integer(latest, EXPORT_SEQ) < json_integer_value(json_object_get(item, "seq"));
-}
-
-struct update {
-    json_t *stored, *latest; /* of the page's budgets, as store.h returns them */
-    json_t *budgets, *rows;  /* what is to be replaced */
-};
-
-static bool plan_item(struct database *d, const struct due_page *page, size_t index, bool has_other_regions,
-                      struct update *u)
-{
-    json_t *due = json_array_get(page->rows, index);
-    const json_t *item = json_array_get(page->items, index), *stored = json_array_get(u->stored, index);
-    const struct comparison c = { item, due, json_array_get(json_array_get(u->latest, index), 0), has_other_regions };
-    if (json_array_size(due) == 0 && lacks_rows(item, c.latest, page->survey_ms) &&
-        !add_checkpoint(due, item, json_array_get(page->budgets, index)))
-        return driver_fail(d, "cannot store a budget's balance: it is malformed, or memory is short");
-    for (size_t i = 0; i < json_array_size(due); i++) {
-        if (!keep_time(json_array_get(due, i), json_array_get(stored, i)))
-            return driver_fail(d, "%s", err_text(ERR_NOMEM));
-    }
-    if (json_object_get(item, "error") || json_equal(stored, due)) return true;
+    const struct due_context *context = &u->context;
+    const json_t *first = json_array_get(c->stored, 0);
+    char since[INT128_TEXT_BYTES];
+    struct provisional_chain chain = { budget,
+                                       c->item,
+                                       c->due,
+                                       .since = int128_text(context->since_ms, since),
+                                       .closed_ms = context->closed_ms,
+                                       .found_ms = context->now_ms };
     bool is_outdated;
-    if (!check_outdated(d, &c, &is_outdated)) return false;
-    const bool is_empty = says_nothing(due, c.latest);
-    if (is_outdated || (is_empty && json_array_size(stored) == 0)) return true;
-    return (json_array_append(u->budgets, json_array_get(page->budgets, index)) == 0 &&
-            (is_empty || json_array_extend(u->rows, due) == 0)) ||
-           driver_fail(d, "%s", err_text(ERR_NOMEM));
+    if (json_object_get(c->item, "error") || has_waiting_rows(u, c)) return true;
+    if (!check_outdated(u, c, &is_outdated)) return false;
+    if (is_outdated) return true;
+    const bool continues = first && provisional_chain_has_origin(&chain, first);
+    if (continues) chain.last = json_array_get(c->stored, json_array_size(c->stored) - 1);
+    /* If the database has lost the latest rows, the mark names them as missing, and restores the balance. */
+    if (json_array_size(c->due) == 0 && !continues && c->seq > export_row_integer(c->latest, EXPORT_SEQ))
+        chain.found_ms = c->at_ms;
+    const json_t *last = continues ? chain.last : c->latest;
+    const bool lacks_topups = last && !export_row_detail(last, "expiring") && detail_of_first(c, "topups_listed");
+    const bool changes_line =
+        !follows_latest(c) || detail_of_first(c, "merged") || (first && export_row_ms(first) < context->closed_ms);
+    chain.needs_mark = lacks_topups || (!continues && changes_line);
+    return ((continues || json_array_extend(u->ended, (json_t *)c->stored) == 0) &&
+            provisional_chain_extend(&chain, u->added)) ||
+           driver_fail(u->database, "cannot store a budget's balance: it is malformed, or memory is short");
 }
 
-bool provisional_apply(struct database *d, const struct due_page *page, bool has_other_regions)
+bool provisional_apply(struct database *d, const struct due_page *page, struct due_context context)
 {
-    struct update u = { store_read_provisional(d, page->budgets), NULL, json_array(), json_array() };
-    if (u.stored) u.latest = store_read_latest(d, page->budgets);
-    bool is_ok = u.latest != NULL;
-    for (size_t i = 0; is_ok && i < json_array_size(page->items); i++)
-        is_ok = plan_item(d, page, i, has_other_regions, &u);
-    is_ok = is_ok && store_replace_provisional(d, u.budgets, u.rows);
-    json_decref(u.stored);
-    json_decref(u.latest);
-    json_decref(u.budgets);
-    json_decref(u.rows);
+    if (json_array_size(page->items) == 0) return true;
+    struct update u = { d, context, .ended = json_array(), .added = json_array() };
+    json_t *stored = store_read_provisional(d, page->budgets);
+    json_t *latest = stored ? store_read_latest(d, page->budgets) : NULL;
+    bool is_ok = latest && state_read_time(d, STATE_FORGOTTEN, &u.forgotten_ms);
+    for (size_t i = 0; is_ok && i < json_array_size(page->items); i++) {
+        const json_t *item = json_array_get(page->items, i);
+        const struct comparison c = { item,
+                                      json_array_get(page->rows, i),
+                                      json_array_get(json_array_get(latest, i), 0),
+                                      json_array_get(stored, i),
+                                      ask_text(item, "chain"),
+                                      json_integer_value(json_object_get(item, "seq")),
+                                      json_integer_value(json_object_get(item, "at_ms")) };
+        is_ok = plan_item(&u, &c, json_array_get(page->budgets, i));
+    }
+    is_ok =
+        is_ok && store_end_provisional(d, u.ended, context.closed_ms) && store_add_rows(d, u.added, &(uint64_t){ 0 });
+    json_decref(stored);
+    json_decref(latest);
+    json_decref(u.ended);
+    json_decref(u.added);
     return is_ok;
 }

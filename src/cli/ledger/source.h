@@ -33,12 +33,13 @@ struct drain {
     enum claim claim;
     bool is_enabled, may_take_over;
     uint32_t page_halvings;
-    int64_t since_ms;  /* identifies the ledger */
-    int64_t time_ms;   /* the nodes' time in the latest response */
-    int64_t start_ms;  /* in the first one */
-    int64_t backlog;   /* the rows that waited then, less those read since */
-    bool is_caught_up; /* those rows are exported */
-    int64_t wanted_ms; /* the survey waits for the rows that were written until then; 0: it does not */
+    int64_t since_ms;   /* identifies the ledger */
+    int64_t checkpoint; /* for the next acknowledgement; 0: none */
+    int64_t time_ms;    /* the nodes' time in the latest response */
+    int64_t start_ms;   /* in the first one */
+    int64_t backlog;    /* the rows that waited then, less those read since */
+    bool is_caught_up;  /* those rows are exported */
+    int64_t wanted_ms;  /* the survey waits for the rows that were written until then; 0: it does not */
 };
 
 enum survey_phase { SURVEY_START, SURVEY_DRAIN_BEFORE, SURVEY_PAGES, SURVEY_DRAIN_AFTER, SURVEY_DONE };

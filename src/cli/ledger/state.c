@@ -17,6 +17,7 @@ bool state_read_consumer(struct database *d, char ret_name[CONSUMER_BYTES])
 struct stale_sources {
     const struct sources *sources;
     struct buffer names; /* of each one: its shard and its region, each with a NUL */
+    bool has_known;      /* one of them is not REGION_UNKNOWN */
 };
 
 static bool collect_stale(void *context, const char *const *columns)
@@ -24,6 +25,7 @@ static bool collect_stale(void *context, const char *const *columns)
     struct stale_sources *stale = context;
     if (sources_find(stale->sources, columns[0], columns[1])) return true;
     if (strcmp(columns[1], REGION_UNKNOWN) != 0 && sources_may_lack_region(stale->sources, columns[0])) return true;
+    stale->has_known |= strcmp(columns[1], REGION_UNKNOWN) != 0;
     for (int i = 0; i < 2; i++) buffer_bytes(&stale->names, bytes_of(columns[i], strlen(columns[i]) + 1));
     return true;
 }
@@ -43,6 +45,11 @@ static bool delete_stale(struct database *d, const struct sources *sources)
         is_ok = database_query(
             d, &(struct query){ "DELETE FROM quipu_ledger_state WHERE " IS_SOURCE, parameters, .parameters_count = 2 });
     }
+    int64_t now_ms = 0;
+    for (const struct source *s = sources->first; s; s = s->next) {
+        if (s->drain.time_ms > now_ms) now_ms = s->drain.time_ms;
+    }
+    is_ok = is_ok && (!stale.has_known || state_write_time(d, STATE_FORGOTTEN, now_ms));
     buffer_release(&stale.names);
     return is_ok;
 }
@@ -98,11 +105,31 @@ bool state_adopt_ledger(struct database *d, const struct sources *sources, const
                                               parameters, .parameters_count = 2 });
 }
 
-bool state_advance(struct database *d, const struct source *source, int64_t until_ms, int64_t now_ms)
+bool state_advance(struct database *d, const struct source *source, int64_t until_ms)
 {
-    const struct database_time until = database_time(until_ms), now = database_time(now_ms);
-    return database_query(d, &(struct query){ "UPDATE quipu_ledger_state SET value = $3 WHERE " IS_SOURCE
-                                              " AND (value < $3 OR value > $4)",
-                                              (const char *[]){ source->shard, source->region, until.text, now.text },
-                                              .parameters_count = 4 });
+    const struct database_time until = database_time(until_ms);
+    return database_query(
+        d, &(struct query){ "UPDATE quipu_ledger_state SET value = $3 WHERE " IS_SOURCE " AND value < $3",
+                            (const char *[]){ source->shard, source->region, until.text }, .parameters_count = 3 });
+}
+
+static bool keep_time(void *context, const char *const *columns)
+{
+    if (!database_time_read(columns[0], context)) *(int64_t *)context = 0;
+    return true;
+}
+
+bool state_read_time(struct database *d, const char *name, int64_t *ret_ms)
+{
+    *ret_ms = 0;
+    return database_query(d, &(struct query){ "SELECT value FROM quipu_ledger_state WHERE name = $1", &name, 1,
+                                              keep_time, .context = ret_ms });
+}
+
+bool state_write_time(struct database *d, const char *name, int64_t ms)
+{
+    const struct database_time time = database_time(ms);
+    return database_query(d, &(struct query){ "INSERT INTO quipu_ledger_state VALUES ($1, '', '', $2) ON CONFLICT "
+                                              "(name, shard, region) DO UPDATE SET value = excluded.value",
+                                              (const char *[]){ name, time.text }, .parameters_count = 2 });
 }

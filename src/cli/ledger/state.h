@@ -20,7 +20,13 @@ MUST_USE bool state_write_sources(struct database *d, const struct sources *sour
 MUST_USE bool state_adopt_ledger(struct database *d, const struct sources *sources, const struct source *source,
                                  bool *ret_is_occupied);
 
-/* The time does not go back, unless it lies after `now_ms`, as when a clock was ahead. */
-MUST_USE bool state_advance(struct database *d, const struct source *source, int64_t until_ms, int64_t now_ms);
+/* The time does not go back. */
+MUST_USE bool state_advance(struct database *d, const struct source *source, int64_t until_ms);
+
+#define STATE_CLOSED_UNTIL "closed_until" /* see closing.h */
+#define STATE_FORGOTTEN "forgotten"       /* when a source last left the list, perhaps with rows that no other has */
+/* 0 if it was never written. */
+MUST_USE bool state_read_time(struct database *d, const char *name, int64_t *ret_ms);
+MUST_USE bool state_write_time(struct database *d, const char *name, int64_t ms);
 
 #endif

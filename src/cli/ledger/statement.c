@@ -1,18 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* statement: prints one budget's entries in a period, as they are read. lineage_period.h decides what they count. */
+/* statement: prints one budget's entries in a period as they are read, or those of one request, or the sums of their
+ * meters. period.h decides what they count. */
 #include "cli/ledger/actions.h"
 
-#include "cli/ledger/lineage_uncertainty.h"
-#include "cli/ledger/statement_report.h"
+#include "cli/ledger/breaks.h"
+#include "cli/ledger/statement_meters.h"
 #include "cli/ledger/statement_rows.h"
 #include "cli/ledger/stored_text.h"
 #include "cli/meters/usage.h"
 #include "cli/transfer/row_writer.h"
+#include "os/text.h"
 
 #include <inttypes.h>
-#include <stdio.h>
-
-#define LISTED_BREAKS_MAX 100u
 
 struct total {
     uint64_t rows;
@@ -21,15 +20,16 @@ struct total {
 
 struct statement {
     struct ledger_report report;
+    enum { SHOW_ENTRIES, SHOW_REQUEST, SHOW_METERS } view;
     const char *budget;
-    int64_t from_ms, to_ms;
+    const char *id; /* for SHOW_REQUEST, as it is stored */
+    struct period period;
     struct statement_rows rows;
-    struct lineage lineage;
     bool is_for_terminal;
     struct total totals[ENTRY_TYPES];
-    struct chain_break breaks[LISTED_BREAKS_MAX];
-    uint64_t breaks_count;
-    struct uncertainty opening_uncertainty, closing_uncertainty;
+    struct statement_meters meters;
+    decimal unmetered; /* the changes that may be costs with meters, but have no rows */
+    struct breaks breaks;
 };
 
 /* False after a message. */
@@ -42,57 +42,60 @@ static bool read_period(struct statement *s)
         return output_error(r->out, "give one period: --month, or --from and --to");
     if (flags->month && !usage_read_month(r->out, flags->month, first, next)) return false;
     if (!ledger_report_read_time(r, flags->month ? "--month" : "--from", flags->month ? first : flags->from,
-                                 &s->from_ms) ||
-        !ledger_report_read_time(r, flags->month ? "--month" : "--to", flags->month ? next : flags->to, &s->to_ms))
+                                 &s->period.from_ms) ||
+        !ledger_report_read_time(r, flags->month ? "--month" : "--to", flags->month ? next : flags->to,
+                                 &s->period.to_ms))
         return false;
-    return s->from_ms < s->to_ms || output_error(r->out, "the period is empty: --to must be later than --from");
+    return s->period.from_ms < s->period.to_ms ||
+           output_error(r->out, "the period is empty: --to must be later than --from");
+}
+
+static bool read_view(struct statement *s)
+{
+    const struct options *o = s->report.o;
+    s->view = o->flags.by ? SHOW_METERS : o->flags.request_id ? SHOW_REQUEST : SHOW_ENTRIES;
+    if (o->flags.by && o->flags.request_id) return output_error(s->report.out, "give either --by or --id");
+    return !o->flags.by || strcmp(o->flags.by, "meter") == 0 ||
+           output_refuse(s->report.out, "--by", o->flags.by, "meter");
 }
 
 /* Entries */
 
-struct marks_text {
-    char text[80];
-};
-
-static struct marks_text name_marks(unsigned marks)
+static void print_entry(struct statement *s, const struct lineage_row *row, const json_t *meters)
 {
-    static const char *const names[] = { "provisional", "rolled_back", "resent", "duplicate",
-                                         "merged",      "adjusted",    "break" };
-    struct marks_text result = { "" };
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
-        const size_t len = strlen(result.text);
-        if (marks & 1U << i) snprintf(result.text + len, sizeof result.text - len, "%s%s", len ? " " : "", names[i]);
-    }
-    return result;
-}
-
-static void print_entry(void *context, const struct period_entry *entry)
-{
-    struct statement *s = context;
     struct ledger_report *r = &s->report;
-    const struct lineage_row *row = entry->row;
     char seq[INT128_TEXT_BYTES];
-    json_t *meters = row->meters ? json_loads(row->meters, 0, NULL) : NULL;
-    if (row->meters && !json_is_array(meters) && !s->rows.invalid[0])
-        snprintf(s->rows.invalid, sizeof s->rows.invalid,
-                 "the row with chain %s and seq %" PRId64 " has invalid meters", row->summary.name.chain,
-                 row->summary.name.seq);
-    s->totals[row->summary.type].rows += entry->is_counted;
-    lineage_add(&s->lineage, &s->totals[row->summary.type].change, entry->change);
     ledger_report_word(r, ledger_report_time(r, row->summary.at_ms).text);
     ledger_report_word(r, entry_type_name(row->summary.type));
     ledger_report_stored_text(r, row->id);
     ledger_report_word(r, row->has_amount ? ledger_amount_text(row->amount).text : NULL);
-    ledger_report_word(r, ledger_amount_text(entry->change).text);
-    ledger_report_word(r, ledger_amount_text(entry->balance).text);
-    ledger_report_word(r, entry->marks ? name_marks(entry->marks).text : NULL);
+    ledger_report_word(r, ledger_amount_text(row->booking.change).text);
+    ledger_report_word(r, ledger_amount_text(row->booking.balance).text);
+    ledger_report_word(r, row->booking.marks ? entry_marks_text(row->booking.marks).text : NULL);
     ledger_report_stored_text(r, row->user_name);
     ledger_report_pairs(r, meters);
     ledger_report_pairs(r, row->detail);
-    json_decref(meters);
     if (s->is_for_terminal) return;
     ledger_report_stored_text(r, row->summary.name.chain);
     ledger_report_integer(r, int128_text(row->summary.name.seq, seq));
+}
+
+static void add_entry(void *context, const struct lineage_row *row)
+{
+    struct statement *s = context;
+    const struct row_summary *summary = &row->summary;
+    char seq[INT128_TEXT_BYTES];
+    if (s->view == SHOW_REQUEST && (!row->id || strcmp(row->id, s->id) != 0)) return;
+    s->totals[summary->type].rows += lineage_row_is_counted(row);
+    rows_add(&s->rows.source, &s->totals[summary->type].change, row->booking.change);
+    if (summary->type == ENTRY_UNLISTED && summary->name.seq > 1)
+        rows_add(&s->rows.source, &s->unmetered, row->booking.change);
+    json_t *meters = row->meters ? json_loads(row->meters, 0, NULL) : NULL;
+    if ((row->meters && !json_is_array(meters)) ||
+        (s->view == SHOW_METERS && !statement_meters_add(&s->meters, &s->rows.source, row, meters)))
+        statement_rows_refuse(&s->rows, summary->name.chain, int128_text(summary->name.seq, seq), "meters");
+    if (s->view != SHOW_METERS) print_entry(s, row, meters);
+    json_decref(meters);
 }
 
 /* The opening or closing balance, as a row of a table. */
@@ -111,44 +114,17 @@ static void print_balance(struct statement *s, const char *type, int64_t at_ms, 
 
 static void note_break(void *context, const struct chain_break *found)
 {
-    struct statement *s = context;
-    if (s->breaks_count < LISTED_BREAKS_MAX) s->breaks[s->breaks_count] = *found;
-    s->breaks_count++;
+    breaks_add(&((struct statement *)context)->breaks, found);
 }
 
-struct reason {
-    char text[200];
-};
-
-static struct reason describe_break(const struct chain_break *b)
+static void note_losses(struct statement *s)
 {
-    struct reason reason = { "" };
-    const int64_t other = b->other.seq, previous = b->row.name.seq - 1;
-    if (b->kind == BREAK_MISSING_ROWS && other == 0)
-        snprintf(reason.text, sizeof reason.text, "the earlier rows of its chain are missing");
-    else if (b->kind == BREAK_MISSING_ROWS && other + 1 == previous)
-        snprintf(reason.text, sizeof reason.text, "the row with seq %" PRId64 " is missing", previous);
-    else if (b->kind == BREAK_MISSING_ROWS)
-        snprintf(reason.text, sizeof reason.text, "the rows with seq %" PRId64 " to %" PRId64 " are missing", other + 1,
-                 previous);
-    else if (b->kind == BREAK_MISSING_PARENT || b->kind == BREAK_MISSING_MERGED)
-        snprintf(reason.text, sizeof reason.text, "%s %s:%" PRId64 " is missing",
-                 b->kind == BREAK_MISSING_PARENT ? "its parent" : "the merged row", b->other.chain, other);
-    else if (b->kind == BREAK_SEQ)
-        snprintf(reason.text, sizeof reason.text, "its seq is repeated: it follows seq %" PRId64, other);
-    else
-        snprintf(reason.text, sizeof reason.text, "its balance is %s, but the previous one plus its change is %s",
-                 ledger_amount_text(b->row.balance).text, ledger_amount_text(b->expected).text);
-    return reason;
-}
-
-static void report_breaks(const struct statement *s)
-{
-    const uint64_t listed = lesser(s->breaks_count, LISTED_BREAKS_MAX), others = s->breaks_count - listed;
-    for (const struct chain_break *b = s->breaks; b < s->breaks + listed; b++)
-        (void)output_error(s->report.out, "break at the row %s:%" PRId64 " of %s: %s", b->row.name.chain,
-                           b->row.name.seq, ledger_report_time(&s->report, b->row.at_ms).text, describe_break(b).text);
-    if (others > 0) (void)output_error(s->report.out, "and %" PRIu64 " more break%s", others, output_plural(others));
+    const struct loss *losses = (const void *)s->report.losses.ptr;
+    struct row_summary row;
+    for (size_t i = 0; s->breaks.count == 0 && i < s->report.losses.len / sizeof *losses; i++) {
+        if (loss_affects_budget(&losses[i], &s->rows.source, s->period.from_ms, s->period.to_ms, &row))
+            breaks_add_loss(&s->breaks, &losses[i], &row);
+    }
 }
 
 /* Uncertain balances */
@@ -161,7 +137,7 @@ static void print_json_uncertainty(const struct ledger_report *r, const char *ba
     else
         buffer_printf(&r->out->text, "{\"change\":\"%s\",\"from\":\"%s\",\"to\":\"%s\"}",
                       ledger_amount_text(u->change).text, ledger_report_time(r, u->from_ms).text,
-                      ledger_report_time(r, u->row.at_ms).text);
+                      ledger_report_time(r, u->to_ms).text);
 }
 
 static void warn_of_uncertainty(const struct ledger_report *r, const char *balance, const struct uncertainty *u)
@@ -171,25 +147,30 @@ static void warn_of_uncertainty(const struct ledger_report *r, const char *balan
                        "warning: the %s balance may lack some or all of an unlisted change of %s, which happened "
                        "between %s and %s",
                        balance, ledger_amount_text(u->change).text, ledger_report_time(r, u->from_ms).text,
-                       ledger_report_time(r, u->row.at_ms).text);
+                       ledger_report_time(r, u->to_ms).text);
 }
 
 /* The parts around the entries */
 
-static void print_start(struct statement *s, decimal opening)
+static void print_start(void *context, decimal opening)
 {
+    struct statement *s = context;
     struct ledger_report *r = &s->report;
     r->sheet = (struct sheet){ .titles = { "AT", "TYPE", "ID", "AMOUNT", "CHANGE", "BALANCE", "MARK", "USER_NAME",
                                            "METERS", "DETAIL", s->is_for_terminal ? NULL : "CHAIN", "SEQ" } };
+    if (s->view == SHOW_METERS) r->sheet = (struct sheet){ .titles = { "METER", "AMOUNT" } };
     if (r->format == REPORT_JSON) {
         row_write_json_member(&r->out->text, "{\"budget", bytes_of_text(s->budget));
         buffer_printf(&r->out->text, ",\"db\":%s", s->rows.db);
-        ledger_report_json_time(r, ",\"from\":", s->from_ms);
-        ledger_report_json_time(r, ",\"to\":", s->to_ms);
-        buffer_printf(&r->out->text, ",\"opening\":\"%s\",\"rows\":", ledger_amount_text(opening).text);
+        ledger_report_json_time(r, ",\"from\":", s->period.from_ms);
+        ledger_report_json_time(r, ",\"to\":", s->period.to_ms);
+        if (s->view == SHOW_ENTRIES)
+            buffer_printf(&r->out->text, ",\"opening\":\"%s\"", ledger_amount_text(opening).text);
+        buffer_text(&r->out->text, s->view == SHOW_METERS ? ",\"meters\":" : ",\"rows\":");
     }
     ledger_report_begin_rows(r);
-    if (r->format != REPORT_JSON) print_balance(s, "opening", s->from_ms, opening, NULL);
+    if (r->format != REPORT_JSON && s->view == SHOW_ENTRIES)
+        print_balance(s, "opening", s->period.from_ms, opening, NULL);
 }
 
 static void print_totals(const struct statement *s)
@@ -206,7 +187,7 @@ static void print_totals(const struct statement *s)
     sheet_end(&sheet, s->report.out);
 }
 
-static void print_json_summary(const struct statement *s, decimal closing)
+static void print_json_summary(const struct statement *s)
 {
     struct buffer *text = &s->report.out->text;
     const char *separator = "";
@@ -217,76 +198,85 @@ static void print_json_summary(const struct statement *s, decimal closing)
                       s->totals[type].rows, ledger_amount_text(s->totals[type].change).text);
         separator = ",";
     }
-    buffer_printf(text, "},\"closing\":\"%s\",\"breaks\":[", ledger_amount_text(closing).text);
-    for (const struct chain_break *b = s->breaks; b < s->breaks + lesser(s->breaks_count, LISTED_BREAKS_MAX); b++)
-        buffer_printf(text, "%s{\"at\":\"%s\",\"chain\":\"%s\",\"seq\":%" PRId64 ",\"reason\":\"%s\"}",
-                      b > s->breaks ? "," : "", ledger_report_time(&s->report, b->row.at_ms).text, b->row.name.chain,
-                      b->row.name.seq, describe_break(b).text);
-    buffer_printf(text, "],\"breaks_count\":%" PRIu64, s->breaks_count);
-    print_json_uncertainty(&s->report, "opening", &s->opening_uncertainty);
-    print_json_uncertainty(&s->report, "closing", &s->closing_uncertainty);
+    buffer_u8(text, '}');
+    if (s->view == SHOW_ENTRIES)
+        buffer_printf(text, ",\"closing\":\"%s\"", ledger_amount_text(s->period.closing.balance).text);
+    breaks_print_json(&s->breaks);
+    if (s->view != SHOW_ENTRIES) return;
+    print_json_uncertainty(&s->report, "opening", &s->period.opening.uncertainty);
+    print_json_uncertainty(&s->report, "closing", &s->period.closing.uncertainty);
 }
 
-static int print_end(struct statement *s, decimal closing)
+static int print_end(struct statement *s)
 {
     struct ledger_report *r = &s->report;
-    if (r->format != REPORT_JSON)
-        print_balance(s, "closing", s->to_ms, closing, r->not_final[0] ? "not_final" : "final");
+    if (s->view == SHOW_METERS) statement_meters_print(&s->meters, r);
+    if (s->view == SHOW_ENTRIES && r->format != REPORT_JSON)
+        print_balance(s, "closing", s->period.to_ms, s->period.closing.balance,
+                      r->not_final[0] ? "not_final" : "final");
     ledger_report_end_rows(r);
-    if (r->format == REPORT_JSON) print_json_summary(s, closing);
-    if (s->is_for_terminal) print_totals(s);
+    if (r->format == REPORT_JSON) print_json_summary(s);
+    if (s->view == SHOW_ENTRIES && s->is_for_terminal) print_totals(s);
     const int status = ledger_report_end(r);
     if (status == EXIT_FAILED) return status;
-    warn_of_uncertainty(r, "opening", &s->opening_uncertainty);
-    warn_of_uncertainty(r, "closing", &s->closing_uncertainty);
-    report_breaks(s);
-    return s->breaks_count > 0 ? EXIT_BREAK : status;
+    if (s->view == SHOW_ENTRIES) {
+        warn_of_uncertainty(r, "opening", &s->period.opening.uncertainty);
+        warn_of_uncertainty(r, "closing", &s->period.closing.uncertainty);
+    }
+    if (s->view == SHOW_METERS && s->unmetered != 0)
+        (void)output_error(r->out, "warning: the sums lack the meters of unlisted changes, which add up to %s",
+                           ledger_amount_text(s->unmetered).text);
+    return breaks_report(&s->breaks, status);
 }
 
 static int print_statement(struct statement *s, const char *stored_budget)
 {
     char db[INT128_TEXT_BYTES];
-    struct period period = { 0 };
+    struct row_source *source = &s->rows.source;
     statement_rows_init(&s->rows, s->report.database, stored_budget, int128_text(s->report.o->db, db));
-    enum err err = lineage_init(&s->lineage, &s->rows.source);
-    if (err == ERR_OK) err = period_init(&period, &s->lineage, s->from_ms, s->to_ms);
-    if (err == ERR_OK) {
-        s->opening_uncertainty = uncertainty_find(&period, s->from_ms);
-        err = s->lineage.err;
+    if (rows_latest(source, ROWS_ALL, LINEAGE_END_MS).name.seq == 0) rows_fail(source, ERR_NOT_FOUND);
+    s->period.closed_ms = s->report.closed_ms;
+    period_walk(&s->period);
+    note_losses(s);
+    if (source->err == ERR_OK && (s->view != SHOW_REQUEST || s->report.rows_count > 0)) return print_end(s);
+    buffer_clear(&s->report.out->text);
+    if (source->err != ERR_OK) {
+        (void)statement_rows_report(&s->rows, s->report.out);
+        return EXIT_FAILED;
     }
-    if (err == ERR_OK) {
-        print_start(s, period.balance);
-        err = period_walk(&period, &(struct period_visitor){ print_entry, note_break, s });
-    }
-    if (err == ERR_OK) {
-        s->closing_uncertainty = uncertainty_find(&period, s->to_ms);
-        err = s->lineage.err;
-    }
-    if (err != ERR_OK) {
-        buffer_clear(&s->report.out->text);
-        (void)statement_rows_report(&s->rows, s->report.out, err);
-    }
-    const int status = err == ERR_OK ? print_end(s, period.balance) : EXIT_FAILED;
-    period_release(&period);
-    lineage_release(&s->lineage);
-    return status;
+    (void)output_error(s->report.out, "the budget has no row with the id \"%s\"%s",
+                       text_brief(s->report.o->flags.request_id).text,
+                       s->period.from_ms > 0 || s->report.has_end ? " in this period" : "");
+    return breaks_report(&s->breaks, EXIT_FAILED);
+}
+
+static const char *store_text(const char *text, struct buffer *stored)
+{
+    stored_text_encode(bytes_of_text(text ? text : ""), stored);
+    buffer_u8(stored, '\0');
+    return stored->failed ? NULL : (const char *)stored->ptr;
 }
 
 int ledger_statement(const struct options *o, struct output *out, const struct ledger_operands *operands)
 {
-    struct statement s = { .budget = operands->budget, .to_ms = LINEAGE_END_MS };
-    struct buffer stored = { 0 };
-    int status = ledger_report_init(&s.report, o, out) && read_period(&s) ? EXIT_OK : EXIT_USAGE;
+    struct buffer stored_budget = { 0 }, stored_id = { 0 };
+    struct statement s = { .budget = operands->budget,
+                           .id = store_text(o->flags.request_id, &stored_id),
+                           .period = { &s.rows.source, .to_ms = LINEAGE_END_MS, print_start, add_entry, note_break,
+                                       &s },
+                           .breaks.report = &s.report };
+    const char *budget = store_text(s.budget, &stored_budget);
+    int status = ledger_report_init(&s.report, o, out) && read_period(&s) && read_view(&s) ? EXIT_OK : EXIT_USAGE;
     s.is_for_terminal = s.report.format == REPORT_TABLE && out->table;
-    if (status == EXIT_OK) status = ledger_report_open(&s.report, operands->database, s.to_ms);
-    stored_text_encode(bytes_of_text(s.budget), &stored);
-    buffer_u8(&stored, '\0');
-    if (status == EXIT_OK && buffer_end(&stored) != ERR_OK) {
+    if (status == EXIT_OK) status = ledger_report_open(&s.report, operands->database, s.period.to_ms);
+    if (status == EXIT_OK && (!budget || !s.id)) {
         (void)output_error(out, "%s", err_text(ERR_NOMEM));
         status = EXIT_FAILED;
     }
-    if (status == EXIT_OK) status = print_statement(&s, (const char *)stored.ptr);
-    buffer_release(&stored);
+    if (status == EXIT_OK) status = print_statement(&s, budget);
+    buffer_release(&stored_budget);
+    buffer_release(&stored_id);
+    statement_meters_release(&s.meters);
     ledger_report_release(&s.report);
     return status;
 }

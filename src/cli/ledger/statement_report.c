@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/ledger/statement_report.h"
 
-#include "cli/ledger/lineage_row.h"
+#include "cli/ledger/losses.h"
+#include "cli/ledger/state.h"
+#include "cli/ledger/statement_rows.h"
 #include "cli/ledger/stored_text.h"
 #include "cli/transfer/cell.h"
 #include "cli/transfer/row_writer.h"
@@ -67,15 +69,6 @@ static void decide_finality(struct ledger_report *r, int64_t to_ms, int64_t star
                  ledger_report_time(r, complete_ms).text);
 }
 
-/* Every query follows an index. PostgreSQL's statistics cannot tell that one budget has millions of rows, so it might
- * sort them all to find the last. */
-static bool prefer_indexes(struct database *d)
-{
-    return database_kind(d) == DATABASE_SQLITE ||
-           database_run(d, "SELECT set_config(name, 'off', true) FROM unnest(ARRAY['jit', 'enable_sort', "
-                           "'enable_seqscan', 'enable_bitmapscan']) AS name");
-}
-
 int ledger_report_open(struct ledger_report *r, const char *location, int64_t to_ms)
 {
     char error[DATABASE_ERROR_BYTES];
@@ -84,12 +77,13 @@ int ledger_report_open(struct ledger_report *r, const char *location, int64_t to
         (void)output_error(r->out, "%s", error);
         return EXIT_FAILED;
     }
-    if (!database_begin(r->database) || !prefer_indexes(r->database) ||
+    if (!database_begin(r->database) || !statement_rows_prefer_indexes(r->database) ||
+        !state_read_time(r->database, STATE_CLOSED_UNTIL, &r->closed_ms) || !losses_read(r->database, &r->losses) ||
         !database_ledger_start(r->database, &start_ms) || !database_complete_until(r->database, &complete_ms)) {
         (void)output_error(r->out, "%s", database_error(r->database));
         return EXIT_FAILED;
     }
-    decide_finality(r, to_ms, start_ms, complete_ms);
+    decide_finality(r, to_ms, start_ms, complete_ms > r->closed_ms ? complete_ms : r->closed_ms);
     return EXIT_OK;
 }
 
@@ -99,6 +93,7 @@ void ledger_report_release(struct ledger_report *r)
     sheet_release(&r->sheet);
     buffer_release(&r->zone_file);
     buffer_release(&r->scratch);
+    buffer_release(&r->losses);
 }
 
 /* Output */
@@ -210,17 +205,14 @@ static void put_pair(struct buffer *text, const char *name, const json_t *value)
     if (json_is_string(value)) stored_text_decode(bytes_of_text(json_string_value(value)), text);
 }
 
-/* The two databases order an object's members differently. */
-static void put_members_by_name(struct buffer *text, const json_t *object)
+const char *ledger_report_next_name(const json_t *object, const char *previous)
 {
-    for (const char *previous = NULL, *next = NULL;; previous = next, next = NULL) {
-        for (void *at = json_object_iter((json_t *)object); at; at = json_object_iter_next((json_t *)object, at)) {
-            const char *name = json_object_iter_key(at);
-            if ((!previous || strcmp(name, previous) > 0) && (!next || strcmp(name, next) < 0)) next = name;
-        }
-        if (!next) return;
-        put_pair(text, next, json_object_get(object, next));
+    const char *next = NULL;
+    for (void *at = json_object_iter((json_t *)object); at; at = json_object_iter_next((json_t *)object, at)) {
+        const char *name = json_object_iter_key(at);
+        if ((!previous || strcmp(name, previous) > 0) && (!next || strcmp(name, next) < 0)) next = name;
     }
+    return next;
 }
 
 static int append_json(const char *part, size_t len, void *text)
@@ -249,7 +241,9 @@ void ledger_report_pairs(struct ledger_report *r, const json_t *value)
         r->out->text.failed |= json_dump_callback(value, append_json, begin_scratch(r), flags) != 0;
         put_scratch(r);
     } else {
-        put_members_by_name(begin_scratch(r), value);
+        (void)begin_scratch(r);
+        for (const char *name = NULL; (name = ledger_report_next_name(value, name));)
+            put_pair(&r->scratch, name, json_object_get(value, name));
         for (size_t i = 0; i < json_array_size(value); i++) {
             const json_t *meter = json_array_get(value, i);
             put_pair(&r->scratch, json_string_value(json_object_get(meter, "name")), json_object_get(meter, "amount"));

@@ -17,6 +17,8 @@ struct ledger_report {
     enum report_format format;
     struct time_zone zone;
     struct database *database;
+    int64_t closed_ms;
+    struct buffer losses; /* struct loss */
     bool has_end;
     char not_final[256]; /* the reason; empty if the period is final */
 
@@ -48,6 +50,8 @@ void ledger_report_integer(struct ledger_report *r, const char *digits);
 void ledger_report_stored_text(struct ledger_report *r, const char *stored);
 /* An object of strings, or an array of meters. */
 void ledger_report_pairs(struct ledger_report *r, const json_t *value);
+/* The member whose name sorts next, or first after NULL. The two databases order an object's members differently. */
+const char *ledger_report_next_name(const json_t *object, const char *previous);
 void ledger_report_end_rows(struct ledger_report *r);
 
 /* Says whether the period is final, and ends a JSON object. Returns an exit status. */

@@ -2,6 +2,7 @@
 #include "cli/ledger/store.h"
 
 #include "cli/ledger/driver.h"
+#include "cli/ledger/ledger_sql.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -18,82 +19,55 @@
 #define FOR_EACH_BUDGET(lookup)                                                                                        \
     "SELECT place, " EXPORT_COLUMNS " FROM " GIVEN_BUDGETS ", LATERAL (" lookup " OFFSET 0) found ORDER BY seq"
 
-#define POSTGRESQL_ADD_ROWS                                                                                            \
+#define GIVEN_ROWS                                                                                                     \
     "WITH given (" EXPORT_COLUMNS ") AS (SELECT item->>0, (item->>1)::integer, item->>2, (item->>3)::bigint, "         \
     "  (item->>4)::timestamptz, item->>5, item->>6, (item->>7)::numeric, nullif(item->8, 'null'), item->>9, "          \
     "  (item->>10)::numeric, (item->>11)::numeric, (item->>12)::numeric, nullif(item->13, 'null'), item->>14, "        \
-    "  (item->>15)::bigint FROM " ITEMS "), "                                                                          \
-    "superseded AS (DELETE FROM quipu_ledger WHERE provisional AND (budget, db) IN ("                                  \
-    "  SELECT budget, db FROM given g WHERE g.chain <> '" PROVISIONAL_CHAIN "' AND CASE "                              \
-    "  WHEN (SELECT bool_or((parent_chain = g.chain AND parent_seq >= g.seq) IS TRUE) FROM quipu_ledger "              \
-    "        WHERE provisional AND budget = g.budget AND db = g.db) IS FALSE "                                         \
-    "  THEN (SELECT 1 FROM quipu_ledger "                                                                              \
-    "        WHERE (budget, db, at, chain, seq) = (g.budget, g.db, g.at, g.chain, g.seq)) IS NULL END)) "              \
-    "INSERT INTO quipu_ledger (" EXPORT_COLUMNS ", provisional) "                                                      \
-    "SELECT *, chain = '" PROVISIONAL_CHAIN "' FROM given ON CONFLICT DO NOTHING"
-
-#define POSTGRESQL_DELETE_PROVISIONAL                                                                                  \
-    "DELETE FROM quipu_ledger WHERE provisional AND (budget, db) IN (SELECT name, number FROM " GIVEN_BUDGETS ")"
+    "  (item->>15)::bigint FROM " ITEMS ") "
+#define IS_GIVEN " given g WHERE (l.budget, l.db, l.at, l.chain, l.seq) = (g.budget, g.db, g.at, g.chain, g.seq)"
 
 /* --- SQLite. A statement runs once for each item, with its values as $1 to $16 and its place as $17. Without
  * statistics, SQLite would prefer the primary key to the partial index, and read all rows of a budget. --- */
 
-#define OWN_PROVISIONAL "quipu_ledger INDEXED BY quipu_ledger_provisional WHERE provisional AND budget = $1 AND db = $2"
-
-#define SQLITE_DELETE_SUPERSEDED                                                                                       \
-    "DELETE FROM " OWN_PROVISIONAL " AND $3 <> '" PROVISIONAL_CHAIN "' "                                               \
-    "AND NOT EXISTS (SELECT 1 FROM " OWN_PROVISIONAL " AND parent_chain = $3 AND parent_seq >= $4) "                   \
-    "AND NOT EXISTS (SELECT 1 FROM quipu_ledger WHERE (budget, db, at, chain, seq) = ($1, $2, $5, $3, $4))"
-
-#define SQLITE_INSERT_ROW                                                                                              \
-    "INSERT INTO quipu_ledger (" EXPORT_COLUMNS ", provisional) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, "     \
-    "$11, $12, $13, $14, $15, $16, $3 = '" PROVISIONAL_CHAIN "') ON CONFLICT DO NOTHING"
+#define HAS_KEY " WHERE (budget, db, at, chain, seq) = ($1, $2, $5, $3, $4)"
 
 /* --- Both --- */
 
+#define INSERT_ROWS "INSERT INTO quipu_ledger (" EXPORT_COLUMNS ", provisional) "
+#define STEP_ROWS(name, number)                                                                                        \
+    " FROM quipu_ledger WHERE budget = " name " AND db = " number                                                      \
+    " AND chain NOT IN ('" LINEAGE_PROVISIONAL "', '" LINEAGE_CORRECTIONS "')"
 #define FROM_LATEST(name, number)                                                                                      \
-    " FROM quipu_ledger WHERE budget = " name " AND db = " number " AND NOT provisional AND at = ("                    \
-    "SELECT at FROM quipu_ledger WHERE budget = " name " AND db = " number " AND NOT provisional "                     \
-    "ORDER BY at DESC LIMIT 1) ORDER BY seq DESC LIMIT 1"
-
-#define EARLIER_DIFFERENCE(name, number, chain, seq, at)                                                              \
-    " WHERE (type = 'unlisted' OR type = 'delete') AND budget = " name " AND db = " number " AND at <= " at           \
-    " AND seq <= " seq " AND chain IN (" chain ", '" PROVISIONAL_CHAIN "') ORDER BY at DESC, seq DESC LIMIT 1"
-
-/* It skips through the primary key, so its time does not depend on the number of rows. */
-#define SELECT_BUDGETS                                                                                                 \
-    "WITH RECURSIVE names (name, position) AS ("                                                                       \
-    "  SELECT (SELECT min(budget) FROM quipu_ledger WHERE budget > $1), 1 UNION ALL"                                   \
-    "  SELECT (SELECT min(budget) FROM quipu_ledger WHERE budget > name), position + 1 FROM names"                     \
-    "  WHERE name IS NOT NULL AND position < 1000), "                                                                  \
-    "budgets (name, number) AS ("                                                                                      \
-    "  SELECT name, -1 FROM names WHERE name IS NOT NULL UNION ALL"                                                    \
-    "  SELECT name, (SELECT min(db) FROM quipu_ledger WHERE budget = name AND db > number) FROM budgets"               \
-    "  WHERE number IS NOT NULL) "                                                                                     \
-    "SELECT name, number FROM budgets WHERE number >= 0 ORDER BY name, number"
+    STEP_ROWS(name, number) " AND at = (SELECT at" STEP_ROWS(name, number) " ORDER BY at DESC LIMIT 1)"                \
+    " ORDER BY seq DESC LIMIT 1"
 /* clang-format on */
 
 struct statement {
     const char *postgresql, *sqlite;
-    const char *sqlite_before; /* or NULL */
 };
 
-/* A row supersedes no provisional rows if they follow from it, or if it is stored already. */
-static const struct statement add_rows = { POSTGRESQL_ADD_ROWS, SQLITE_INSERT_ROW, SQLITE_DELETE_SUPERSEDED };
-static const struct statement delete_provisional = { POSTGRESQL_DELETE_PROVISIONAL,
-                                                     .sqlite = "DELETE FROM " OWN_PROVISIONAL };
+static const struct statement add_rows = {
+    GIVEN_ROWS INSERT_ROWS "SELECT *, chain = '" PROVISIONAL_CHAIN "' FROM given ON CONFLICT DO NOTHING", INSERT_ROWS
+    "VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $3 = '" PROVISIONAL_CHAIN
+    "') ON CONFLICT DO NOTHING"
+};
+static const struct statement delete_rows = { GIVEN_ROWS "DELETE FROM quipu_ledger l USING" IS_GIVEN,
+                                              "DELETE FROM quipu_ledger" HAS_KEY };
+static const struct statement set_details = { GIVEN_ROWS "UPDATE quipu_ledger l SET detail = g.detail FROM" IS_GIVEN,
+                                              "UPDATE quipu_ledger SET detail = $14" HAS_KEY };
+static const struct statement unmark_rows = { GIVEN_ROWS "UPDATE quipu_ledger l SET provisional = false FROM" IS_GIVEN,
+                                              "UPDATE quipu_ledger SET provisional = false" HAS_KEY };
 static const struct statement select_provisional = {
     FOR_EACH_BUDGET("SELECT * FROM quipu_ledger WHERE provisional AND budget = name AND db = number"),
-    .sqlite = "SELECT $17, " EXPORT_COLUMNS " FROM " OWN_PROVISIONAL " ORDER BY seq"
+    "SELECT $17, " EXPORT_COLUMNS " FROM quipu_ledger INDEXED BY quipu_ledger_provisional "
+    "WHERE provisional AND budget = $1 AND db = $2 ORDER BY seq"
 };
 static const struct statement select_latest = { FOR_EACH_BUDGET("SELECT *" FROM_LATEST("name", "number")),
-                                                .sqlite = "SELECT $17, " EXPORT_COLUMNS FROM_LATEST("$1", "$2") };
-
-static const struct statement select_difference = {
-    FOR_EACH_BUDGET("SELECT * FROM quipu_ledger" EARLIER_DIFFERENCE("name", "number", "item->>2", "(item->>3)::bigint",
-                                                                    "(item->>4)::timestamptz")),
-    .sqlite = "SELECT $17, " EXPORT_COLUMNS
-              " FROM quipu_ledger INDEXED BY quipu_ledger_events" EARLIER_DIFFERENCE("$1", "$2", "$3", "$4", "$5")
+                                                "SELECT $17, " EXPORT_COLUMNS FROM_LATEST("$1", "$2") };
+static const struct statement select_same = {
+    FOR_EACH_BUDGET("SELECT * FROM quipu_ledger WHERE (budget, db, at, chain, seq) = "
+                    "(name, number, (item->>4)::timestamptz, item->>2, (item->>3)::bigint)"),
+    "SELECT $17, " EXPORT_COLUMNS " FROM quipu_ledger" HAS_KEY
 };
 
 static bool fail_without_memory(struct database *d)
@@ -130,8 +104,7 @@ static bool run_with_item(struct database *d, const struct statement *statement,
     query.sql = statement->sqlite;
     query.parameters = parameters;
     query.parameters_count = EXPORT_COLUMNS_COUNT + 1;
-    const struct query before = { statement->sqlite_before, parameters, .parameters_count = query.parameters_count };
-    is_ok = is_ok && (!before.sql || database_query(d, &before)) && database_query(d, &query);
+    is_ok = is_ok && database_query(d, &query);
     for (size_t i = 0; i < EXPORT_COLUMNS_COUNT; i++) free(documents[i]);
     return is_ok;
 }
@@ -153,10 +126,28 @@ bool store_add_rows(struct database *d, const json_t *rows, uint64_t *ret_added)
     return run_with_items(d, &add_rows, rows, (struct query){ .changes = ret_added });
 }
 
-bool store_replace_provisional(struct database *d, const json_t *budgets, const json_t *rows)
+bool store_delete_rows(struct database *d, const json_t *rows)
 {
-    return run_with_items(d, &delete_provisional, budgets, (struct query){ 0 }) &&
-           run_with_items(d, &add_rows, rows, (struct query){ 0 });
+    return run_with_items(d, &delete_rows, rows, (struct query){ 0 });
+}
+
+bool store_set_details(struct database *d, const json_t *rows)
+{
+    return run_with_items(d, &set_details, rows, (struct query){ 0 });
+}
+
+bool store_end_provisional(struct database *d, const json_t *rows, int64_t closed_ms)
+{
+    json_t *closed = json_array(), *open = json_array();
+    bool is_ok = true;
+    for (size_t i = 0; is_ok && i < json_array_size(rows); i++) {
+        json_t *row = json_array_get(rows, i);
+        is_ok = json_array_append(export_row_ms(row) < closed_ms ? closed : open, row) == 0 || fail_without_memory(d);
+    }
+    is_ok = is_ok && run_with_items(d, &unmark_rows, closed, (struct query){ 0 }) && store_delete_rows(d, open);
+    json_decref(closed);
+    json_decref(open);
+    return is_ok;
 }
 
 struct collection {
@@ -202,9 +193,27 @@ json_t *store_read_provisional(struct database *d, const json_t *budgets)
     return read_rows(d, &select_provisional, budgets);
 }
 
-json_t *store_read_earlier_difference(struct database *d, const json_t *rows)
+json_t *store_read_same(struct database *d, const json_t *rows)
 {
-    return read_rows(d, &select_difference, rows);
+    return read_rows(d, &select_same, rows);
+}
+
+static bool keep_seq(void *context, const char *const *columns)
+{
+    if (!columns[0] || bytes_to_int64(bytes_of_text(columns[0]), context) != ERR_OK) *(int64_t *)context = 0;
+    return true;
+}
+
+bool store_read_late_seq(struct database *d, const json_t *row, int64_t *ret_seq)
+{
+    char db[INT128_TEXT_BYTES];
+    const char *const parameters[] = { export_row_text(row, EXPORT_BUDGET),
+                                       int128_text(export_row_integer(row, EXPORT_DB), db),
+                                       export_row_text(row, EXPORT_AT), export_row_text(row, EXPORT_CHAIN) };
+    return database_query(
+        d, &(struct query){ "SELECT max(seq) FROM quipu_ledger WHERE budget = $1 AND db = $2 AND at > $3 "
+                            "AND chain = $4 AND " HAS_DETAIL("occurred_at"),
+                            parameters, 4, keep_seq, ret_seq, .is_long = true });
 }
 
 static bool note_row(void *context, const char *const *columns)
@@ -238,6 +247,8 @@ json_t *store_list_budgets(struct database *d, const char *after)
 {
     struct collection c = { .array = json_array() };
     c.has_failed = !c.array;
-    const struct query query = { SELECT_BUDGETS, &after, 1, .row = collect_budget, .context = &c };
+    const struct query query = { BUDGETS_AFTER
+                                 " SELECT budget, db FROM budgets WHERE db IS NOT NULL ORDER BY budget, db",
+                                 &after, 1, .row = collect_budget, .context = &c };
     return finish_collection(d, &c, !c.has_failed && database_query(d, &query));
 }

@@ -9,20 +9,26 @@
 #include "cli/ledger/database.h"
 #include "cli/ledger/export_row.h"
 
-/* Inserts the rows that are new, and deletes the provisional rows that they supersede. */
+/* Inserts the rows that are new. */
 MUST_USE bool store_add_rows(struct database *d, const json_t *rows, uint64_t *ret_added);
+MUST_USE bool store_delete_rows(struct database *d, const json_t *rows);
+/* Gives the stored rows the `detail` of these. */
+MUST_USE bool store_set_details(struct database *d, const json_t *rows);
+/* For provisional rows that no longer apply. Those before closed_ms only lose their mark, and the others are deleted.
+ */
+MUST_USE bool store_end_provisional(struct database *d, const json_t *rows, int64_t closed_ms);
 
-/* Deletes the provisional rows of the budgets, and inserts these. */
-MUST_USE bool store_replace_provisional(struct database *d, const json_t *budgets, const json_t *rows);
+/* These return a new array with an array of rows for each item, or NULL after a failure. */
 
-/* Both return a new array with an array of rows for each budget, or NULL after a failure. The first gives the latest
- * row that is not provisional, if there is one. The second gives the provisional rows, in order. */
+/* The latest row that a step has written, if there is one. */
 json_t *store_read_latest(struct database *d, const json_t *budgets);
+/* The provisional rows, in order. */
 json_t *store_read_provisional(struct database *d, const json_t *budgets);
+/* The row with the same key, if there is one. */
+json_t *store_read_same(struct database *d, const json_t *rows);
 
-/* Likewise for each row: the latest `unlisted` or `delete` row up to it, of its chain or provisional. */
-json_t *store_read_earlier_difference(struct database *d, const json_t *rows);
-
+/* The highest seq of the late rows in this row's chain, or 0. It reads all of the budget's later rows. */
+MUST_USE bool store_read_late_seq(struct database *d, const json_t *row, int64_t *ret_seq);
 /* Whether the budget has a row with this chain and seq. It may read all of the budget's rows. */
 MUST_USE bool store_has_row(struct database *d, const json_t *budget, const char *chain, int64_t seq, bool *ret_has);
 

@@ -2,6 +2,7 @@
 #include "cli/ledger/survey.h"
 
 #include "cli/ask.h"
+#include "cli/ledger/closing.h"
 #include "cli/ledger/drain.h"
 #include "cli/ledger/provisional.h"
 #include "os/clock.h"
@@ -44,11 +45,13 @@ static enum turn fail_unexpected(const struct source *s, struct request *r)
     return TURN_NODE_FAILED;
 }
 
-static enum turn finish(struct exporter *e, struct source *s, int64_t now_ms)
+static enum turn finish(struct exporter *e, struct source *s, const struct ledger_page *page)
 {
     struct database *d = e->database;
-    if (!database_begin(d) || !state_write_sources(d, &e->sources) ||
-        !state_advance(d, s, s->survey.start_ms - CLOCK_MARGIN_MS, now_ms) || !database_commit(d))
+    int64_t closed_ms;
+    if (!drain_begin(e, s, page, &closed_ms) || !state_write_sources(d, &e->sources) ||
+        !state_advance(d, s, s->survey.start_ms - CLOCK_MARGIN_MS) || !closing_catch_up(d, page->time_ms, &closed_ms) ||
+        !database_commit(d))
         return TURN_DATABASE_FAILED;
     s->survey.phase = SURVEY_DONE;
     e->progress_ms = clock_ms();
@@ -72,7 +75,7 @@ static enum turn await_rows(struct exporter *e, struct source *s, const struct l
         s->drain.retry.due_ms = lesser(s->drain.retry.due_ms, clock_ms() + REPLICATION_PAUSE_MS);
         return TURN_DONE;
     }
-    if (survey->phase == SURVEY_DRAIN_AFTER) return finish(e, s, page->time_ms);
+    if (survey->phase == SURVEY_DRAIN_AFTER) return finish(e, s, page);
     survey->phase = SURVEY_PAGES;
     return TURN_DONE;
 }
@@ -138,19 +141,20 @@ static enum turn store_page(struct exporter *e, struct source *s, const json_t *
 {
     json_t *cursor = json_object_get(response, "cursor");
     struct due_page page;
-    int64_t time_ms;
+    struct due_context context = { s->survey.start_ms, s->drain.since_ms,
+                                   .has_other_regions = has_other_regions(&e->sources, s) };
     enum turn turn = TURN_DONE;
-    if (!due_page_read(json_object_get(response, "budgets"), s->survey.db, s->survey.start_ms, &page) ||
-        !ask_integer(response, "time_ms", &time_ms) || (cursor && !json_is_string(cursor)) ||
+    if (!due_page_read(json_object_get(response, "budgets"), s->survey.db, &page) ||
+        !ask_integer(response, "time_ms", &context.now_ms) || (cursor && !json_is_string(cursor)) ||
         json_equal(cursor, s->survey.cursor)) {
         turn = fail_unexpected(s, r);
-    } else if (!provisional_apply(e->database, &page, has_other_regions(&e->sources, s)) ||
-               !database_commit(e->database)) {
+    } else if (!closing_catch_up(e->database, context.now_ms, &context.closed_ms) ||
+               !provisional_apply(e->database, &page, context) || !database_commit(e->database)) {
         turn = TURN_DATABASE_FAILED;
     } else {
         warn_of_damage(e, &page);
         vanished_note_listed(&e->vanished, page.budgets);
-        advance(e, &s->survey, cursor, time_ms);
+        advance(e, &s->survey, cursor, context.now_ms);
     }
     due_page_release(&page);
     return turn;

@@ -2,6 +2,7 @@
 #include "cli/ledger/vanished.h"
 
 #include "base/alloc.h"
+#include "cli/ledger/closing.h"
 #include "cli/ledger/driver.h"
 #include "os/entropy.h"
 
@@ -85,7 +86,7 @@ static bool add_deletions(struct database *d, const json_t *budgets, const char 
             continue;
         is_ok = json_array_append_new(rows, deletion_after(last, at)) == 0 || driver_fail(d, "%s", err_text(ERR_NOMEM));
     }
-    is_ok = is_ok && store_replace_provisional(d, NULL, rows);
+    is_ok = is_ok && store_add_rows(d, rows, &(uint64_t){ 0 });
     json_decref(latest);
     json_decref(provisional);
     json_decref(rows);
@@ -94,10 +95,13 @@ static bool add_deletions(struct database *d, const json_t *budgets, const char 
 
 bool vanished_check_page(struct vanished *v, struct database *d, int64_t survey_ms)
 {
-    json_t *budgets = database_begin(d) ? store_list_budgets(d, export_row_text(v->position, EXPORT_BUDGET)) : NULL;
+    int64_t closed_ms;
+    if (!database_begin(d) || !closing_catch_up(d, survey_ms, &closed_ms)) return false;
+    json_t *budgets = store_list_budgets(d, export_row_text(v->position, EXPORT_BUDGET));
     if (!budgets) return false;
+    const struct database_time at = database_time(survey_ms > closed_ms ? survey_ms : closed_ms);
     json_t *unlisted = select_unlisted(v, budgets);
-    const bool is_ok = unlisted ? add_deletions(d, unlisted, database_time(survey_ms).text) && database_commit(d)
+    const bool is_ok = unlisted ? add_deletions(d, unlisted, at.text) && database_commit(d)
                                 : driver_fail(d, "%s", err_text(ERR_NOMEM));
     if (is_ok) {
         json_decref(v->position);

@@ -1,0 +1,203 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/ledger/intake.h"
+
+#include "base/alloc.h"
+#include "cli/ledger/driver.h"
+#include "cli/ledger/lineage_table.h"
+
+struct page_budget {
+    json_t *provisional; /* its stored rows, without those that are replaced */
+    bool ends_provisional, has_late;
+    int64_t next_ms; /* for rule (3) */
+};
+
+struct late_chain {
+    bool is_read;
+    int64_t stored_seq; /* of its last late row */
+};
+
+struct page_row {
+    uint32_t budget;
+    enum { ROW_NEW, ROW_STORED, ROW_LATE } state;
+};
+
+struct intake {
+    struct database *database;
+    json_t *rows;
+    int64_t closed_ms;
+    struct page_row *states;
+    struct lineage_table budgets, late_chains;
+    json_t *provisional; /* of all budgets */
+    json_t *replaced;    /* provisional rows, by rule (2) */
+};
+
+static bool has_memory(const struct intake *in, bool is_allocated)
+{
+    return is_allocated || driver_fail(in->database, "%s", err_text(ERR_NOMEM));
+}
+
+static struct row_digest budget_key(const json_t *row)
+{
+    const struct row_digest db = { .low = (uint64_t)export_row_integer(row, EXPORT_DB) };
+    return row_digest_add(db, bytes_of_text(export_row_text(row, EXPORT_BUDGET)));
+}
+
+static struct page_budget *budget_at(const struct intake *in, size_t row_index)
+{
+    return lineage_table_at(&in->budgets, in->states[row_index].budget);
+}
+
+static bool read_provisional(struct intake *in)
+{
+    json_t *budgets = json_array();
+    bool is_ok = budgets != NULL;
+    for (size_t i = 0; is_ok && i < json_array_size(in->rows); i++) {
+        json_t *row = json_array_get(in->rows, i);
+        const struct page_budget *budget = lineage_table_add(&in->budgets, budget_key(row));
+        is_ok = budget && (in->budgets.count == json_array_size(budgets) ||
+                           json_array_append_new(budgets, json_pack("[O,O]", json_array_get(row, EXPORT_BUDGET),
+                                                                    json_array_get(row, EXPORT_DB))) == 0);
+        if (is_ok) in->states[i].budget = (uint32_t)(budget - (struct page_budget *)lineage_table_at(&in->budgets, 0));
+    }
+    if (has_memory(in, is_ok)) in->provisional = store_read_provisional(in->database, budgets);
+    for (uint32_t i = 0; i < json_array_size(in->provisional); i++)
+        *(struct page_budget *)lineage_table_at(&in->budgets, i) =
+            (struct page_budget){ json_array_get(in->provisional, i), .next_ms = INT64_MAX };
+    json_decref(budgets);
+    return in->provisional != NULL;
+}
+
+static bool is_backdated(const struct intake *in, const json_t *row)
+{
+    return strcmp(export_row_text(row, EXPORT_AT), database_time(in->closed_ms).text) < 0;
+}
+
+/* Inserting any other row again does nothing. */
+static bool has_side_effects(const struct intake *in, size_t index)
+{
+    return json_array_size(budget_at(in, index)->provisional) > 0 || is_backdated(in, json_array_get(in->rows, index));
+}
+
+/* Rule (4). */
+static bool find_stored(struct intake *in)
+{
+    json_t *doubtful = json_array();
+    bool is_ok = doubtful != NULL;
+    for (size_t i = 0; is_ok && i < json_array_size(in->rows); i++)
+        is_ok = !has_side_effects(in, i) || json_array_append(doubtful, json_array_get(in->rows, i)) == 0;
+    json_t *stored = has_memory(in, is_ok) ? store_read_same(in->database, doubtful) : NULL;
+    for (size_t i = 0, k = 0; k < json_array_size(stored); i++) {
+        if (json_array_get(in->rows, i) == json_array_get(doubtful, k) &&
+            json_array_size(json_array_get(stored, k++)) > 0)
+            in->states[i].state = ROW_STORED;
+    }
+    is_ok = stored != NULL;
+    json_decref(doubtful);
+    json_decref(stored);
+    return is_ok;
+}
+
+static bool is_equal(const json_t *row, const json_t *provisional)
+{
+    static const enum export_column columns[] = { EXPORT_SEQ,     EXPORT_AT,        EXPORT_TYPE,
+                                                  EXPORT_ID,      EXPORT_AMOUNT,    EXPORT_CHANGE,
+                                                  EXPORT_BALANCE, EXPORT_PURCHASED, EXPORT_USER_NAME };
+    for (size_t i = 0; i < sizeof columns / sizeof *columns; i++) {
+        if (!json_equal(json_array_get(row, columns[i]), json_array_get(provisional, columns[i]))) return false;
+    }
+    return export_row_has_detail(row, "merged", export_row_detail(provisional, "merged")) &&
+           export_row_has_detail(row, "since", export_row_detail(provisional, "since"));
+}
+
+/* Rules (2) to (4). */
+static bool place_backdated(struct intake *in, size_t index)
+{
+    json_t *row = json_array_get(in->rows, index);
+    struct page_budget *budget = budget_at(in, index);
+    json_t *first = json_array_get(budget->provisional, 0);
+    if (first && !budget->has_late && is_equal(row, first))
+        return has_memory(in, json_array_set(row, EXPORT_DETAIL, json_array_get(first, EXPORT_DETAIL)) == 0 &&
+                                  json_array_append(in->replaced, first) == 0 &&
+                                  json_array_remove(budget->provisional, 0) == 0);
+    const struct row_digest key = row_digest_add(budget_key(row), bytes_of_text(export_row_text(row, EXPORT_CHAIN)));
+    struct late_chain *chain = lineage_table_add(&in->late_chains, key);
+    if (!has_memory(in, chain) || !chain) return false;
+    if (!chain->is_read && !store_read_late_seq(in->database, row, &chain->stored_seq)) return false;
+    chain->is_read = true;
+    in->states[index].state = export_row_integer(row, EXPORT_SEQ) <= chain->stored_seq ? ROW_STORED : ROW_LATE;
+    budget->has_late |= in->states[index].state == ROW_LATE;
+    return true;
+}
+
+static bool place_row(struct intake *in, size_t index)
+{
+    json_t *row = json_array_get(in->rows, index);
+    struct page_budget *budget = budget_at(in, index);
+    const json_t *first = json_array_get(budget->provisional, 0);
+    const bool is_ancestor =
+        json_equal(json_array_get(first, EXPORT_PARENT_CHAIN), json_array_get(row, EXPORT_CHAIN)) &&
+        export_row_integer(first, EXPORT_PARENT_SEQ) >= export_row_integer(row, EXPORT_SEQ);
+    if (in->states[index].state == ROW_STORED) return true;
+    const bool is_placed = is_backdated(in, row) ? place_backdated(in, index)
+                                                 : has_memory(in, export_row_note_checked(row, in->closed_ms));
+    budget->ends_provisional |= in->states[index].state != ROW_STORED && !is_ancestor; /* rule (1) */
+    return is_placed;
+}
+
+/* Rule (3). It also removes the rows that are stored. */
+static bool date_late_rows(struct intake *in, const json_t *sources)
+{
+    bool is_ok = true;
+    for (size_t i = json_array_size(in->rows); is_ok && i-- > 0;) {
+        json_t *row = json_array_get(in->rows, i);
+        struct page_budget *budget = budget_at(in, i);
+        if (in->states[i].state == ROW_STORED) {
+            is_ok = json_array_remove(in->rows, i) == 0;
+        } else if (budget->has_late) {
+            int64_t at_ms = export_row_ms(row);
+            if (in->states[i].state == ROW_LATE) {
+                at_ms = json_integer_value(json_object_get(json_array_get(sources, i), "written_ms"));
+                if (at_ms > budget->next_ms) at_ms = budget->next_ms;
+                if (at_ms < in->closed_ms) at_ms = in->closed_ms;
+                is_ok = export_row_set_detail(row, "occurred_at", export_row_text(row, EXPORT_AT)) &&
+                        json_array_set_new(row, EXPORT_AT, json_string(database_time(at_ms).text)) == 0;
+            }
+            if (at_ms < budget->next_ms) budget->next_ms = at_ms;
+        }
+    }
+    return has_memory(in, is_ok);
+}
+
+static bool end_provisional(const struct intake *in)
+{
+    json_t *ended = json_array();
+    bool is_ok = ended != NULL;
+    for (uint32_t i = 0; is_ok && i < in->budgets.count; i++) {
+        const struct page_budget *budget = lineage_table_at(&in->budgets, i);
+        is_ok = !budget->ends_provisional || json_array_extend(ended, budget->provisional) == 0;
+    }
+    is_ok = has_memory(in, is_ok) && store_delete_rows(in->database, in->replaced) &&
+            store_end_provisional(in->database, ended, in->closed_ms);
+    json_decref(ended);
+    return is_ok;
+}
+
+bool intake_store(struct database *d, json_t *rows, const json_t *sources, int64_t closed_ms, uint64_t *ret_added)
+{
+    struct intake in = { d,
+                         rows,
+                         closed_ms,
+                         mem_alloc_zero(json_array_size(rows), sizeof *in.states),
+                         .budgets.value_bytes = sizeof(struct page_budget),
+                         .late_chains.value_bytes = sizeof(struct late_chain),
+                         .replaced = json_array() };
+    bool is_ok = has_memory(&in, in.states && in.replaced) && in.states && read_provisional(&in) && find_stored(&in);
+    for (size_t i = 0; is_ok && i < json_array_size(rows); i++) is_ok = place_row(&in, i);
+    is_ok = is_ok && date_late_rows(&in, sources) && end_provisional(&in) && store_add_rows(d, rows, ret_added);
+    mem_free(in.states);
+    lineage_table_release(&in.budgets);
+    lineage_table_release(&in.late_chains);
+    json_decref(in.provisional);
+    json_decref(in.replaced);
+    return is_ok;
+}
