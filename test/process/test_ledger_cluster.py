@@ -125,7 +125,9 @@ def test_a_failover_forks_the_chain_and_the_return_merges_it(cluster):
         client(west).charge("a", number, 1)
     rows = consumer.drain(west)
     assert brief(rows) == ["unlisted -5 = 94", "charge -1 = 93", "charge -1 = 92"]
-    assert (rows[0]["parent_chain"], rows[0]["detail"]) == (fork["chain"], {"merged": f"{unreplicated['chain']}:2"})
+    assert (rows[0]["parent_chain"], rows[0]["detail"]) == (fork["chain"], {
+        "merged": f"{unreplicated['chain']}:2", "topup_1": "pay", "topup_1_left": "94", "topups_listed": "all",
+        "expiring": "0"})
     assert len({row["chain"] for row in rows}) == 1
 
 

@@ -114,7 +114,9 @@ def test_renewals_and_expiries_have_their_own_times(node, api, clock, drain):  #
     assert list(zip(map(day, rows), brief(rows))) == list(zip(map(day, provisional), brief(provisional))) == [
         ("02-01 00:00", "expiry -70 = 5"), ("02-01 00:00", "renewal 100 = 105"), ("02-14 12:10", "expiry -5 = 100"),
         ("03-01 00:00", "expiry -100 = 0"), ("03-01 00:00", "renewal 100 = 100")]
-    assert (rows[2]["id"], rows[2]["detail"], rows[0]["detail"]) == ("trial", {"of": "topup"}, {"of": "allowance"})
+    assert (rows[2]["id"], rows[2]["detail"], rows[0]["detail"]) == (
+        "trial", {"of": "topup", "topup_1": "trial", "topup_1_left": "0", "expiring": "0"},
+        {"of": "allowance", "expiring": "5"})
     assert due(node)["a"]["rows"] == []
 
 
@@ -136,7 +138,7 @@ def test_carried_credit_expires_with_its_hold(api, clock, drain):  # noqa: F811
     api.charge("a", "x", 1)
     rows = drain()
     assert (brief(rows), day(rows[0]), rows[0]["detail"]) == (
-        ["expiry -20 = 100", "charge -1 = 99"], "01-16 12:10", {"of": "carried"})
+        ["expiry -20 = 100", "charge -1 = 99"], "01-16 12:10", {"of": "carried", "expiring": "0"})
 
 
 def test_abandoned_holds_do_not_move_an_earlier_expiry(node, api, clock, drain):  # noqa: F811
@@ -199,7 +201,7 @@ def test_an_import_lists_its_plan_and_balance(api, drain):
     assert brief(drain()) == ["plan 100 = 100", "unlisted -30 = 70", "topup 5 = 75", "plan 100 = 175"]
 
 
-def check_new_budget_follows(node, clock):  # noqa: F811
+def check_new_budget_follows(node, clock, is_upgraded=False):  # noqa: F811
     api = HttpBudgets(node)
     assert node.redis().keys() == []
     api.topup("a", "pay", 5)
@@ -207,7 +209,8 @@ def check_new_budget_follows(node, clock):  # noqa: F811
     api.charge("a", "x", 1)
     first, deletion, second, charge = rows = Consumer().drain(node)
     assert brief(rows) == ["topup 100 = 100", "delete -100 = 0", "topup 5 = 5", "charge -1 = 4"]
-    assert first["chain"] == deletion["chain"] == second["parent_chain"] != second["chain"] == charge["chain"]
+    assert first["chain"] == deletion["parent_chain" if is_upgraded else "chain"]
+    assert deletion["chain"] == second["parent_chain"] != second["chain"] == charge["chain"]
 
 
 @pytest.mark.parametrize("remove", [
@@ -232,7 +235,7 @@ def start_damaged(cluster, clock, name, *step):  # noqa: F811
 def test_a_new_budget_follows_the_deletion_of_a_damaged_one(cluster, clock):  # noqa: F811
     node = start_damaged(cluster, clock, "a", "topup", "pay", 100)
     RespBudgets(node).delete("a")
-    check_new_budget_follows(node, clock)
+    check_new_budget_follows(node, clock, is_upgraded=True)
 
 
 def test_a_large_budget_is_deleted_in_one_row(node, api, drain):
@@ -294,9 +297,11 @@ def test_a_full_ledger_summarizes_costs(cluster, clock):  # noqa: F811
     api.topup("a", "pay", 1)
     api.settle("a", "last", 7)
     rows = consumer.drain(node)[limit:] + due(node)["a"]["rows"]
-    assert [(row["type"], row["amount"], row.get("detail"), day(row)[:5]) for row in rows] == [
-        ("unlisted", "6", {"costs": "3"}, "01-15"), ("unlisted", "5", {"costs": "1"}, "01-16"),
-        ("topup", "1", None, "01-16"), ("unlisted", "7", {"costs": "1"}, "01-16")]
+    listed = {"topups_listed": "all", "expiring": "0"}
+    repaid = {"paid_topups": "1", "paid_cap": "-1", "topup_1": "pay", "topup_1_left": "0", "topup_1_paid": "1"}
+    assert [(row["type"], row["amount"], row["detail"], day(row)[:5]) for row in rows] == [
+        ("unlisted", "6", {"costs": "3", **listed}, "01-15"), ("unlisted", "5", {"costs": "1", **listed}, "01-16"),
+        ("topup", "1", {**repaid, "expiring": "0"}, "01-16"), ("unlisted", "7", {"costs": "1", **listed}, "01-16")]
     api.settle("a", "listed", 1)
     assert brief(consumer.drain(node)) == [f"unlisted -7 = {-limit - 17}", f"settle -1 = {-limit - 18}"]
     assert node.metric("quipu_ledger_unlisted_costs_total") == 5

@@ -88,7 +88,7 @@ static decimal effective_cap(const struct balance *b, decimal cap)
     return used > cap ? used : cap;
 }
 
-static decimal forgiven_use(const struct balance *b)
+decimal balance_forgiven_use(const struct balance *b)
 {
     return amount_within(b->cap_forgiven, lasting_paid(b));
 }
@@ -96,7 +96,7 @@ static decimal forgiven_use(const struct balance *b)
 /* What a refund can give back to purchased credit. */
 static decimal paid_without_forgiven(const struct balance *b)
 {
-    return lasting_paid(b) - forgiven_use(b);
+    return lasting_paid(b) - balance_forgiven_use(b);
 }
 
 decimal balance_purchased(const struct balance *b)
@@ -124,7 +124,7 @@ decimal balance_available(const struct balance *b, decimal cap)
 
 decimal balance_credit(const struct balance *b)
 {
-    return credits_balance(&b->terms.credits, b->topups + forgiven_use(b));
+    return credits_balance(&b->terms.credits, b->topups + balance_forgiven_use(b));
 }
 
 bool balance_has_contents(const struct balance *b)

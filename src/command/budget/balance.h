@@ -77,6 +77,8 @@ void balance_set_cap(struct balance *b, decimal cap);
 decimal balance_lasting_credit(const struct balance *b);
 /* What is left of the top-ups without a TTL. */
 decimal balance_purchased(const struct balance *b);
+/* The part of the cap's use that is forgiven, by rule (5). */
+decimal balance_forgiven_use(const struct balance *b);
 /* False if no built-in call has added a positive top-up. */
 bool balance_spent_since_topup(const struct balance *b, decimal *ret_spent);
 /* What a revocation or a negative top-up can take of those: also what they have repaid of the cap's use. */

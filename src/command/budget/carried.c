@@ -83,6 +83,7 @@ decimal carried_divide(struct carried *c, decimal cost, decimal *allowance_used)
     FOR_EACH_CARRY_OVER (c, o) {
         const decimal part = amount_within(o->amount, amount_within(cost, o->held_before - o->held) - paid);
         paid += part;
+        c->paid += part;
         if (o->is_of_allowance) *allowance_used += part;
         o->held_before = o->held = amount_within(o->held, c->held);
         o->amount = amount_within(o->amount - part, o->held - earlier);

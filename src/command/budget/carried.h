@@ -22,6 +22,7 @@ struct carried {
     int64_t last_number; /* 0: there has never been one */
     int64_t counted_ms;  /* the sums have the holds that were open at this time */
     decimal held;        /* by all open holds */
+    decimal paid;        /* by rule (3), since it was decoded */
     struct buffer items; /* struct carry_over, oldest first; the owner checks it for failure */
 };
 

@@ -72,15 +72,29 @@ static void begin_chain(struct chain *chain, struct ledger_row *first)
     chain->is_new = true;
 }
 
+/* Rule (5). Once a change without a row has followed the summarized costs, what they had left is unknown. */
+static bool lists_topups(const struct chain *chain, const struct ledger_row *row, bool is_first)
+{
+    const bool is_summary = row->type == LEDGER_UNLISTED && row->has_amount;
+    if (is_summary) return chain->is_summary_current;
+    return row->type == LEDGER_UNLISTED || chain->must_list || (is_first && !chain->only_continues);
+}
+
 /* Rule (1). The row takes the chain's detail. */
-static void append(struct chain *chain, struct ledger_row row)
+static void append(struct chain *chain, struct ledger_row row, struct row_cause cause)
 {
     struct budget_run *r = run_of(chain);
     struct chain_head *head = &chain->heads.latest;
-    if (chain->heads.succession != SUCCESSION_SAME_CHAIN || head->is_deleted) begin_chain(chain, &row);
+    const bool is_first = chain->heads.succession != SUCCESSION_SAME_CHAIN || head->is_deleted;
+    if (is_first) begin_chain(chain, &row);
+    const bool lists_all = lists_topups(chain, &row, is_first);
+    payers_describe(chain->payers, &row, cause, lists_all, &chain->detail);
+    chain->must_list &= !lists_all;
     head->position.seq++;
     head->at_ms = row.at_ms > head->at_ms ? row.at_ms : head->at_ms;
     head->balance += row.change;
+    head->purchased = row.purchased;
+    head->has_purchased = true;
     head->is_deleted = row.type == LEDGER_DELETE;
     row.position = head->position;
     row.at_ms = head->at_ms;
@@ -102,12 +116,14 @@ static void list_summarized_costs(struct chain *chain)
     if (costs.count == 0) return;
     chain->heads.latest.costs = (struct unlisted_costs){ 0 };
     add_detail(chain, "costs", bytes_of_text(int128_text(costs.count, digits)));
-    append(chain, (struct ledger_row){ .type = LEDGER_UNLISTED,
-                                       .at_ms = costs.latest_ms,
-                                       .has_amount = true,
-                                       .amount = costs.sum,
-                                       .change = -costs.sum,
-                                       .purchased = costs.purchased });
+    append(chain,
+           (struct ledger_row){ .type = LEDGER_UNLISTED,
+                                .at_ms = costs.latest_ms,
+                                .has_amount = true,
+                                .amount = costs.sum,
+                                .change = -costs.sum,
+                                .purchased = costs.purchased },
+           (struct row_cause){ 0 });
 }
 
 /* A row of the present, without a change. */
@@ -131,7 +147,8 @@ static void add_difference(struct chain *chain, int64_t at_ms, decimal change)
     struct ledger_row row = begin_row(chain, LEDGER_UNLISTED);
     row.at_ms = at_ms;
     row.change = change;
-    append(chain, row);
+    payers_skip(chain->payers);
+    append(chain, row, (struct row_cause){ 0 });
 }
 
 static void add_deletion(struct chain *chain, struct bytes user_name)
@@ -140,12 +157,12 @@ static void add_deletion(struct chain *chain, struct bytes user_name)
     row.change = -chain->heads.latest.balance;
     row.purchased = 0;
     row.user_name = user_name;
-    append(chain, row);
+    append(chain, row, (struct row_cause){ 0 });
 }
 
 /* --- The rows that are due --- */
 
-static void add_event(struct chain *chain, const struct credit_event *event)
+static void add_event(struct chain *chain, const struct credit_event *event, struct row_cause cause)
 {
     static const char *const sources[] = {
         [EVENT_ALLOWANCE_EXPIRY] = "allowance", [EVENT_TOPUP_EXPIRY] = "topup", [EVENT_CARRIED_EXPIRY] = "carried"
@@ -157,9 +174,9 @@ static void add_event(struct chain *chain, const struct credit_event *event)
     row.change = event->change;
     row.has_amount = is_renewal;
     row.amount = is_renewal ? event->change : 0;
-    if (event->kind == EVENT_TOPUP_EXPIRY) row.id = terms_find_topup_id(&chain->balance->terms, event->grant, &room);
+    if (event->kind == EVENT_TOPUP_EXPIRY) row.id = payers_find_id(chain->payers, event->grant, &room);
     if (!is_renewal) add_detail(chain, "of", bytes_of_text(sources[event->kind]));
-    append(chain, row);
+    append(chain, row, cause);
 }
 
 /* FLUSHDB, or a `delete` below `strict`, has removed its keys. */
@@ -167,6 +184,14 @@ static bool has_vanished(const struct chain *chain)
 {
     const struct chain_head *head = &chain->heads.latest;
     return head->position.chain != CHAIN_NONE && !head->is_deleted && !balance_has_contents(chain->balance);
+}
+
+/* Changes without a row can cancel out in the balance, such as a top-up and a cost of the same amount. */
+static bool may_have_missed_topups(const struct chain *chain)
+{
+    const struct chain_head *head = &chain->heads.latest;
+    const decimal purchased = head->costs.count > 0 ? head->costs.purchased : head->purchased;
+    return head->at_ms < run_of(chain)->ledger.enabled_ms || purchased != balance_purchased(chain->balance);
 }
 
 /* Rule (2). The terms divide an unknown cost before they end any credit, so the difference comes first. */
@@ -179,14 +204,18 @@ static void add_due_rows(struct chain *chain)
     const size_t count = list->len / sizeof *events;
     const bool is_opening = !chain->heads.exist;
     const int64_t opening_ms = r->ledger.enabled_ms < r->now_ms ? r->ledger.enabled_ms : r->now_ms;
-    if (has_vanished(chain)) add_deletion(chain, bytes_of(NULL, 0));
     size_t first = 0;
     while (is_opening && first < count && events[first].at_ms < opening_ms) first++;
+    payers_begin(chain->payers, first < count ? &events[first] : NULL, count - first);
+    chain->must_list = may_have_missed_topups(chain);
+    if (has_vanished(chain)) add_deletion(chain, bytes_of(NULL, 0));
     decimal difference = unexplained(chain);
     for (size_t i = first; i < count; i++) difference -= events[i].change;
     if (difference != 0)
         add_difference(chain, is_opening ? opening_ms : first < count ? events[first].at_ms : r->now_ms, difference);
-    for (size_t i = first; i < count; i++) add_event(chain, &events[i]);
+    if (chain->heads.latest.costs.purchased != balance_purchased(chain->balance)) list_summarized_costs(chain);
+    chain->is_summary_current = true;
+    for (size_t i = first; i < count; i++) add_event(chain, &events[i], (struct row_cause){ .event = &events[i] });
     REQUIRE(unexplained(chain) == 0);
 }
 
@@ -199,9 +228,12 @@ static bool read_heads(struct chain *chain, struct balance *b)
     if (!is_writable(chain) || !run_note(r, heads_read(r->context, b->name, heads))) return false;
     const bool is_ahead = heads->latest.at_ms > r->now_ms + AHEAD_MS_MAX;
     if (is_ahead) heads->latest.at_ms = 0;
+    chain->only_continues =
+        heads->succession == SUCCESSION_SAME_CHAIN && !is_ahead && !r->writes && !heads->latest.is_deleted;
     if (heads->succession == SUCCESSION_SAME_CHAIN && (is_ahead || !r->writes))
         heads->succession = SUCCESSION_NEW_CHAIN;
-    return true;
+    chain->payers = payers_new(b);
+    return chain->payers != NULL;
 }
 
 void chain_open(struct chain *chain, struct balance *b)
@@ -209,6 +241,8 @@ void chain_open(struct chain *chain, struct balance *b)
     if (!read_heads(chain, b)) return;
     chain->has_carried = b->terms.credits.carried.items.len > 0;
     add_due_rows(chain);
+    /* Their row lists the top-ups, which this step may change. */
+    if (!budget_step_only_spends(b->run->call->step)) list_summarized_costs(chain);
 }
 
 struct chain_preview chain_preview(struct chain *chain, struct balance *b)
@@ -246,14 +280,15 @@ static struct ledger_row begin_step_row(struct chain *chain, enum ledger_type ty
     return row;
 }
 
-static void append_with_meters(struct chain *chain, struct ledger_row row)
+static void append_with_meters(struct chain *chain, struct ledger_row row, const struct credit *credit)
 {
     const struct budget_call *call = run_of(chain)->call;
     struct buffer meters = { 0 };
     for (const struct named_meter *m = call->meters; m < call->meters + call->meters_count; m++)
         ledger_pair_add(&meters, m->name, bytes_of_text(word_of_amount(m->amount).text));
     row.meters = buffer_view(&meters);
-    if (run_note(run_of(chain), buffer_end(&meters))) append(chain, row);
+    if (run_note(run_of(chain), buffer_end(&meters)))
+        append(chain, row, (struct row_cause){ .is_step = true, .credit = credit });
     buffer_release(&meters);
 }
 
@@ -265,6 +300,7 @@ static void summarize_cost(struct chain *chain)
     if (costs->latest_ms / (int64_t)DAY_MS != r->now_ms / (int64_t)DAY_MS) list_summarized_costs(chain);
     *costs = (struct unlisted_costs){ costs->count + 1, r->now_ms, costs->sum + r->call->amount,
                                       balance_purchased(chain->balance) };
+    payers_skip(chain->payers);
     chain->has_changed = true;
     stats_add(r->context->service->stats, STAT_ledger_unlisted_costs, 1);
 }
@@ -283,7 +319,7 @@ void chain_add_cost(struct chain *chain)
     row.has_amount = true;
     row.amount = r->call->amount;
     row.change = -row.amount;
-    append_with_meters(chain, row);
+    append_with_meters(chain, row, NULL);
 }
 
 void chain_add_credit(struct chain *chain, enum ledger_type type, const struct credit *credit)
@@ -297,7 +333,7 @@ void chain_add_credit(struct chain *chain, enum ledger_type type, const struct c
     add_detail(chain, "revoke_id", call->arguments[ARGUMENT_REVOKE_ID]);
     if (type == LEDGER_TOPUP) add_time_detail(chain, "expires_at", credit->end_ms);
     if (credit->is_to_topups) add_detail(chain, "to", bytes_of_text("topups"));
-    append_with_meters(chain, row);
+    append_with_meters(chain, row, credit);
 }
 
 void chain_add_plan(struct chain *chain)
@@ -312,7 +348,7 @@ void chain_add_plan(struct chain *chain)
                    budget_argument_is_flag(i) ? bytes_of_text("true") : call->arguments[i]);
     }
     if (plan->stage == PLAN_SCHEDULED) add_time_detail(chain, "scheduled_for", plan->switch_ms);
-    append(chain, row);
+    append(chain, row, (struct row_cause){ .is_step = true });
 }
 
 void chain_add_unlisted(struct chain *chain)
@@ -346,6 +382,7 @@ void chain_release(struct chain *chain)
     buffer_release(&chain->heads.merged);
     buffer_release(&chain->rows);
     buffer_release(&chain->detail);
+    payers_free(chain->payers);
 }
 
 /* Carried credit lapses when its hold ends, or gets smaller. */
@@ -353,7 +390,7 @@ void chain_close(struct chain *chain)
 {
     if (is_writable(chain) && run_of(chain)->has_written) {
         const struct credit_event lapse = { EVENT_CARRIED_EXPIRY, run_of(chain)->now_ms, .change = unexplained(chain) };
-        if (lapse.change < 0 && chain->has_carried) add_event(chain, &lapse);
+        if (lapse.change < 0 && chain->has_carried) add_event(chain, &lapse, (struct row_cause){ .is_step = true });
         chain_add_unlisted(chain);
         if (chain->is_new && chain->heads.latest.at_ms < run_of(chain)->now_ms) /* rule (4) */
             add_difference(chain, run_of(chain)->now_ms, 0);
@@ -361,6 +398,7 @@ void chain_close(struct chain *chain)
         note_first_hold(chain);
         store(chain);
     }
+    if (is_writable(chain)) payers_end(chain->payers);
     chain_release(chain);
 }
 
@@ -374,6 +412,7 @@ void chain_end(struct budget_run *r, struct bytes name, bool is_repeat)
         balance_open(&b, r, name);
         const bool exists = r->err == ERR_OK && balance_has_contents(&b);
         if (exists) add_due_rows(&chain);
+        if (exists) list_summarized_costs(&chain);
         r->has_written = false; /* nothing of the balance is stored */
         balance_close(&b);
         if (run_has_met_damage(r)) r->err = ERR_OK;

@@ -8,11 +8,14 @@
  *  (3) The rows are stored only if the step has had an effect, and in its commit. Otherwise the next step finds the
  *      same renewals and expiries again, because the terms were not stored either.
  *  (4) A step that begins a chain ends with a row of the present. So the new chain is later than any rows that were
- *      rolled back. */
+ *      rolled back.
+ *  (5) The first row of a chain and each `unlisted` row name all top-ups that have something left (payers.h). So does
+ *      the next row after the ledger was off, or after changes without a row have kept the balance but not
+ *      `purchased`. A provisional chain that only continues the stored one needs no such first row. */
 #ifndef QUIPU_COMMAND_BUDGET_CHAIN_H
 #define QUIPU_COMMAND_BUDGET_CHAIN_H
 
-#include "command/budget/balance.h"
+#include "command/budget/payers.h"
 #include "command/ledger/heads.h"
 
 struct chain {
@@ -20,9 +23,13 @@ struct chain {
     struct heads heads;      /* `latest` advances with each row */
     struct buffer rows;      /* encoded, as strings */
     struct buffer detail;    /* of the next row */
+    struct payers *payers;
     bool has_changed;
-    bool is_new;      /* the step has begun a chain */
-    bool has_carried; /* credit, at the start of the step */
+    bool is_new;             /* the step has begun a chain */
+    bool has_carried;        /* credit, at the start of the step */
+    bool must_list;          /* the next row, by rule (5) */
+    bool only_continues;     /* a read begins a chain where a step would not */
+    bool is_summary_current; /* nothing without a row has followed the summarized costs */
 };
 
 /* Call it directly after balance_open. It adds the rows that are due. */

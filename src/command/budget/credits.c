@@ -136,6 +136,13 @@ decimal credits_topup_left(const struct credits *t, int64_t id)
     return g ? grant_left(t, g) : 0;
 }
 
+decimal credits_expiring(const struct credits *t)
+{
+    decimal left = 0;
+    for (uint32_t i = 0; i < t->count; i++) left += t->grants[i].id == 0 ? 0 : grant_left(t, &t->grants[i]);
+    return left;
+}
+
 decimal credits_paid_by_lasting(const struct credits *t)
 {
     return t->spent + t->deducted - t->covered;
@@ -230,7 +237,7 @@ void credits_add_imported_cost(struct credits *t, decimal amount)
 
 void credits_add_event(struct credits *t, struct credit_event event)
 {
-    if (!t->events || event.change == 0 || t->events->len == EVENTS_MAX * sizeof event) return;
+    if (!t->events || (event.change == 0 && event.left == 0) || t->events->len == EVENTS_MAX * sizeof event) return;
     buffer_bytes(t->events, bytes_of(&event, sizeof event));
     if (t->events->failed) return;
     struct credit_event *events = (void *)t->events->ptr;
@@ -243,6 +250,15 @@ static void add_renewal_events(struct credits *t, int64_t at_ms, decimal expired
 {
     credits_add_event(t, (struct credit_event){ EVENT_ALLOWANCE_EXPIRY, at_ms, .change = -expired });
     credits_add_event(t, (struct credit_event){ EVENT_RENEWAL, at_ms, .change = t->allowance.amount });
+}
+
+static void note_repayment(struct credits *t, int64_t renewal_ms, decimal repaid)
+{
+    if (!t->events || repaid == 0) return;
+    struct credit_event *events = (void *)t->events->ptr;
+    for (size_t i = t->events->len / sizeof *events; i-- > 0 && events[i].at_ms >= renewal_ms;) {
+        if (events[i].kind == EVENT_RENEWAL && events[i].at_ms == renewal_ms) events[i].repaid += repaid;
+    }
 }
 
 /* For the renewals from first_ms to last_ms, each of which ends a period without a step. Their expiry and renewal
@@ -332,15 +348,20 @@ struct past_period credits_advance(struct credits *t, int64_t now_ms, const stru
         0, HOUR_MS / 2, DAY_MS / 2, 26 * HOUR_MS, 26 * HOUR_MS, 26 * HOUR_MS, 26 * HOUR_MS
     };
     REQUIRE(t->cut_ms == 0 || now_ms < t->cut_ms);
+    int64_t renewal_ms = INT64_MAX;
     for (struct past_period past = follow_jump(t, now_ms, zone);;) {
         while (t->count > 0 && t->grants[0].id != 0 && t->grants[0].end_ms <= now_ms) {
-            const decimal lapsed = lapse_first_grant(t);
+            const decimal left = grant_left(t, t->grants), lapsed = lapse_first_grant(t);
             const struct grant ended = remove_grant(t, t->grants);
-            credits_add_event(t, (struct credit_event){ EVENT_TOPUP_EXPIRY, ended.end_ms, ended.id, -lapsed });
+            credits_add_event(
+                t, (struct credit_event){ EVENT_TOPUP_EXPIRY, ended.end_ms, ended.id, -lapsed, .left = left });
         }
+        const decimal covered = t->covered;
         credits_divide(t, t->spent, lasting);
+        note_repayment(t, renewal_ms, t->covered - covered);
         if (t->count == 0 || t->grants[0].end_ms > now_ms) return past;
-        add_renewal_events(t, t->grants[0].end_ms, lapse_first_grant(t));
+        renewal_ms = t->grants[0].end_ms;
+        add_renewal_events(t, renewal_ms, lapse_first_grant(t));
         /* A period without a step changes nothing, unless it pays a debt or backs a hold. */
         const bool is_needed =
             t->allowance.amount > 0 && (t->spent - t->covered > lasting || carried_need(&t->carried, 1) > 0);

@@ -61,6 +61,7 @@ struct grant {
     decimal amount, used; /* `used` is the larger one after an allowance was lowered, or a revocation */
     int64_t id;           /* a hash of the top-up's; 0: it is the allowance */
     decimal revoked;      /* the sum of its partial revocations, while it has an amount */
+    decimal listed;       /* for payers.h; it is not encoded */
 };
 
 /* The period that the latest jump has left. */
@@ -75,6 +76,8 @@ struct credit_event {
     int64_t at_ms;
     int64_t grant; /* the id of the top-up */
     decimal change;
+    decimal left;   /* what the top-up had, including what the holds keep */
+    decimal repaid; /* the debt that the renewal pays */
 };
 
 /* Zero-initialized, a budget has only lasting credit. */
@@ -114,7 +117,8 @@ void credits_divide(struct credits *t, decimal spent, decimal lasting);
 /* Ends the grants that are due, and renews the allowance, for which it needs the zone and the origin. Returns the
  * period that has ended, if anything was spent in it. */
 struct past_period credits_advance(struct credits *t, int64_t now_ms, const struct time_zone *zone, decimal lasting);
-/* Inserts it in the order of time. Does nothing without a change, or beyond a limit that only a debt can reach. */
+/* Inserts it in the order of time. Does nothing if it changes no credit, or beyond a limit that only a debt can
+ * reach. */
 void credits_add_event(struct credits *t, struct credit_event event);
 /* Drops all but the latest of the top-ups that are used up. False if GRANTS_MAX are not used up. */
 bool credits_make_room(struct credits *t);
@@ -123,6 +127,8 @@ MUST_USE enum err credits_add_grant(struct credits *t, struct grant g);
 bool credits_have_grant(const struct credits *t, int64_t id);
 /* 0 if it has no grant any more. */
 decimal credits_topup_left(const struct credits *t, int64_t id);
+/* What is left of all top-ups with a TTL. */
+decimal credits_expiring(const struct credits *t);
 /* Lowers the grant's amount, if there is one, and returns by how much that has lowered what is left. A refund of what
  * the grant has paid beyond its new amount lapses. */
 decimal credits_revoke_grant(struct credits *t, int64_t id, decimal amount);

@@ -22,7 +22,8 @@ static void visit_budget(struct budget_run *r, struct bytes name, void *context)
     struct chain chain;
     balance_open(&b, r, name);
     const struct chain_preview preview = chain_preview(&chain, &b);
-    const decimal purchased = balance_purchased(&b);
+    const decimal purchased = preview.latest.has_purchased ? preview.latest.purchased : balance_purchased(&b);
+    const decimal expiring = credits_expiring(&b.terms.credits);
     balance_close(&b);
     if (r->err == ERR_OK && b.exists) {
         const struct due_budget due = { name,
@@ -30,6 +31,7 @@ static void visit_budget(struct budget_run *r, struct bytes name, void *context)
                                         preview.latest.at_ms,
                                         preview.latest.balance,
                                         purchased,
+                                        expiring,
                                         preview.is_reset,
                                         .rows = buffer_view(&chain.rows) };
         slice->visit(slice->context, &due);

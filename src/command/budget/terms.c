@@ -10,7 +10,6 @@
 #include <stdio.h>
 
 #define PAST_PERIODS_MAX 100u
-#define SEARCHED_CREDITS_MAX 256
 #define PERIOD_SCORE_OFFSET 1e15 /* a past period's score is its end minus this, which is below all credits */
 
 /* --- The history --- */
@@ -121,29 +120,6 @@ void terms_add_credit(struct terms *t, const struct credit *credit)
     t->exist = true;
     if (!is_revocation(credit) && credit->end_ms > r->now_ms) add_grant(t, request_key_hash(credit->request), credit);
     t->credits.topups_added = run_count_field(r, run_key(r, t->name, PART_SUMS), "expiring");
-}
-
-struct id_search {
-    int64_t grant;
-    struct key_room *room;
-    size_t len;
-};
-
-static void take_topup_id(void *context, struct member_value member)
-{
-    struct id_search *search = context;
-    struct credit credit;
-    if (!history_parse_credit(member.name, &credit) || credit.hash != search->grant || credit.request.len == 0) return;
-    search->len = lesser(credit.request.len, sizeof search->room->bytes);
-    memcpy(search->room->bytes, credit.request.ptr, search->len);
-}
-
-struct bytes terms_find_topup_id(struct terms *t, int64_t grant, struct key_room *room)
-{
-    const struct sorted_range latest = { RANGE_BY_RANK, .high.rank = SEARCHED_CREDITS_MAX - 1, .is_reversed = true };
-    struct id_search search = { grant, room, 0 };
-    run_visit(t->run, run_key(t->run, t->name, PART_HISTORY), &latest, take_topup_id, &search);
-    return bytes_of(room->bytes, search.len);
 }
 
 static void restore_grant(void *context, struct member_value member)

@@ -46,9 +46,6 @@ void terms_close(struct terms *t);
 /* For a new credit of any kind. A revocation has an end_ms if its top-up has. */
 void terms_add_credit(struct terms *t, const struct credit *credit);
 
-/* The client's id of a top-up among the latest credits, as a view of *room. Empty if it is not found. */
-struct bytes terms_find_topup_id(struct terms *t, int64_t grant, struct key_room *room);
-
 /* A credit's member of the history. Parsing it gives the bare id as the request. */
 void history_name_credit(struct buffer *out, const struct credit *credit);
 bool history_parse_credit(struct bytes member, struct credit *ret_credit);

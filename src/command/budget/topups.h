@@ -18,7 +18,8 @@ struct topup_walk {
     decimal rest; /* what is left of the lasting top-ups that it has not passed */
 
     enum { WALK_HISTORY, WALK_ENTRIES, WALK_ENDED } stage;
-    uint32_t offset;
+    uint32_t offset;       /* in this stage */
+    uint32_t members_read; /* in all stages */
     struct scored_page page;
     struct revoked_sums revoked;
 };
@@ -33,6 +34,12 @@ struct topup_share {
 decimal topup_walk_left(struct topup_walk *w, const struct credit *topup);
 /* For a lasting top-up. */
 struct topup_share topup_walk_share(struct topup_walk *w, const struct credit *topup);
+
+/* A walk uses one of these in place of the two above. They return the next top-up with its bare id as the request,
+ * which is valid until the next call. False at the end. */
+bool topup_walk_next_lasting(struct topup_walk *w, struct credit *ret_topup, decimal *ret_unrevoked);
+bool topup_walk_next_expiring(struct topup_walk *w, struct credit *ret_topup);
+
 void topup_walk_release(struct topup_walk *w);
 
 #endif

@@ -7,6 +7,7 @@
 #define HEAD_KEY_BYTES (sizeof HEAD_KEY_PREFIX - 1 + 13u) /* with the hash and the database */
 #define DELETED_HEAD_TTL_MS (UINT64_C(90) * 86400000)
 #define REGION_FIELD_BYTES sizeof(uint64_t)
+#define PAYERS_MARK UINT64_C(0x706179657273) /* in a stored electorate, for rule (2) */
 
 /* The first byte of a stored head. */
 enum { MARK_LIVE = 'l', MARK_DELETED = 'd' };
@@ -32,17 +33,17 @@ static void encode(const struct stored_head *stored, struct buffer *out)
 {
     const struct chain_head *h = &stored->head;
     buffer_u8(out, h->is_deleted ? MARK_DELETED : MARK_LIVE);
-    buffer_u64(out, stored->electorate);
+    buffer_u64(out, stored->electorate ^ PAYERS_MARK);
     buffer_varint(out, stored->foreign_digest);
     buffer_u64(out, h->position.chain);
     buffer_varint(out, (uint64_t)h->position.seq);
     buffer_varint(out, (uint64_t)h->at_ms);
     buffer_signed(out, h->balance);
-    if (h->costs.count == 0) return;
+    /* Release 0.9.0 accepts no further field, but ignores the summary of 0 costs. */
     buffer_varint(out, (uint64_t)h->costs.count);
     buffer_varint(out, (uint64_t)h->costs.latest_ms);
     buffer_signed(out, h->costs.sum);
-    buffer_signed(out, h->costs.purchased);
+    buffer_signed(out, h->costs.count > 0 ? h->costs.purchased : h->purchased);
 }
 
 /* False after the last. */
@@ -54,7 +55,7 @@ static bool next_head(struct member_page *page, uint64_t own_region, struct stor
         struct chain_head *h = &ret_stored->head;
         *h = (struct chain_head){ .is_deleted = reader_u8(&r) == MARK_DELETED };
         ret_stored->is_own = little_endian_load(field.name.ptr, REGION_FIELD_BYTES) == own_region;
-        ret_stored->electorate = reader_u64(&r);
+        ret_stored->electorate = reader_u64(&r) ^ PAYERS_MARK;
         ret_stored->foreign_digest = reader_varint(&r);
         h->position.chain = reader_u64(&r);
         h->position.seq = (int64_t)reader_varint(&r);
@@ -64,7 +65,8 @@ static bool next_head(struct member_page *page, uint64_t own_region, struct stor
             h->costs.count = (int64_t)reader_varint(&r);
             h->costs.latest_ms = (int64_t)reader_varint(&r);
             h->costs.sum = reader_signed(&r);
-            h->costs.purchased = reader_signed(&r);
+            h->purchased = h->costs.purchased = reader_signed(&r);
+            h->has_purchased = true;
         }
         if (reader_end(&r) == ERR_OK) return true;
     }

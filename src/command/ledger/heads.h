@@ -3,7 +3,8 @@
  *
  *  (1) A region writes only its own head, in strict turns. So no head is lost in a merge.
  *  (2) A head is continued only under the voters that wrote it. A restore changes the voters, so a chain never gets a
- *      second row with one seq.
+ *      second row with one seq. A head of release 0.9.0 counts as one of other voters, so that the first row after
+ *      an upgrade lists the top-ups.
  *  (3) A new chain follows the latest head of any region, and names the others as merged.
  *  (4) The key is a hash of the budget's name, and expires some time after the budget's deletion. */
 #ifndef QUIPU_COMMAND_LEDGER_HEADS_H
@@ -22,7 +23,8 @@ struct unlisted_costs {
 struct chain_head {
     struct ledger_position position;
     int64_t at_ms;
-    decimal balance;
+    decimal balance, purchased;
+    bool has_purchased; /* false for a head of release 0.9.0. With summarized costs, the stored one is theirs */
     bool is_deleted;
     struct unlisted_costs costs;
 };

@@ -71,10 +71,11 @@ static void add_due_budget(void *context, const struct due_budget *budget)
     buffer_text(body, body->failed || body->ptr[body->len - 1] == '[' ? "{" : ",{");
     json_write_member(body, "budget", budget->name);
     if (budget->latest.chain != CHAIN_NONE) ledger_json_write_position(body, "", budget->latest);
-    if (budget->latest.chain != CHAIN_NONE && budget->rows.len == 0) {
+    if (budget->latest.chain != CHAIN_NONE) {
         buffer_printf(body, ",\"at_ms\":%lld,\"balance\":\"%s\",\"purchased\":\"%s\"", (long long)budget->latest_ms,
                       word_of_amount(budget->balance).text, word_of_amount(budget->purchased).text);
     }
+    if (!budget->error) buffer_printf(body, ",\"expiring\":\"%s\"", word_of_amount(budget->expiring).text);
     if (budget->is_reset) buffer_text(body, ",\"reset\":true");
     if (budget->error) buffer_text(body, ",\"error\":");
     if (budget->error) json_write_text(body, bytes_of_text(budget->error));
