@@ -70,6 +70,8 @@
     X(LEDGER_MERGED, "... which names the rows that another region wrote meanwhile")                                   \
     X(LEDGER_RENEWAL, "a renewal has a row with its time and allowance")                                               \
     X(LEDGER_EXPIRY, "... and so has credit that lapses")                                                              \
+    X(LEDGER_PAYERS, "a row says which credit has paid")                                                               \
+    X(LEDGER_TOPUPS, "... and what is left of the top-ups")                                                            \
     X(LEDGER_DUE, "... and the rows that are due lead to an idle budget's balance")                                    \
     X(LEDGER_UNLISTED, "a change is unlisted only if no strict step made it while the ledger was on")                  \
     X(LEDGER_SUMMARY, "a full ledger gives the number and sum of the costs without a row")                             \

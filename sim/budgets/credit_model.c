@@ -135,6 +135,11 @@ static decimal forgiven_use(const struct credit_model *m)
     return most(least(m->cap_forgiven, lasting_paid(m)), 0);
 }
 
+decimal credit_model_forgiven(const struct credit_model *m)
+{
+    return forgiven_use(m);
+}
+
 /* What the cap has paid, and no top-up has repaid. */
 static decimal cap_in_use(const struct credit_model *m)
 {
@@ -195,12 +200,18 @@ static void require_holds_covered(const struct credit_model *m, decimal availabl
 
 /* --- Paying --- */
 
+static void count_payment(struct credit_model *m, const struct model_grant *g, decimal amount)
+{
+    *(g->id == MODEL_ALLOWANCE ? &m->payments.allowance : &m->payments.expiring) += amount;
+}
+
 /* Returns what they cannot pay. */
 static decimal pay_from_grants(struct credit_model *m, decimal cost)
 {
     for (struct model_grant *g = m->grants; g < m->grants + m->count; g++) {
         const decimal part = least(cost, left_of(m, g));
         g->paid += part;
+        count_payment(m, g, part);
         cost -= part;
     }
     return cost;
@@ -263,6 +274,7 @@ decimal credit_model_refund(struct credit_model *m, decimal amount, bool is_to_t
         struct model_grant *g = &m->grants[i];
         const decimal left = left_of(m, g), part = give_back(&g->paid, &amount);
         m->lapsed += left + part - left_of(m, g); /* paid before the allowance was lowered */
+        count_payment(m, g, left - left_of(m, g));
     }
     (void)give_back(&m->paid_earlier, &amount);
     m->lapsed += amount;
@@ -358,6 +370,7 @@ static decimal pay_from_carries(struct credit_model *m, const struct model_hold 
         if (c->is_in_allowance) m->grants[find_grant(m, MODEL_ALLOWANCE)].paid += part;
         paid += part;
     }
+    m->payments.carried += paid;
     m->events.carried_costs += paid > 0;
     return paid;
 }

@@ -72,6 +72,11 @@ struct model_cap {
     decimal amount; /* 0 if it is not given */
 };
 
+/* What each kind of credit that ends has paid since the beginning, less what refunds have given back to it. */
+struct model_payments {
+    decimal allowance, expiring, carried;
+};
+
 /* Starts as zeroes. */
 struct credit_model {
     int64_t now_ms;
@@ -94,6 +99,7 @@ struct credit_model {
     struct model_period period, past[MODEL_PERIODS_MAX]; /* a ring of those that had spending */
     uint32_t past_count;
     decimal granted, spent, lapsed; /* since the beginning */
+    struct model_payments payments;
     struct model_events {
         uint32_t carried_costs, crowded_carries, lowerings, plan_starts, cancellations, kept_caps;
         uint32_t restarts, kept_cycles, repaid_caps, lapsed_refunds, directed_refunds;
@@ -138,6 +144,8 @@ decimal credit_model_held(const struct credit_model *m);
 decimal credit_model_carried(const struct credit_model *m);
 /* What is left of the top-ups without a TTL. */
 decimal credit_model_purchased(const struct credit_model *m);
+/* What the first plan has forgiven of the cap's use. */
+decimal credit_model_forgiven(const struct credit_model *m);
 /* What is left of one top-up, with or without a TTL. */
 decimal credit_model_topup_left(const struct credit_model *m, uint32_t id);
 /* The credit without holds and caps. What a cap has paid counts against it, unless that is forgiven. */

@@ -145,7 +145,7 @@ static bool advance(struct consumer *c, struct consumer_client *client)
 
 static void store_page(struct consumer *c, const struct row_page *page)
 {
-    for (uint32_t i = 0; i < page->count; i++) row_store_add(&c->store, &page->rows[i]);
+    for (uint32_t i = 0; i < page->count; i++) row_store_add(&c->store, &page->rows[i], &page->topups);
 }
 
 /* The nodes may be behind, so only the rows of each budget among themselves can be checked. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/ledger/expected_rows.h"
 
+#include "command/budget/carried.h"
 #include "command/budget/words.h"
 #include "sim/world/world.h"
 
@@ -16,6 +17,8 @@ struct expected_row {
     decimal lapsed;        /* carried credit that the step has freed; its row may come before or after the step's */
     uint32_t first_budget; /* of the step, or NO_BUDGET if that is this one */
     uint32_t revoke_id;
+    struct expected_payers payers;
+    bool ends_instant; /* it is the last renewal or expiry that the passing of time has caused at its time */
     bool may_be_summarized;
     bool is_of_import; /* its balance is not the step's last, or it is a gap of one millisecond */
 };
@@ -57,11 +60,18 @@ static void pass_time(struct expected_budget *b, struct credit_model *m, int64_t
     for (int64_t at_ms = next_end_ms(m); at_ms <= now_ms; at_ms = next_end_ms(m)) {
         const decimal before = credit_model_balance(m);
         const bool renews = m->plan.period_ms > 0 && m->period.end_ms == at_ms;
+        const struct payers_origin origin = payers_origin_of(m);
+        const uint32_t count = b->count;
         credit_model_advance(m, at_ms);
         const decimal allowance = renews ? m->period.allowance : 0,
                       lapsed = before + allowance - credit_model_balance(m);
-        if (lapsed != 0) (void)add_row(b, STORED_EXPIRY, at_ms, -lapsed);
+        const bool ends_topup = credit_model_grants_left(m, false, NULL) < origin.expiring;
+        if (lapsed != 0 || ends_topup) (void)add_row(b, STORED_EXPIRY, at_ms, -lapsed);
         if (allowance > 0) add_row(b, STORED_RENEWAL, at_ms, allowance)->row.amount = allowance;
+        if (b->count == count) continue;
+        struct expected_row *last = &b->items[b->count - 1];
+        last->payers = expected_payers_of(m, &origin, &last->row);
+        last->ends_instant = true;
     }
 }
 
@@ -74,6 +84,7 @@ void expected_rows_begin_step(struct expected_rows *e, struct budget_model *m, s
         if (b->exists && was_off) add_gap(b, b->listed_ms);
         pass_time(b, &m->budgets[i].credit, now_ms);
         b->balance = credit_model_balance(&m->budgets[i].credit);
+        b->origin = payers_origin_of(&m->budgets[i].credit);
     }
     e->mode = mode;
     e->step_ms = now_ms;
@@ -112,6 +123,7 @@ static void add_step(struct expected_rows *e, uint32_t budget, const struct cred
     x->revoke_id = step->revoke_id;
     x->may_be_summarized = stored_type_is_cost(type) && e->mode.may_summarize;
     if (step->request > 0) describe_request(&x->row, step);
+    x->payers = expected_payers_of(credit, &b->origin, &x->row);
 }
 
 /* The plan, the period's earlier costs, and the balance as a top-up. */
@@ -122,11 +134,16 @@ static void add_creation(struct expected_budget *b, const struct credit_model *c
     add_row(b, STORED_PLAN, at_ms, credit_model_balance(credit) - step->amount)->is_of_import = true;
     if (step->period_spent > 0) add_row(b, STORED_UNLISTED, at_ms, 0)->is_of_import = true;
     if (step->amount == 0) return;
-    struct stored_row *topup = &add_row(b, STORED_TOPUP, at_ms, step->amount)->row;
+    struct expected_row *x = add_row(b, STORED_TOPUP, at_ms, step->amount);
+    struct stored_row *topup = &x->row;
     snprintf(topup->id, sizeof topup->id, "import");
     topup->amount = step->amount;
     topup->balance = credit_model_balance(credit);
     topup->purchased = credit_model_purchased(credit);
+    /* The allowance has paid for the earlier costs before this row. */
+    const struct payers_origin origin = { .payments.allowance =
+                                              amount_within(step->period_spent, credit->period.allowance) };
+    x->payers = expected_payers_of(credit, &origin, topup);
 }
 
 void expected_rows_end_step(struct expected_rows *e, const struct budget_model *m, const struct budget_step_sent *step)
@@ -159,6 +176,7 @@ struct comparison {
     const struct budget_rows *rows;
     struct expected_budget expected;
     uint64_t *checks;
+    uint64_t *topups; /* for each row, from expected_payers_follow */
 };
 
 /* What lies between the rows of two steps. */
@@ -218,6 +236,7 @@ static void check_step_row(const struct comparison *c, const struct expected_row
         print_expected(x);
         row_store_fail(c->store, row, "LEDGER_STEP", problem);
     }
+    if (!x->is_of_import) expected_payers_compare(&x->payers, c->store, row, c->topups[row - c->rows->items]);
     c->checks[CHECK_LEDGER_STEP]++;
 }
 
@@ -337,15 +356,32 @@ static bool is_timed(const struct stored_row *row)
     return row->type == STORED_RENEWAL || row->type == STORED_EXPIRY;
 }
 
+/* The renewals and expiries of a millisecond precede its steps. Only the last has the model's top-ups. */
+static void check_payers_at(const struct comparison *c, const struct expected_row *x)
+{
+    const struct stored_row *rows = c->rows->items, *renewal = NULL;
+    const int64_t at_ms = x->row.at_ms;
+    uint32_t end = 0;
+    if (is_in_gap(c, at_ms)) return;
+    while (end < c->rows->count && (rows[end].at_ms != at_ms || !is_timed(&rows[end]))) end++;
+    if (end == c->rows->count) fail_at(c, at_ms, "LEDGER_EXPIRY", "credit has ended without a row");
+    for (; end < c->rows->count && rows[end].at_ms == at_ms && is_timed(&rows[end]); end++)
+        renewal = rows[end].type == STORED_RENEWAL ? &rows[end] : renewal;
+    struct stored_row last = renewal ? *renewal : rows[end - 1];
+    last.payers.expiring = rows[end - 1].payers.expiring;
+    expected_payers_compare(&x->payers, c->store, &last, c->topups[end - 1]);
+}
+
 static void check_times(const struct comparison *c)
 {
     for (uint32_t i = 0; i < c->expected.count; i++) {
         if (is_timed(&c->expected.items[i].row)) check_instant(c, c->expected.items[i].row.at_ms);
+        if (c->expected.items[i].ends_instant) check_payers_at(c, &c->expected.items[i]);
     }
     for (uint32_t i = 0; i < c->rows->count; i++) {
         const struct stored_row *row = &c->rows->items[i];
-        if (row->type == STORED_EXPIRY && row->change >= 0)
-            row_store_fail(c->store, row, "LEDGER_EXPIRY", "nothing lapses");
+        if (row->type == STORED_EXPIRY && (row->change > 0 || (row->change == 0 && row->payers.carried <= 0)))
+            row_store_fail(c->store, row, "LEDGER_EXPIRY", "nothing lapses, or is carried");
         if (is_timed(row)) check_instant(c, row->at_ms);
     }
 }
@@ -362,9 +398,11 @@ static void check_budget(struct comparison c, const struct model_budget *budget,
     c.expected.items = items;
     if (budget->exists && consumer->mode.number != e->mode.number) add_gap(&c.expected, c.expected.listed_ms);
     pass_time(&c.expected, credit, consumer->due_ms);
+    c.topups = expected_payers_follow(c.store, c.rows);
     check_steps(&c);
     check_times(&c);
     consumer_expect_balance(consumer, c.budget, credit_model_balance(credit));
+    free(c.topups);
     free(c.expected.items);
     free(credit);
 }
@@ -373,7 +411,8 @@ void expected_rows_check(const struct expected_rows *e, const struct budget_mode
 {
     const struct row_store *store = &consumer->store;
     for (uint32_t i = 0; i < MODEL_BUDGETS; i++) {
-        const struct comparison c = { store, i, &store->budgets[i], e->budgets[i], store->sim->tally->checks };
+        const struct comparison c = { store, i, &store->budgets[i], e->budgets[i],
+                                      .checks = store->sim->tally->checks };
         check_budget(c, &m->budgets[i], consumer, e);
     }
 }

@@ -7,21 +7,24 @@
  *  (3) A full ledger may leave out costs. `unlisted` rows then give their number and sum before the next step's row.
  *  (4) Any other `unlisted` row has an import's earlier costs, or lies in a gap, where rule (2) does not apply. A gap
  *      lies between the rows of two steps, if the ledger was off meanwhile.
- *  (5) With the rows that are due, the last balance is the model's. */
+ *  (5) With the rows that are due, the last balance is the model's.
+ *  (6) The rows of (1) and (2) meet the rules of expected_payers.h. */
 #ifndef QUIPU_SIM_LEDGER_EXPECTED_ROWS_H
 #define QUIPU_SIM_LEDGER_EXPECTED_ROWS_H
 
 #include "sim/budgets/budget_model.h"
 #include "sim/ledger/consumer.h"
+#include "sim/ledger/expected_payers.h"
 
 /* Starts as zeroes. */
 struct expected_rows {
     struct expected_budget {
         struct expected_row *items;
         uint32_t count, cap;
-        decimal balance;   /* before the current step */
-        bool exists;       /* likewise */
-        int64_t listed_ms; /* of its latest step with a row */
+        decimal balance;             /* before the current step */
+        struct payers_origin origin; /* likewise */
+        bool exists;                 /* likewise */
+        int64_t listed_ms;           /* of its latest step with a row */
     } budgets[MODEL_BUDGETS];
     struct ledger_mode mode; /* of the latest step */
     int64_t step_ms;         /* likewise */

@@ -71,14 +71,12 @@ static void copy_text(struct bytes text, char *room, size_t room_bytes)
     if (text.len > 0) memcpy(room, text.ptr, text.len);
 }
 
-static void print_pairs(struct bytes pairs, char text[STORED_TEXT_BYTES])
+static void print_pair(struct bytes name, struct bytes value, char text[STORED_TEXT_BYTES])
 {
-    size_t len = 0;
-    for (struct bytes name, value; ledger_pair_take(&pairs, &name, &value);) {
-        len += (size_t)snprintf(text + len, STORED_TEXT_BYTES - len, "%.*s=%.*s ", (int)name.len,
-                                (const char *)name.ptr, (int)value.len, (const char *)value.ptr);
-        REQUIRE(len < STORED_TEXT_BYTES);
-    }
+    size_t len = strlen(text);
+    len += (size_t)snprintf(text + len, STORED_TEXT_BYTES - len, "%.*s=%.*s ", (int)name.len, (const char *)name.ptr,
+                            (int)value.len, (const char *)value.ptr);
+    REQUIRE(len < STORED_TEXT_BYTES);
 }
 
 /* The name of each simulated budget ends with its number. */
@@ -110,8 +108,13 @@ static void add_row(struct row_page *page, const struct ledger_row *row)
                                  .purchased = row->purchased };
     REQUIRE(copy->type < STORED_TYPES);
     copy_text(row->id, copy->id, sizeof copy->id);
-    print_pairs(row->meters, copy->meters);
-    print_pairs(row->detail, copy->detail);
+    struct bytes name, value;
+    for (struct bytes pairs = row->meters; ledger_pair_take(&pairs, &name, &value);)
+        print_pair(name, value, copy->meters);
+    copy->payers.first = page->topups.count;
+    for (struct bytes pairs = row->detail; ledger_pair_take(&pairs, &name, &value);) {
+        if (!row_payers_parse(&copy->payers, name, value, &page->topups)) print_pair(name, value, copy->detail);
+    }
 }
 
 static bool add_waiting_row(void *context, struct row_key key, const struct ledger_row *row)
@@ -141,7 +144,7 @@ static void add_due_rows(void *context, const struct due_budget *budget)
 
 bool ledger_call_read(struct sim_session *session, uint32_t limit, struct row_page *page)
 {
-    page->count = 0;
+    page->count = page->topups.count = 0;
     const enum err err = ledger_read(&session->context, limit, add_waiting_row, &(struct page_reader){ session, page });
     expect(session, page->count <= limit, "a page has more rows than its limit");
     return has_succeeded(session, err);
@@ -153,7 +156,7 @@ bool ledger_call_read_due(struct sim_session *session, enum consistency level, s
     const bool was_dirty = keyspace_is_dirty(k);
     struct budget_name position = { 0 };
     enum err err = ERR_PARTIAL;
-    page->count = 0;
+    page->count = page->topups.count = 0;
     page->time_ms = (int64_t)keyspace_clock_ms(k);
     page->budgets = 0;
     while (err == ERR_PARTIAL)
@@ -172,6 +175,7 @@ void row_page_release(struct row_page *page)
 {
     free(page->rows);
     free(page->keys);
+    free(page->topups.items);
 }
 
 /* --- What a node stores --- */

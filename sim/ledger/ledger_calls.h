@@ -12,6 +12,7 @@
 struct row_page {
     struct stored_row *rows;
     struct row_key *keys; /* of rows that are not due */
+    struct named_topups topups;
     uint32_t count, rows_cap, keys_cap;
     int64_t time_ms;
     uint64_t budgets; /* after a read of the due rows: a bit for each budget that the cluster has */

@@ -47,7 +47,7 @@ static bool is_identical(const struct stored_row *a, const struct stored_row *b)
     return is_same_position(a->parent, b->parent) && a->at_ms == b->at_ms && a->type == b->type &&
            a->amount == b->amount && a->change == b->change && a->balance == b->balance &&
            a->purchased == b->purchased && strcmp(a->id, b->id) == 0 && strcmp(a->meters, b->meters) == 0 &&
-           strcmp(a->detail, b->detail) == 0;
+           strcmp(a->detail, b->detail) == 0 && a->payers.digest == b->payers.digest;
 }
 
 static void print_row(const struct stored_row *row)
@@ -56,6 +56,7 @@ static void print_row(const struct stored_row *row)
             row->position.chain, row->position.seq, row->at_ms, stored_type_names[row->type], row->id,
             word_of_amount(row->amount).text, word_of_amount(row->change).text, word_of_amount(row->balance).text,
             word_of_amount(row->purchased).text, row->meters, row->detail);
+    row_payers_print(&row->payers);
     if (row->parent.seq > 0) fprintf(stderr, "parent %016" PRIx64 ":%" PRIu64, row->parent.chain, row->parent.seq);
     fputc('\n', stderr);
 }
@@ -101,7 +102,7 @@ static const struct stored_row *find_row(const struct budget_rows *rows, struct 
     return NULL;
 }
 
-void row_store_add(struct row_store *store, const struct stored_row *row)
+void row_store_add(struct row_store *store, const struct stored_row *row, const struct named_topups *topups)
 {
     REQUIRE(row->budget < STORED_BUDGETS_MAX);
     struct budget_rows *rows = &store->budgets[row->budget];
@@ -114,6 +115,9 @@ void row_store_add(struct row_store *store, const struct stored_row *row)
     rows->items = sim_grow(rows->items, &rows->cap, rows->count, sizeof *row);
     memmove(&rows->items[at + 1], &rows->items[at], (rows->count++ - at) * sizeof *row);
     rows->items[at] = *row;
+    rows->items[at].payers.first = store->topups.count;
+    for (uint32_t i = 0; i < row->payers.count; i++)
+        named_topups_add(&store->topups, topups->items[row->payers.first + i]);
 }
 
 void row_store_drop_due(struct row_store *store)
@@ -151,6 +155,7 @@ bool row_store_is_unexplained(const struct row_store *store, const struct stored
 void row_store_release(struct row_store *store)
 {
     for (uint32_t i = 0; i < STORED_BUDGETS_MAX; i++) free(store->budgets[i].items);
+    free(store->topups.items);
 }
 
 /* --- Chains --- */
@@ -187,12 +192,19 @@ static void check_link(const struct row_store *store, const struct stored_row *r
     store->sim->tally->checks[CHECK_LEDGER_CHAIN] += has_parent && row->position.chain != DUE_CHAIN;
 }
 
+static void check_payers(const struct row_store *store, const struct stored_row *row)
+{
+    const char *problem = row_payers_check(row, &store->topups, row->parent.seq > 0 || row->position.seq == 1);
+    if (problem) row_store_fail(store, row, "LEDGER_PAYERS", problem);
+}
+
 void row_store_check_chains(const struct row_store *store)
 {
     for (const struct budget_rows *rows = store->budgets; rows < store->budgets + STORED_BUDGETS_MAX; rows++) {
         for (uint32_t i = 0; i < rows->count; i++) {
             check_link(store, &rows->items[i]);
             check_merged(store, &rows->items[i]);
+            check_payers(store, &rows->items[i]);
         }
     }
 }

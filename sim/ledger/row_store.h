@@ -3,11 +3,13 @@
  *
  *  (1) A row that is delivered again is identical.
  *  (2) Each row but a root follows a stored row: the previous one of its chain, or its parent. Merged rows are stored.
- *  (3) Its balance is that row's plus its change, and its time is not earlier within a chain. */
+ *  (3) Its balance is that row's plus its change, and its time is not earlier within a chain.
+ *  (4) Its payers meet the rules of row_payers.h. */
 #ifndef QUIPU_SIM_LEDGER_ROW_STORE_H
 #define QUIPU_SIM_LEDGER_ROW_STORE_H
 
 #include "crdt/decimal.h"
+#include "sim/ledger/row_payers.h"
 #include "sim/sim.h"
 
 #define STORED_BUDGETS_MAX 64u
@@ -43,6 +45,7 @@ struct stored_row {
     char id[STORED_ID_BYTES];
     decimal amount, change, balance, purchased;
     char meters[STORED_TEXT_BYTES], detail[STORED_TEXT_BYTES]; /* "name=value " for each item */
+    struct row_payers payers;                                  /* the items that `detail` leaves out */
 };
 
 /* Set `sim`, and zero the rest. */
@@ -52,6 +55,7 @@ struct row_store {
         struct stored_row *items; /* by seq */
         uint32_t count, cap;
     } budgets[STORED_BUDGETS_MAX];
+    struct named_topups topups; /* of all rows */
 };
 
 static inline bool stored_type_is_step(enum stored_type type)
@@ -71,10 +75,10 @@ const char *stored_row_detail(const struct stored_row *row, const char *name);
 /* How many costs without a row of their own it stands for. */
 uint32_t stored_row_costs(const struct stored_row *row);
 
-/* Checks rule (1). */
-void row_store_add(struct row_store *store, const struct stored_row *row);
+/* Checks rule (1). `topups` is the list of the row's page. */
+void row_store_add(struct row_store *store, const struct stored_row *row, const struct named_topups *topups);
 void row_store_drop_due(struct row_store *store);
-/* Rules (2) and (3). Call it when no row waits. */
+/* Rules (2) to (4). Call it when no row waits. */
 void row_store_check_chains(const struct row_store *store);
 /* Requires that all rows of the budget lead to one, as they do after a step that has seen every region's rows. */
 void row_store_check_joined(const struct row_store *store, uint32_t budget);
