@@ -23,8 +23,9 @@ START = 1_798_761_600_000  # 2027-01-01
 RENEWAL_EVERY, ALLOWANCE = 30 * DAY, 50
 DELETED_HEAD_LIFE = 90 * DAY
 PROVISIONAL = "provisional"
-# Each with a seed that it fails. The first two are rules of the server.
-MUTATIONS = {"backdated_chain": 2106, "no_chain_after_restore": 4, "provisional_by_time": 934,
+# Each with a seed that it fails. The first two are rules of the server, and the third is one of the exporter.
+MUTATIONS = {"backdated_chain": 2106, "no_chain_after_restore": 4, "backdated_survey": 0,
+             "provisional_by_time": 934,
              "tip_without_children": 32, "any_delete_ends_a_life": 8, "no_life_before_since": 2,
              "no_life_before_delete": 0, "ignores_merged": 1, "counts_merged_copies": 0, "counts_restored_copies": 2,
              "copies_at_any_distance": 20, "copies_across_delete": 3, "no_import_after_delete": 5}
@@ -163,7 +164,8 @@ class World:
         elif step and step not in region.live():
             region.effects[self.number()] = step
             rows.append(Row(self.now, step.type, step.change, step))
-        needs_present = not rows if chain or self.mutation == "backdated_chain" else not rows or rows[-1].at < self.now
+        is_backdated = self.mutation == ("backdated_survey" if chain and not last else "backdated_chain")
+        needs_present = not rows or (rows[-1].at < self.now and not is_backdated and not (chain and last))
         if not continues and needs_present:
             rows.append(Row(self.now, "unlisted", 0))
         if not rows:
@@ -380,15 +382,10 @@ class Entry:
     change: int  # as counted
     mark: str = ""
     is_added: bool = False  # an `unlisted` entry before a row that has none to adjust
-    resent_at: int = 0  # of a rolled-back row
-
-    def mark_until(self, end: int) -> str:
-        """In a period with that end."""
-        return "resent" if 0 < self.resent_at < end + 7 * DAY else self.mark
 
 
 class Statement:
-    """The rules, applied to the whole history at once. The command reads only the rows around a period."""
+    """The rules, applied to the whole history at once. The command applies them to the rows that are not closed."""
 
     def __init__(self, rows: list[Row], mutation: str = ""):
         self.rows, self.mutation = rows, mutation
@@ -418,7 +415,7 @@ class Statement:
 
     def earlier_life(self, root: Row, following: Row | None) -> Row | None:
         """An opening balance is dated at the enabling, so it does not tell when its chain began."""
-        began = root.at if root.type != "unlisted" else following.at if following else sys.maxsize
+        began = root.at if root.type != "unlisted" else following.at if following else root.at
         age = 0 if self.mutation == "any_delete_ends_a_life" else DELETED_HEAD_LIFE - DAY
         ends = [row for row in self.rows
                 if (row.at < (root.since or 0) and self.mutation != "no_life_before_since")
@@ -484,11 +481,12 @@ class Statement:
         for row in self.rows:
             if row.id and row not in effective:
                 times = (other.at for other in effective if self.identity(other) == self.identity(row))
-                self.entries[row].resent_at = min((at for at in times if at > row.at - DAY), default=0)
+                self.entries[row].mark = "resent" if any(at > row.at - DAY for at in times) else "rolled_back"
 
     def uncertainty(self, at: int) -> tuple[int, int, int] | None:
         """The change that the balance at that time may lack, and the times between which it has happened."""
-        before, row = next((pair for pair in zip([None, *self.line], self.line) if pair[1].at >= at), (None, None))
+        later = [pair for pair in zip([None, *self.line], self.line) if pair[1].at >= at]
+        before, row = min(later, key=lambda pair: pair[1].order, default=(None, None))
         if before and row and row.type == "unlisted" and row.seq > 1 and row.change and self.entries[row].change:
             return self.entries[row].change, before.at, row.at
         return None

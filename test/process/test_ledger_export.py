@@ -481,7 +481,7 @@ def test_a_change_below_strict_keeps_the_time_at_which_it_was_seen(node, databas
     assert database.rows("provisional") == seen
     HttpBudgets(node).charge("acme", "next", 1, consistency="local")
     export(node, database)
-    assert brief(database.rows("provisional"), "change", "balance") == [(-4, 6)]
+    assert brief(database.rows("provisional"), "change", "balance") == [(-3, 7), (-1, 6)]
 
 
 def delete_while_disabled(node):
@@ -716,7 +716,7 @@ def test_a_refused_login_is_not_retried(cluster, sqlite, tmp_path):
 
 
 @pytest.mark.parametrize("words, message", [
-    ("explain", "enable, disable, status, export, statement or balances"),
+    ("explain", "enable, disable, status, export, statement, balances"),
     ("export", "QUIPU_LEDGER_DATABASE"),
     ("export a.db b.db", "too many arguments"),
     ("export a.db --db 1", "--db does not apply to export"),

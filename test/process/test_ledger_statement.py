@@ -30,7 +30,7 @@ MODEL = runpy.run_path(str(ROOT / "test" / "model" / "ledger.py"))
 JANUARY, FEBRUARY = MODEL["START"], MODEL["START"] + 31 * DAY
 BREAK, NOT_FINAL = 3, 4
 SEEDS = int(os.environ.get("QUIPU_LEDGER_SEEDS", 40))
-DUPLICATE_SEED = 88  # few histories have a renewal in both regions
+RARE_SEEDS = 88, 1525  # a renewal in both regions; a restore that undoes the deletion of a budget without a head
 
 
 def time_text(ms):
@@ -142,7 +142,7 @@ def uncertainty(statement, balance):
 
 
 def test_statements_and_balances_agree_with_the_model(ledger):
-    worlds = {f"seed {seed}": MODEL["World"](seed).run() for seed in (*range(SEEDS), DUPLICATE_SEED)}
+    worlds = {f"seed {seed}": MODEL["World"](seed).run() for seed in (*range(SEEDS), *RARE_SEEDS)}
     ledger.insert(stored_form(budget, row) for budget, world in worlds.items() for row in world.rows)
     models = {budget: MODEL["Statement"](world.rows) for budget, world in worlds.items()}
     entries = {budget: model.all_entries() for budget, model in models.items()}
@@ -154,9 +154,9 @@ def test_statements_and_balances_agree_with_the_model(ledger):
         times.append(cuts[1])
         for first, end in zip(cuts, cuts[1:]):
             found = ledger.statement(budget, "--from", first, "--to", end)
-            expected = [(entry.row.chain, entry.row.seq, entry.change, entry.mark_until(end))
+            expected = [(None if entry.is_added else (entry.row.chain, entry.row.seq), entry.change, entry.mark)
                         for entry in entries[budget] if first <= entry.row.at < end]
-            shown = [(row["chain"], row["seq"], int(row["change"]),
+            shown = [(None if row["chain"] == "(corrections)" else (row["chain"], row["seq"]), int(row["change"]),
                       "".join(set((row["mark"] or "").split()) - {"provisional", "adjusted"})) for row in found["rows"]]
             assert (int(found["opening"]), shown) == (balance_at(entries[budget], first), expected), budget
             assert (uncertainty(found, "opening"), uncertainty(found, "closing")) == \
@@ -378,24 +378,24 @@ def test_a_deletion_separates_copies_even_if_it_sorts_after_the_second(ledger):
     assert brief(ledger.statement()) == ["topup pay 100", "unlisted -1", "topup pay 100", "delete -99"]
 
 
-def test_many_steps_are_resent_up_to_a_week_after_the_period(ledger):
+def test_many_steps_are_resent_after_the_period(ledger):
     first = chain("a", ("topup", "pay", 20000), *charges(10002))
     ledger.insert(first + chain("b", *charges(10001), parent=first[0], at=first[-1]["at"] + HOUR))
     marks = [row["mark"] for row in ledger.statement("acme", "--to", first[-1]["at"] + 1)["rows"]]
-    assert marks == [None, *["resent"] * (7 * 24), *["rolled_back"] * (10002 - 7 * 24)]
+    assert marks == [None, *["resent"] * 10001, "rolled_back"]
     marks = [row["mark"] for row in ledger.statement()["rows"]]
     assert marks == [None, *["resent"] * 10001, "rolled_back", *[None] * 10001]
 
 
 def test_balances_lists_the_budgets_that_exist_in_every_database(ledger):
-    assert ledger.run("balances", "--format", "csv").stdout.splitlines() == ["budget,db,balance,purchased"]
+    assert ledger.run("balances", "--format", "csv").stdout.splitlines() == ["budget,db,balance,purchased,expiring"]
     many = [f"b{number:04}" for number in range(2001)]
     ledger.insert([*(row for budget in many for row in chain("a", ("topup", "pay", 1), budget=budget)),
                    *chain("a", ("topup", "pay", 7), budget="b0999", db=12, purchased=5),
                    *chain("a", ("topup", "pay", 2), ("delete", None, -2), budget="gone"),
                    *chain("a", ("topup", "pay", 3), budget="later", at=FEBRUARY)])
-    lines = [f"{budget}\t0\t1\t0" for budget in many]
-    lines.insert(1000, "b0999\t12\t7\t5")
+    lines = [f"{budget}\t0\t1\t0\t" for budget in many]
+    lines.insert(1000, "b0999\t12\t7\t5\t")
     assert ledger.run("balances", "--at", "2027-02-01").stdout.splitlines() == lines
     assert ledger.balances("--at", "2027-01-01T02:00", "--tz", "+01:00")["gone"] == "2"
     assert ledger.balances()["later"] == "3" and ledger.balances("--db", 12) == {"b0999": "7"}

@@ -72,53 +72,72 @@ static bool is_backdated(const struct intake *in, const json_t *row)
     return strcmp(export_row_text(row, EXPORT_AT), database_time(in->closed_ms).text) < 0;
 }
 
+/* A change that no step has made. A node dates it when it finds it, which a survey may have done earlier. */
+static bool is_found_change(const struct intake *in, size_t index)
+{
+    const json_t *row = json_array_get(in->rows, index);
+    const char *type = export_row_text(row, EXPORT_TYPE);
+    if (strcmp(type, "delete") == 0) return json_is_null(json_array_get(row, EXPORT_USER_NAME));
+    return strcmp(type, "unlisted") == 0 && !export_row_detail(row, "costs") &&
+           export_row_integer(row, EXPORT_SEQ) > 1 && strcmp(export_row_text(row, EXPORT_CHANGE), "0") != 0;
+}
+
 /* Inserting any other row again does nothing. */
 static bool has_side_effects(const struct intake *in, size_t index)
 {
     return json_array_size(budget_at(in, index)->provisional) > 0 || is_backdated(in, json_array_get(in->rows, index));
 }
 
-/* Rule (4). */
-static bool find_stored(struct intake *in)
+/* Rule (4), for the selected rows. */
+static bool find_stored(struct intake *in, bool (*selects)(const struct intake *in, size_t index),
+                        json_t *(*read)(struct database *d, const json_t *rows))
 {
-    json_t *doubtful = json_array();
-    bool is_ok = doubtful != NULL;
+    json_t *selected = json_array();
+    bool is_ok = selected != NULL;
     for (size_t i = 0; is_ok && i < json_array_size(in->rows); i++)
-        is_ok = !has_side_effects(in, i) || json_array_append(doubtful, json_array_get(in->rows, i)) == 0;
-    json_t *stored = has_memory(in, is_ok) ? store_read_same(in->database, doubtful) : NULL;
+        is_ok = !selects(in, i) || json_array_append(selected, json_array_get(in->rows, i)) == 0;
+    json_t *stored = has_memory(in, is_ok) ? read(in->database, selected) : NULL;
     for (size_t i = 0, k = 0; k < json_array_size(stored); i++) {
-        if (json_array_get(in->rows, i) == json_array_get(doubtful, k) &&
-            json_array_size(json_array_get(stored, k++)) > 0)
+        const json_t *row = json_array_get(in->rows, i);
+        if (row != json_array_get(selected, k)) continue;
+        const json_t *found = json_array_get(json_array_get(stored, k++), 0);
+        if (json_equal(json_array_get(found, EXPORT_SEQ), json_array_get(row, EXPORT_SEQ)))
             in->states[i].state = ROW_STORED;
     }
     is_ok = stored != NULL;
-    json_decref(doubtful);
+    json_decref(selected);
     json_decref(stored);
     return is_ok;
 }
 
-static bool is_equal(const json_t *row, const json_t *provisional)
+static bool can_replace(const struct intake *in, size_t index, const json_t *provisional)
 {
-    static const enum export_column columns[] = { EXPORT_SEQ,     EXPORT_AT,        EXPORT_TYPE,
-                                                  EXPORT_ID,      EXPORT_AMOUNT,    EXPORT_CHANGE,
-                                                  EXPORT_BALANCE, EXPORT_PURCHASED, EXPORT_USER_NAME };
+    static const enum export_column columns[] = { EXPORT_SEQ,    EXPORT_TYPE,    EXPORT_ID,        EXPORT_AMOUNT,
+                                                  EXPORT_CHANGE, EXPORT_BALANCE, EXPORT_PURCHASED, EXPORT_USER_NAME };
+    const json_t *row = json_array_get(in->rows, index);
     for (size_t i = 0; i < sizeof columns / sizeof *columns; i++) {
         if (!json_equal(json_array_get(row, columns[i]), json_array_get(provisional, columns[i]))) return false;
     }
-    return export_row_has_detail(row, "merged", export_row_detail(provisional, "merged")) &&
+    const int order = strcmp(export_row_text(provisional, EXPORT_AT), export_row_text(row, EXPORT_AT));
+    return (order == 0 || (order < 0 && is_found_change(in, index))) &&
+           export_row_has_detail(row, "merged", export_row_detail(provisional, "merged")) &&
            export_row_has_detail(row, "since", export_row_detail(provisional, "since"));
 }
 
-/* Rules (2) to (4). */
-static bool place_backdated(struct intake *in, size_t index)
+/* Rule (2). */
+static bool replace_first(struct intake *in, json_t *row, json_t *provisional)
 {
-    json_t *row = json_array_get(in->rows, index);
+    json_t *first = json_array_get(provisional, 0);
+    return has_memory(in, json_array_set(row, EXPORT_AT, json_array_get(first, EXPORT_AT)) == 0 &&
+                              json_array_set(row, EXPORT_DETAIL, json_array_get(first, EXPORT_DETAIL)) == 0 &&
+                              json_array_append(in->replaced, first) == 0 && json_array_remove(provisional, 0) == 0);
+}
+
+/* Rules (3) and (4). */
+static bool place_late(struct intake *in, size_t index)
+{
+    const json_t *row = json_array_get(in->rows, index);
     struct page_budget *budget = budget_at(in, index);
-    json_t *first = json_array_get(budget->provisional, 0);
-    if (first && !budget->has_late && is_equal(row, first))
-        return has_memory(in, json_array_set(row, EXPORT_DETAIL, json_array_get(first, EXPORT_DETAIL)) == 0 &&
-                                  json_array_append(in->replaced, first) == 0 &&
-                                  json_array_remove(budget->provisional, 0) == 0);
     const struct row_digest key = row_digest_add(budget_key(row), bytes_of_text(export_row_text(row, EXPORT_CHAIN)));
     struct late_chain *chain = lineage_table_add(&in->late_chains, key);
     if (!has_memory(in, chain) || !chain) return false;
@@ -138,8 +157,10 @@ static bool place_row(struct intake *in, size_t index)
         json_equal(json_array_get(first, EXPORT_PARENT_CHAIN), json_array_get(row, EXPORT_CHAIN)) &&
         export_row_integer(first, EXPORT_PARENT_SEQ) >= export_row_integer(row, EXPORT_SEQ);
     if (in->states[index].state == ROW_STORED) return true;
-    const bool is_placed = is_backdated(in, row) ? place_backdated(in, index)
-                                                 : has_memory(in, export_row_note_checked(row, in->closed_ms));
+    const bool replaces = first && !budget->has_late && can_replace(in, index, first);
+    const bool is_placed = replaces                ? replace_first(in, row, budget->provisional)
+                           : is_backdated(in, row) ? place_late(in, index)
+                                                   : has_memory(in, export_row_note_checked(row, in->closed_ms));
     budget->ends_provisional |= in->states[index].state != ROW_STORED && !is_ancestor; /* rule (1) */
     return is_placed;
 }
@@ -191,7 +212,9 @@ bool intake_store(struct database *d, json_t *rows, const json_t *sources, int64
                          .budgets.value_bytes = sizeof(struct page_budget),
                          .late_chains.value_bytes = sizeof(struct late_chain),
                          .replaced = json_array() };
-    bool is_ok = has_memory(&in, in.states && in.replaced) && in.states && read_provisional(&in) && find_stored(&in);
+    bool is_ok = has_memory(&in, in.states && in.replaced) && in.states && read_provisional(&in) &&
+                 find_stored(&in, has_side_effects, store_read_same) &&
+                 find_stored(&in, is_found_change, store_read_same_event);
     for (size_t i = 0; is_ok && i < json_array_size(rows); i++) is_ok = place_row(&in, i);
     is_ok = is_ok && date_late_rows(&in, sources) && end_provisional(&in) && store_add_rows(d, rows, ret_added);
     mem_free(in.states);

@@ -211,7 +211,8 @@ static unsigned stored_marks(const struct lineage_row *row)
 bool lineage_row_is_plain(const struct lineage_row *row)
 {
     const struct booking *b = &row->booking;
-    return stored_marks(row) == 0 && b->change == row->summary.change && b->balance == row->summary.balance;
+    return stored_marks(row) == 0 && b->change == row->summary.change && b->balance == row->summary.balance &&
+           b->is_off_line == row_is_of_chain(&row->summary, LINEAGE_CORRECTIONS);
 }
 
 json_t *lineage_row_booked_detail(const struct lineage_row *row)
@@ -261,6 +262,13 @@ bool lineage_row_is_counted(const struct lineage_row *row)
 bool lineage_row_begins_chain(const struct lineage_row *row)
 {
     return row->summary.name.seq == 1 || row->parent.seq > 0;
+}
+
+struct row_name lineage_row_previous(const struct lineage_row *row)
+{
+    struct row_name name = row->summary.name;
+    name.seq--;
+    return row->parent.seq > 0 ? row->parent : name;
 }
 
 bool row_is_of_chain(const struct row_summary *row, const char *chain)

@@ -103,6 +103,8 @@ bool lineage_row_is_request(const struct lineage_row *row);
 /* Whether its booking counts it as one of the budget's steps or events. */
 bool lineage_row_is_counted(const struct lineage_row *row);
 bool lineage_row_begins_chain(const struct lineage_row *row);
+/* Its parent, or the row before it in its chain. */
+struct row_name lineage_row_previous(const struct lineage_row *row);
 bool row_is_of_chain(const struct row_summary *row, const char *chain);
 bool row_name_equal(const struct row_name *a, const struct row_name *b);
 bool row_is_same(const struct row_summary *a, const struct row_summary *b);

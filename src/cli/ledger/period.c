@@ -70,19 +70,29 @@ static struct chain_break check_chain(struct reading *r, const struct lineage_ro
 
 /* Entries */
 
+/* It includes the rows that a later chain has overtaken. */
+static bool is_on_line(const struct lineage_row *row)
+{
+    const unsigned marks = MARK_ROLLED_BACK | MARK_RESENT | MARK_DUPLICATE | MARK_MERGED;
+    return !row->booking.is_off_line ||
+           !(row->booking.marks & marks || row_is_of_chain(&row->summary, LINEAGE_CORRECTIONS));
+}
+
 /* Rule (4), for the line's first row at or after a time. */
-static struct uncertainty find_uncertainty(const struct row_summary *last, const struct lineage_row *next,
-                                           int64_t at_ms)
+static struct uncertainty find_uncertainty(const struct period *p, const struct lineage_row *next, int64_t at_ms)
 {
     const struct row_summary *s = &next->summary;
-    if (last->name.seq == 0 || s->type != ENTRY_UNLISTED || s->name.seq == 1 || s->change == 0 ||
+    if (s->type != ENTRY_UNLISTED || s->name.seq == 1 || s->change == 0 ||
         strcmp(lineage_row_detail(next, "costs"), "1") == 0)
         return (struct uncertainty){ 0 };
+    const struct row_name name = lineage_row_previous(next);
+    const struct row_summary previous = rows_find(p->source, &name, s->at_ms);
     int64_t from_ms = lineage_row_is_difference(next) ? 0 : s->at_ms - s->at_ms % UTC_DAY_MS, checked_ms;
     if (database_time_read(lineage_row_detail(next, "checked_at"), &checked_ms) && checked_ms > from_ms)
         from_ms = checked_ms;
-    if (last->at_ms > from_ms) from_ms = last->at_ms;
-    return (struct uncertainty){ from_ms < at_ms ? next->booking.change : 0, from_ms, s->at_ms };
+    if (previous.at_ms > from_ms) from_ms = previous.at_ms;
+    return (struct uncertainty){ previous.name.seq > 0 && from_ms < at_ms ? next->booking.change : 0, from_ms,
+                                 s->at_ms };
 }
 
 static void pass_row(struct period_end *end, const struct lineage_row *row)
@@ -130,8 +140,8 @@ static bool visit_row(void *context, const struct lineage_row *row)
         return true;
     }
     if (r->stage == BEFORE_PERIOD) begin(r);
-    if (r->stage == BEFORE_FIRST_ON_LINE && !row->booking.is_off_line) {
-        p->opening.uncertainty = find_uncertainty(&p->opening.last, row, p->from_ms);
+    if (r->stage == BEFORE_FIRST_ON_LINE && is_on_line(row)) {
+        p->opening.uncertainty = find_uncertainty(p, row, p->from_ms);
         r->stage = IN_PERIOD;
     }
     if (row->summary.at_ms < p->to_ms) {
@@ -140,8 +150,8 @@ static bool visit_row(void *context, const struct lineage_row *row)
     }
     const struct chain_break found = check_chain(r, row); /* rule (2) */
     if (found.kind == BREAK_MISSING_ROWS || found.kind == BREAK_MISSING_PARENT) report(r, found);
-    if (row->booking.is_off_line) return true;
-    p->closing.uncertainty = find_uncertainty(&p->closing.last, row, p->to_ms);
+    if (!is_on_line(row)) return true;
+    p->closing.uncertainty = find_uncertainty(p, row, p->to_ms);
     r->stage = ENDED;
     return false;
 }

@@ -166,6 +166,8 @@ static bool post_row(void *context, const struct lineage_row *stored)
         decimal *previous = &pass->span_balances[span - p->lineage.spans];
         rows_add(p->source, &pass->balance, row.summary.balance - row.summary.change - *previous);
         *previous = row.summary.balance;
+        /* After a clock has stepped back, the next chain has overtaken it. */
+        row.booking.is_off_line = lineage_is_on_line(&p->lineage, span + 1) && span[1].first.at_ms < row.summary.at_ms;
     }
     emit(pass, &row);
     return !pass->has_stopped;

@@ -40,6 +40,9 @@
 #define FROM_LATEST(name, number)                                                                                      \
     STEP_ROWS(name, number) " AND at = (SELECT at" STEP_ROWS(name, number) " ORDER BY at DESC LIMIT 1)"                \
     " ORDER BY seq DESC LIMIT 1"
+#define SAME_EVENT(name, number, chain, seq, at)                                                                       \
+    " WHERE " EVENT_ROWS " AND budget = " name " AND db = " number " AND at <= " at " AND chain = " chain              \
+    " AND seq <= " seq " ORDER BY at DESC, seq DESC LIMIT 1"
 /* clang-format on */
 
 struct statement {
@@ -68,6 +71,12 @@ static const struct statement select_same = {
     FOR_EACH_BUDGET("SELECT * FROM quipu_ledger WHERE (budget, db, at, chain, seq) = "
                     "(name, number, (item->>4)::timestamptz, item->>2, (item->>3)::bigint)"),
     "SELECT $17, " EXPORT_COLUMNS " FROM quipu_ledger" HAS_KEY
+};
+
+static const struct statement select_same_event = {
+    FOR_EACH_BUDGET("SELECT * FROM quipu_ledger" SAME_EVENT("name", "number", "item->>2", "(item->>3)::bigint",
+                                                            "(item->>4)::timestamptz")),
+    "SELECT $17, " EXPORT_COLUMNS " FROM quipu_ledger" SQLITE_EVENT_ROWS SAME_EVENT("$1", "$2", "$3", "$4", "$5")
 };
 
 static bool fail_without_memory(struct database *d)
@@ -196,6 +205,11 @@ json_t *store_read_provisional(struct database *d, const json_t *budgets)
 json_t *store_read_same(struct database *d, const json_t *rows)
 {
     return read_rows(d, &select_same, rows);
+}
+
+json_t *store_read_same_event(struct database *d, const json_t *rows)
+{
+    return read_rows(d, &select_same_event, rows);
 }
 
 static bool keep_seq(void *context, const char *const *columns)

@@ -26,6 +26,8 @@ json_t *store_read_latest(struct database *d, const json_t *budgets);
 json_t *store_read_provisional(struct database *d, const json_t *budgets);
 /* The row with the same key, if there is one. */
 json_t *store_read_same(struct database *d, const json_t *rows);
+/* The latest `unlisted` or `delete` row of the same chain, up to this row's time and seq. */
+json_t *store_read_same_event(struct database *d, const json_t *rows);
 
 /* The highest seq of the late rows in this row's chain, or 0. It reads all of the budget's later rows. */
 MUST_USE bool store_read_late_seq(struct database *d, const json_t *row, int64_t *ret_seq);

@@ -38,9 +38,7 @@ static bool visit_row(void *context, const struct lineage_row *row)
     if (row->summary.type == ENTRY_DELETE || !row->summary.has_expiring) return false;
     if (!topup_mentions_collect(row->detail, s->left)) rows_fail(s->source, ERR_NOMEM);
     sum_new_members(s);
-    s->wanted = row->summary.name;
-    s->wanted.seq--;
-    if (row->parent.seq > 0) s->wanted = row->parent;
+    s->wanted = lineage_row_previous(row);
     return s->unknown > 0 && s->wanted.seq > 0 && !topup_mentions_are_complete(row->detail);
 }
 
