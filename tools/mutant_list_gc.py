@@ -144,6 +144,20 @@ GC_MUTANTS = (
         "return deleted_ms == 0;",
         scenario="SIM-70"),
     Mutant(
+        "ownerless_time_not_journaled",
+        "a restart does not begin the retention of a removed member again",
+        "src/node/records.c",
+        "ownerless_put_items(n, out);",
+        "",
+        scenario="SIM-70g"),
+    Mutant(
+        "ownerless_time_outlasts_return",
+        "new entries of a replica begin its retention time again",
+        "src/node/gc/ownerless.c",
+        "replicas_version(n->replicas, replica)->known);",
+        "0);",
+        scenario="SIM-70h"),
+    Mutant(
         "deletion_time_collected",
         "the time of a DEL is kept until its baselines are collected",
         "src/crdt/gc/rules.c",

@@ -156,6 +156,8 @@ void scenario_superseded_entry(uint64_t seed, struct tally *tally);
 
 /* scenario_retire.c */
 void scenario_retirement(uint64_t seed, struct tally *tally);
+void scenario_retirement_of_removed_members(uint64_t seed, struct tally *tally);
+void scenario_retention_begins_again(uint64_t seed, struct tally *tally);
 void scenario_retirement_awaits_extensions(uint64_t seed, struct tally *tally);
 void scenario_retirement_awaits_stalled_member(uint64_t seed, struct tally *tally);
 void scenario_retirement_awaits_owners(uint64_t seed, struct tally *tally);

@@ -89,6 +89,81 @@ void scenario_retirement(uint64_t seed, struct tally *tally)
     scenario_end(s);
 }
 
+/* Adds or removes a member of both the set and the sorted set with this suffix. */
+static void change_members(struct sim *s, uint32_t node, const char *suffix, enum change_kind kind)
+{
+    struct keyspace *k = node_keyspace(sim_node(s, node));
+    for (int is_sorted = 0; is_sorted < 2; is_sorted++) {
+        char key[32];
+        snprintf(key, sizeof key, "%s %s", is_sorted ? "sorted set" : "set", suffix);
+        const struct key_ref ref = key_in_db(bytes_of_text(key), keyspace_hash_key(k, bytes_of_text(key)), 0);
+        struct member_value member = { .name = bytes_of_text("member"), .score = 7 };
+        sim_tick_clock(s, node);
+        const enum err err =
+            keyspace_members_write(k, &ref, is_sorted ? KEY_SORTED_SET : KEY_SET,
+                                   &(struct member_write){ .kind = kind }, &member, 1, &(struct read_result){ 0 });
+        scenario_expect(s, err == ERR_OK, "the member is changed");
+    }
+    sim_event(s, node, &(struct event){ .kind = EVENT_DIRTY });
+}
+
+static void restart_all(struct sim *s, uint64_t seed)
+{
+    for (uint32_t i = 0; i < 3; i++) {
+        if (seed % 4 >= 2)
+            sim_power_cut(s, i);
+        else
+            sim_kill(s, i);
+    }
+    sim_start_all(s);
+}
+
+/* No node runs for as long as the retention time. */
+void scenario_retirement_of_removed_members(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(seed, RETENTION_MS, tally);
+    change_members(s, 2, "a", CHANGE_SET);
+    replace_disk(s, 2);
+    change_members(s, 0, "a", CHANGE_DELETE);
+    for (int i = 0; i < 2; i++) {
+        sim_run_ms(s, RETENTION_MS / 2 - 10000);
+        scenario_expect(s, nodes_storing(s, "set a") == 3 && nodes_storing(s, "sorted set a") == 3,
+                        "removed members are retained");
+        restart_all(s, seed);
+    }
+    sim_run_ms(s, RETENTION_MS / 2);
+    scenario_expect(s, nodes_storing(s, "set a") == 0 && nodes_storing(s, "sorted set a") == 0,
+                    "restarts do not prolong the retention of removed members");
+    scenario_end(s);
+}
+
+/* Node 0 is down while node 2 is back, so only the new entries tell it of that. */
+void scenario_retention_begins_again(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(seed, RETENTION_MS, tally);
+    change_members(s, 2, "a", CHANGE_SET);
+    sim_run_ms(s, 2000);
+    sim_isolate(s, 2);
+    sim_run_ms(s, 30000);
+    sim_forget(s, 0, sim_machine(s, 2)->name);
+    sim_run_ms(s, RETENTION_MS + FREED_WITHIN_MS);
+    sim_kill(s, 0);
+    sim_heal_all(s);
+    sim_run_ms(s, 60000);
+    change_members(s, 2, "b", CHANGE_SET);
+    sim_run_ms(s, 2000);
+    scenario_expect(s, nodes_storing(s, "set b") == 2, "the forgotten node has returned");
+    replace_disk(s, 2);
+    sim_start(s, 0);
+    change_members(s, 1, "b", CHANGE_DELETE);
+    sim_run_ms(s, FREED_WITHIN_MS);
+    scenario_expect(s, nodes_storing(s, "set b") == 3 && nodes_storing(s, "sorted set b") == 3,
+                    "the retention counts from the owner's latest loss");
+    sim_run_ms(s, RETENTION_MS);
+    scenario_expect(s, nodes_storing(s, "set b") == 0 && nodes_storing(s, "sorted set b") == 0, "and then ends");
+    scenario_end(s);
+}
+
 void scenario_retirement_awaits_extensions(uint64_t seed, struct tally *tally)
 {
     struct sim *s = begin(seed, 1, tally);

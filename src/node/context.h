@@ -33,7 +33,7 @@
     X(timekeeper) /* the clock */ \
     X(drain_handover) /* the increments of nodes that have left */ \
     X(frame_cache) X(pull) X(initial_sync) X(merge_queue) X(history) X(divergences) /* replication */ \
-    X(gc) X(stability) X(outage) X(checkpoints) X(resync) X(reconcile) X(retire) /* garbage collection */ \
+    X(gc) X(stability) X(outage) X(checkpoints) X(resync) X(reconcile) X(retire) X(ownerless) /* garbage collection */ \
     X(ack_marks) X(ack_peers) X(acks) X(event_acks) X(event_status) /* acknowledgements */ \
     X(barrier) X(read_barrier) X(catch_up) X(lock) X(lock_role) X(pauses) X(sharing) /* waiting clients */ \
     X(peer_wait) /* ... and how long they wait for a peer */ \

@@ -6,6 +6,7 @@
 #include "node/commit.h"
 #include "node/context.h"
 #include "node/gc/discards.h"
+#include "node/gc/ownerless.h"
 #include "node/ids/removal_sync.h"
 #include "node/journal.h"
 #include "node/meters/lost_members.h"
@@ -70,7 +71,7 @@ static bool recover_marker(struct node *n, const struct member_item *item)
 {
     return cluster_guard_is_item(item) || voters_record_is_item(item) || removal_sync_is_item(item) ||
            boot_marker_recover(n, item) || bootstrap_recover(n, item) || recovered_vote_recover_marker(n, item) ||
-           lost_members_recover(n, item);
+           lost_members_recover(n, item) || ownerless_recover(n, item);
 }
 
 static enum err recover_members(struct node *n, struct bytes record)
@@ -79,6 +80,7 @@ static enum err recover_members(struct node *n, struct bytes record)
     enum err err;
     struct reader items = reader_of(record);
     outage_discard(n);
+    ownerless_discard(n);
     region_discard(n);
     boot_marker_discard(n);
     bootstrap_discard(n);

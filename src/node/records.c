@@ -3,6 +3,7 @@
 
 #include "node/boot_marker.h"
 #include "node/context.h"
+#include "node/gc/ownerless.h"
 #include "node/ids/removal_sync.h"
 #include "node/meters/lost_members.h"
 #include "node/peers/bootstrap.h"
@@ -81,6 +82,7 @@ static void write_incarnation(const struct node *n, struct buffer *out)
 static void write_members(const struct node *n, struct buffer *out)
 {
     cluster_guard_put_items(n, out);
+    ownerless_put_items(n, out);
     if (n->members.members_count == 0) return; /* the other markers matter only with members */
     FOR_EACH_MEMBER (n, m) {
         struct member_item item = { bytes_of_text(m->name), outage_marker(m), m->epoch, !member_is_active(m) };

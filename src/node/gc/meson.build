@@ -5,6 +5,7 @@ node_sources += files(
   'gc.c',
   'horizon.c',
   'outage.c',
+  'ownerless.c',
   'progress.c',
   'reconcile.c',
   'resync.c',

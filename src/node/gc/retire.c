@@ -5,6 +5,7 @@
 #include "node/commit.h"
 #include "node/context.h"
 #include "node/gc/discards.h"
+#include "node/gc/ownerless.h"
 #include "node/gc/reconcile.h"
 #include "node/peers/bootstrap.h"
 #include "node/replication/finalize.h"
@@ -27,23 +28,6 @@ static bool may_retire(const struct node *n)
     return bootstrap_knows_cluster(n) && finalize_knows_all_owners(n) && reconcile_may_remove(n);
 }
 
-/* Returns whether a replica without an owner has entries. */
-static bool update_owners(struct node *n)
-{
-    struct buffer *list = &n->retire->ownerless_since_ms;
-    const uint32_t count = replicas_count(n->replicas);
-    while (list->len < count * sizeof(uint64_t) && !list->failed) buffer_u64(list, 0);
-    node_fail(n, buffer_end(list));
-    uint64_t *since_ms = (uint64_t *)list->ptr;
-    bool has_entries = false;
-    for (uint32_t i = 1; i < count && !n->failed; i++) {
-        const bool is_ownerless = i != n->own && !link_of_owner(n, i);
-        if (!is_ownerless || since_ms[i] == 0) since_ms[i] = is_ownerless ? n->clock_ms : 0;
-        has_entries |= is_ownerless && replicas_version(n->replicas, i)->fingerprint != 0;
-    }
-    return has_entries;
-}
-
 /* The scan keeps a copy of the watermarks, because its own removals make them unknown. */
 static bool scan_begin(struct node *n)
 {
@@ -51,7 +35,7 @@ static bool scan_begin(struct node *n)
     const uint64_t wall_ms = lesser(n->clock_ms, timekeeper_collection_limit_ms(n));
     struct watermarks marks;
     r->scan_at_ms = n->now_ms + random_jitter(&n->random, SCAN_EVERY_MS, GOSSIP_JITTER_PERCENT);
-    if (!update_owners(n)) return false;
+    if (!ownerless_list(n, &r->ownerless_since_ms)) return false;
     watermarks_await(n, wall_ms); /* the members' answers serve the next scan */
     if (!watermarks_find(n, &marks)) return false;
     REQUIRE(marks.contact_ms == 0 || marks.kept_from_ms > 0); /* no member is excused, or it would own entries */
@@ -93,7 +77,9 @@ static bool is_backlogged(const struct node *n)
 void retire_step(struct node *n)
 {
     struct retire *r = n->retire;
-    if (n->config.retention_ms == 0 || (!r->is_scanning && n->now_ms < r->scan_at_ms)) return;
+    if (n->config.retention_ms == 0) return;
+    ownerless_step(n);
+    if (!r->is_scanning && n->now_ms < r->scan_at_ms) return;
     r->is_scanning = may_retire(n) && (r->is_scanning || scan_begin(n));
     if (r->is_scanning) bulk_continue_at(n, n->now_ms + STEP_PAUSE_MS);
     if (!r->is_scanning || is_backlogged(n)) return;
