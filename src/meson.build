@@ -100,7 +100,7 @@ net = static_library('net', net_sources, include_directories: root, c_args: shel
 server = static_library('server', server_sources, include_directories: root, c_args: shell_args,
   dependencies: [libuv, llhttp, xxhash, gnutls], link_with: net)
 cli = static_library('cli', cli_sources, include_directories: root, c_args: shell_args,
-  dependencies: [libuv, jansson, llhttp, hiredis, libcsv, zlib, sqlite, libdl, xxhash], link_with: server)
+  dependencies: [libuv, jansson, llhttp, hiredis, libcsv, zlib, sqlite, libdl, xxhash, gnutls], link_with: server)
 
 # Symbols are bound at the start: to bind one later puts registers on the stack, perhaps with a part of a password.
 quipu = executable('quipu', main_source, include_directories: root, c_args: '-D_GNU_SOURCE', link_with: cli,

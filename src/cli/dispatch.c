@@ -117,14 +117,15 @@ static const struct subcommand subcommands[] = {
       "  quipu budget delete --match 'acme:*' --dry-run\n" },
     { "ledger", "ACTION [DATABASE] [BUDGET]", subcommand_ledger, 1, INT_MAX, ON_KEYS | TAKES_CHECK,
       "record each change of a budget in SQLite or PostgreSQL",
-      "ACTION is enable, disable, status, export, statement, balances or copy. Once the ledger is enabled, each change "
-      "of "
+      "ACTION is enable, disable, status, export, statement, balances, copy or erase. Once the ledger is enabled, each "
+      "change of "
       "a budget's credit or plan writes a row, which waits in the cluster until export has stored it in DATABASE. That "
       "is the path of a SQLite file, or a postgresql:// URL. To keep a password out of the command line, set "
       "QUIPU_LEDGER_DATABASE and omit DATABASE. Statement and balances read only the database, and their answers for a "
       "final period never change. A statement with a break in its chain has exit status 3, as has balances with "
       "--check. With --check, a period that is not final has 4. Copy moves all rows and the state to an empty "
-      "database.",
+      "database. Erase replaces the names and ids of a deleted BUDGET and of its sub-budgets BUDGET:*, and keeps the "
+      "amounts. It cannot be undone, and without --db it covers all Redis databases.",
       "  quipu ledger enable\n"
       "  quipu ledger export ledger.db\n"
       "  quipu ledger export postgresql://quipu@db.internal/billing --follow\n"
@@ -132,7 +133,8 @@ static const struct subcommand subcommands[] = {
       "  quipu ledger statement ledger.db acme --month 2027-01\n"
       "  quipu ledger statement ledger.db acme --month 2027-01 --by meter\n"
       "  quipu ledger balances ledger.db --at 2027-02-01 --format csv\n"
-      "  quipu ledger copy ledger.db postgresql://quipu@db.internal/billing\n" },
+      "  quipu ledger copy ledger.db postgresql://quipu@db.internal/billing\n"
+      "  quipu ledger erase ledger.db former-customer\n" },
     { "drain", "NAME", subcommand_drain, 1, 1, ON_KEYS | NEEDS_ONE_NODE,
       "print and reset the amount that was counted on this node", NULL, "  quipu drain usage:acme --node 10.0.0.1\n" },
     { "explain", "KEY", subcommand_explain, 1, 1, ON_KEYS, "print a key's value, TTL and each node's contribution",

@@ -5,9 +5,12 @@ import time
 
 from cluster import wait_digests
 from programs import needs
+from support.budgets import DAY, HttpBudgets, Resending, start
+from support.budgets import clock  # noqa: F401 (fixture)
 from support.cli import output_at
 from support.guides import erasure_commands, shell
 from support.levels import wait_strict
+from support.voters import forget
 from waiting import eventually
 
 CUSTOMER = "customer-to-erase"
@@ -43,7 +46,7 @@ def backup_of(node):
 
 def test_erased_names_leave_the_data_directories_and_new_backups(cluster):
     needs("redis-cli")
-    delete, save = erasure_commands()
+    delete, save, erase = erasure_commands()
     nodes = wait_strict(cluster.start(3, "--id-window-ms", "1s"))
     output_at(nodes[0], "ledger", "enable")
     for name in (CUSTOMER, OTHER):
@@ -51,7 +54,8 @@ def test_erased_names_leave_the_data_directories_and_new_backups(cluster):
     wait_digests(nodes)
 
     shell(delete.replace("acme", CUSTOMER), nodes[0])
-    output_at(nodes[0], "ledger", "export", cluster.folder / "ledger.db")
+    shell(erase.replace("acme", CUSTOMER), nodes[0])
+    assert [contains(cluster.folder / "ledger.db", name) for name in (CUSTOMER, OTHER)] == [False, True]
     wait_digests(nodes)
     assert nodes[0].redis().keys(f"*{CUSTOMER}*") == []
     for node in nodes:
@@ -64,3 +68,30 @@ def test_erased_names_leave_the_data_directories_and_new_backups(cluster):
         backup = backup_of(node)
         assert contains(backup, CUSTOMER) is False and contains(backup, OTHER)
         assert output_at(node, "get", f"visits:{OTHER}") == "3\n"
+
+
+def test_a_lost_nodes_rows_leave_after_a_week_despite_restarts(cluster, clock):  # noqa: F811
+    *nodes, lost = start(cluster, 3, environment=clock.environment)
+    output_at(nodes[0], "ledger", "enable")
+    for number in range(20):  # the node forwards its first steps, and then runs them itself
+        output_at(lost, "budget", "charge", CUSTOMER, 1, "--id", f"job-{number}", "--cap", 100)
+    lost.redis().sadd("customers", CUSTOMER, OTHER)
+    wait_digests([*nodes, lost])
+    lost.kill()
+    forget(nodes[0], lost)
+    Resending(HttpBudgets(wait_strict(nodes)[0])).delete(CUSTOMER)
+    nodes[0].redis().srem("customers", CUSTOMER)
+    output_at(nodes[0], "ledger", "export", cluster.folder / "ledger.db")
+    wait_digests(nodes)
+    for _ in range(2):
+        for node in nodes:
+            node.stop()
+        clock.advance(4 * DAY)
+        for node in nodes:
+            node.start()
+
+    for node in nodes:
+        eventually(lambda: node.metric("quipu_ids") == node.metric("quipu_tombstones") == 0, 240)
+        node.redis().save()
+        assert contains(node.data, CUSTOMER) is False
+        assert node.redis().smembers("customers") == {OTHER.encode()}

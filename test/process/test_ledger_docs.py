@@ -6,12 +6,12 @@ import re
 from cluster import ROOT
 from programs import needs
 from support.cli import output_at, run_quipu
-from support.guides import BLOCK, PAID_API, shell
+from support.guides import BLOCK, PAID_API, erasure_commands, shell
 from support.ledger import COLUMNS, SqliteDatabase, database, postgres  # noqa: F401 (fixtures)
 from support.voters import wait_probes
 
 REFERENCE = ROOT / "docs" / "reference" / "ledger.md"
-LOW_BALANCES, ERASE_BOB = (body for language, body in BLOCK.findall(PAID_API.read_text()) if language == "sql")
+LOW_BALANCES, = (body for language, body in BLOCK.findall(PAID_API.read_text()) if language == "sql")
 
 
 def run_steps(node, database, *steps):  # noqa: F811
@@ -38,9 +38,12 @@ def test_low_balances_are_those_of_the_latest_rows(cluster, database):  # noqa: 
 def test_an_erased_customer_stays_erased_and_others_keep_their_rows(cluster, database):  # noqa: F811
     node, names = start(cluster), ("bob", "bob:ann", "bobby", "BOB:ann")
     run_steps(node, database, *(f"topup {name} 5 --id a" for name in names), "delete bob", "delete bob:ann")
-    database.execute(ERASE_BOB)
+    erase = erasure_commands()[-1].replace("acme", "bob")
+    assert f"`{erase.splitlines()[-1]}`" in PAID_API.read_text()
+    shell(erase.replace("ledger.db", f"'{database.location}'"), node)
     run_steps(node, database)
-    assert sorted(row["budget"] for row in database.rows()) == ["BOB:ann", "bobby"]
+    kept = sorted((re.sub("erased-[0-9a-f]+", "*", row["budget"]), row["change"]) for row in database.rows())
+    assert kept == [("*", -5), ("*", 5), ("*:*", -5), ("*:*", 5), ("BOB:ann", 5), ("bobby", 5)]
     run_steps(node, database, "topup bob 2 --id returned")
     statement = run_quipu("ledger", "statement", database.location, "bob", "--json")
     assert (statement.returncode, json.loads(statement.stdout)["closing"]) == (0, "2")

@@ -7,7 +7,7 @@
 
 #include <stdlib.h>
 
-#define ACTION_NAMES "enable, disable, status, export, statement, balances or copy"
+#define ACTION_NAMES "enable, disable, status, export, statement, balances, copy or erase"
 #define ACTION_OPTIONS_MAX 9
 
 struct action {
@@ -27,6 +27,7 @@ static const struct action actions[] = {
     { "balances", ledger_balances, .has_database = true, .is_offline = true,
       .options = { "--at", "--tz", "--format", "--db", "--check", "--by" } },
     { "copy", ledger_copy, .has_database = true, .has_target = true, .is_offline = true },
+    { "erase", ledger_erase, .has_database = true, .has_budget = true, .is_offline = true, .options = { "--db" } },
 };
 
 static const struct action *find_action(const struct options *o)

@@ -15,6 +15,6 @@ typedef int ledger_action(const struct options *o, struct output *out, const str
 
 ledger_action ledger_enable, ledger_disable, ledger_show_status, ledger_export;
 /* These contact no node, so the connection's fields of the options are not set. */
-ledger_action ledger_statement, ledger_balances, ledger_copy;
+ledger_action ledger_statement, ledger_balances, ledger_copy, ledger_erase;
 
 #endif

@@ -23,7 +23,7 @@ def shell(command, node):
 
 
 def erasure_commands():
-    """The two blocks of "Erase a customer": one deletes the keys of acme, and the other writes a snapshot."""
+    """The blocks of "Erase a customer": they delete the keys of acme, write a snapshot, and erase it from ledger.db."""
     section = (ROOT / "docs" / "reference" / "recovery.md").read_text().split("## Erase a customer")[1]
     return [commands for _, commands in BLOCK.findall(section.split("\n## ")[0])]
 
