@@ -152,7 +152,7 @@ def test_rows_that_the_standby_lacks_are_not_acknowledged(node, replicated, foll
 
 
 def test_a_page_that_is_stored_already_waits_for_the_standby(node, replicated, follow):
-    """The exporter has not seen the commit that was cancelled, and so has no reason to connect again."""
+    """The commit inserts no row, and is not the first of its connection."""
     database, primary, standby = replicated
     top_up(node, range(3))
     page = node.http.get("/v1/ledger").json["rows"]
@@ -315,6 +315,15 @@ def test_a_reader_leaves_a_frozen_server(node, new_server):
                 assert reader.wait(30 * SLOW) == 1 and "has not answered" in reader.stderr.read()
         finally:
             reader.kill()
+
+
+def test_a_reader_leaves_a_pooler_whose_server_is_frozen(node, new_server, new_pooler):
+    database = new_server().create()
+    pooler = new_pooler(database)
+    export(node, pooler)
+    with database.server.frozen(), takes(at_most=40):
+        run = run_quipu("ledger", "balances", pooler.location)
+    assert run.returncode == 1 and "has not answered" in run.stderr
 
 
 def test_a_frozen_server_honours_the_timeout(node, new_server):

@@ -33,8 +33,8 @@ SMALL_SEEDS = ("--seeds", "1001..1020", "--small", "--no-scenarios")
 RANDOM_SEEDS = range(1, 301)
 # These start first, so that no suite ends with one long file running alone.
 LONG_FILES = {f"test_{name}.py" for name in """
-    backup bad_links chaos cli_shards expiry_faults failing_calls hostile members pitfalls recipes stateful_set
-    versions web""".split()}
+    backup bad_links chaos cli_shards expiry_faults failing_calls hostile ledger_databases members pitfalls
+    recipes stateful_set versions web""".split()}
 NO_GIT_HISTORY = 3  # the exit status of releases.py; the tests that need a release then report it themselves
 
 

@@ -34,12 +34,6 @@ uint64_t driver_wait_ms(const struct database *d, uint64_t max_ms)
     return lesser(greater(d->attempt.timeout_ms - spent_ms, WAIT_MS_MIN), max_ms);
 }
 
-bool driver_append_value(void *context, const char *const *columns)
-{
-    if (columns[0]) buffer_text(context, columns[0]);
-    return true;
-}
-
 /* --- The functions of database.h that only call the driver --- */
 
 enum database_kind database_kind(const struct database *d)

@@ -46,7 +46,5 @@ struct database {
 bool driver_fail(struct database *d, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* How long a wait that starts now may last: `max_ms`, or less if the attempt's time runs out. */
 uint64_t driver_wait_ms(const struct database *d, uint64_t max_ms);
-/* Appends the first column of each row, unless it is NULL, to the struct buffer in `context`. */
-bool driver_append_value(void *context, const char *const *columns);
 
 #endif

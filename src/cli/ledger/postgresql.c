@@ -23,6 +23,7 @@ static const struct libpq *pq;
 struct postgresql {
     struct postgresql_url url;
     struct pg_conn *handle;
+    bool is_reading; /* within a reader's transaction, where any query may be long */
     bool is_committing;
     char commit_problem[256]; /* why a COMMIT without an error does not count; or empty */
 };
@@ -138,8 +139,9 @@ static bool take_result(struct database *d, struct pg_result *result, const stru
 
 static bool postgresql_query(struct database *d, const struct query *query)
 {
+    const struct postgresql *p = d->connection;
     if (!send_query(d, query)) return false;
-    const bool is_long = query->is_long || d->access == DATABASE_READ;
+    const bool is_long = query->is_long || p->is_reading;
     bool wants_rows = query->row != NULL, is_ok = true;
     struct pg_result *result;
     while (is_ok) {
@@ -248,11 +250,14 @@ static void postgresql_close(struct database *d)
 
 static bool postgresql_begin(struct database *d)
 {
+    struct postgresql *p = d->connection;
     char number[INT128_TEXT_BYTES];
     const char *lock_timeout = int128_text(driver_wait_ms(d, LOCK_WAIT_MS), number);
-    if (d->access == DATABASE_READ)
-        return database_run(d, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY") &&
-               database_query(d, &(struct query){ SETTINGS, &lock_timeout, .parameters_count = 1 });
+    if (d->access == DATABASE_READ) {
+        p->is_reading = database_run(d, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY") &&
+                        database_query(d, &(struct query){ SETTINGS, &lock_timeout, .parameters_count = 1 });
+        return p->is_reading;
+    }
     return database_run(d, "BEGIN ISOLATION LEVEL READ COMMITTED") &&
            database_query(d, &(struct query){ WRITER_SETTINGS, &lock_timeout, .parameters_count = 1 }) &&
            database_run(d, "SELECT pg_advisory_xact_lock(" LOCK_KEY ")");
@@ -261,6 +266,7 @@ static bool postgresql_begin(struct database *d)
 static bool postgresql_commit(struct database *d)
 {
     struct postgresql *p = d->connection;
+    p->is_reading = false;
     p->is_committing = true;
     p->commit_problem[0] = '\0';
     const bool is_done = database_run(d, "COMMIT");
