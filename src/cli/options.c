@@ -53,8 +53,6 @@ static const struct option_row *find_row(const struct options *o, const char *wo
     if (strcmp(word, "-V") == 0) word = "--version";
     for (const struct option_row *row = option_table; row->name; row++) {
         if (is_own ? !subcommand_is(o, row->subcommand) : row->subcommand != NULL) continue;
-        if (row->traits == TAKES_MATCH && has_own_options(o)) continue; /* import and export have their own */
-        if (row->traits == TAKES_REPLACE && subcommand_is(o, "record")) continue;
         const size_t len = row->value_name ? strcspn(word, "=") : strlen(word);
         if (bytes_equal(bytes_of(word, len), bytes_of_text(row->name))) return row;
     }
@@ -97,7 +95,6 @@ static enum err fail_unknown(const struct options *o, const char *word, char ret
     text_show(bytes_of(word, strcspn(word, "=")), name, sizeof name);
     if (find_row(o, name, true) || find_row(o, name, false)) return text_fail(ret_error, "%s takes no value", name);
     const char *nearest = text_nearest(name, names, count), *owner = has_own_options(o) ? o->subcommand : "";
-    if (nearest && strcmp(nearest, name) == 0) nearest = NULL; /* --match, where it does not apply */
     return text_fail(ret_error, "%s: unknown option; %s%s%ssee quipu %s%s--help", name, nearest ? "did you mean " : "",
                      nearest ? nearest : "", nearest ? "? Or " : "", owner, owner[0] ? " " : "");
 }
@@ -124,7 +121,8 @@ enum err options_parse(int argc, char **argv, struct options *ret_options, char 
     int at = 1;
     for (; at < argc && !subcommand_is(&o, "serve"); at++) { /* serve parses its settings itself */
         char *word = argv[at];
-        const struct option_row *row = find_row(&o, word, false);
+        /* A subcommand's own option hides a common one of the same name. */
+        const struct option_row *row = find_row(&o, word, true) ? NULL : find_row(&o, word, false);
         if (options_ended || !looks_like_option(word)) {
             o.literal_count += o.subcommand && options_ended;
             if (o.subcommand)

@@ -15,6 +15,7 @@ import copy
 import random
 import sys
 from collections import Counter
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -24,7 +25,7 @@ RENEWAL_EVERY, ALLOWANCE = 30 * DAY, 50
 DELETED_HEAD_LIFE = 90 * DAY
 PROVISIONAL = "provisional"
 # Each with a seed that it fails. The first two are rules of the server, and the third is one of the exporter.
-MUTATIONS = {"backdated_chain": 2106, "no_chain_after_restore": 4, "backdated_survey": 0,
+MUTATIONS = {"backdated_chain": 2106, "no_chain_after_restore": 4, "backdated_survey": 29590,
              "provisional_by_time": 934,
              "tip_without_children": 32, "any_delete_ends_a_life": 8, "no_life_before_since": 2,
              "no_life_before_delete": 0, "ignores_merged": 1, "counts_merged_copies": 0, "counts_restored_copies": 2,
@@ -349,7 +350,7 @@ class World:
             region.heads, region.since = {}, self.now
         self.now += 1
 
-    def run(self, events: int = 40) -> "World":
+    def run(self, events: int = 40, after_event: Callable[[], None] = lambda: None) -> "World":
         rare = (self.send_elsewhere, self.reserve, self.resend, self.reuse_id, self.script, self.fail_over,
                 self.replicate, self.settle, self.survey, self.step_clock_back, self.replace_node, self.back_up,
                 self.restore, self.export_budget, self.import_budget, self.delete, self.delete_and_import,
@@ -358,6 +359,7 @@ class World:
         self.send()
         for action in self.random.choices((self.send, self.wait, *rare), (5, 3, *weights), k=events):
             action()
+            after_event()
         self.connect()
         self.survey()
         return self

@@ -11,7 +11,7 @@ from support.ledger import COLUMNS, SqliteDatabase, database, postgres  # noqa: 
 from support.voters import wait_probes
 
 REFERENCE = ROOT / "docs" / "reference" / "ledger.md"
-LOW_BALANCES, = (body for language, body in BLOCK.findall(PAID_API.read_text()) if language == "sql")
+MONTHLY_COSTS, LOW_BALANCES = (body for language, body in BLOCK.findall(PAID_API.read_text()) if language == "sql")
 
 
 def run_steps(node, database, *steps):  # noqa: F811
@@ -61,7 +61,7 @@ def test_the_reference_moves_the_ledger_from_sqlite_to_postgresql(cluster, postg
     node, old, new = start(cluster), SqliteDatabase(cluster.folder / "ledger.db"), postgres.create()
     run_steps(node, old, "topup acme 10 --id a", 'charge acme 2.5 --id "b", --meter tokens=7')
     output_at(node, "budget", "charge", "acme", 1, "--id", "waiting")
-    commands, = (body for _, body in BLOCK.findall(REFERENCE.read_text()) if "rows.csv" in body)
+    commands, = (body for _, body in BLOCK.findall(REFERENCE.read_text()) if "ledger copy" in body)
     shell(f"URL='{new.location}'\n{commands}", node)
     *copied, last = new.rows()
     assert copied == old.rows() and last["id"] == "waiting"

@@ -3,11 +3,9 @@
 
 Each answer for a final period is kept, and compared at the end. Every cost has a meter with its id, so
 `statement --by meter` tells how often the books count it. QUIPU_LEDGER_HISTORIES=A..B selects other seeds."""
-import json
 import os
 import random
 import shutil
-from datetime import datetime
 from decimal import Decimal
 
 import pytest
@@ -17,6 +15,7 @@ from sharding import all_nodes, start_shards
 from support.budgets import DAY, FLAGS, HOUR, MINUTE, Clock, HttpBudgets, Resending, meter, start, take_by_force
 from support.cli import output_at, run_quipu
 from support.ledger import SqliteDatabase, postgres  # noqa: F401 (fixture)
+from support.ledger_books import FinalAnswers, print_rows, report
 from support.ledger_consumer import enable
 from support.levels import wait_strict
 from support.voters import EAST, WEST, forget, list_each_other, start_together, wait_probes, wait_voters
@@ -24,32 +23,6 @@ from support.voters import EAST, WEST, forget, list_each_other, start_together, 
 FIRST_SEED, LAST_SEED = map(int, os.environ.get("QUIPU_LEDGER_HISTORIES", "0..7").split(".."))
 NAMES = ("{a}", "{b}", "{c}")
 ACTIONS = 30
-
-
-def report(database, action, *words):
-    """None for a budget that the database does not know yet."""
-    run = run_quipu("ledger", action, database.location, "--json", *words)
-    if "has no rows of the budget" in run.stderr:
-        return None
-    assert run.returncode == 0, run.stderr
-    return json.loads(run.stdout)
-
-
-def lasting_part(row):
-    """A provisional row may lose its mark, and get the chain of the step that writes it."""
-    marks = set((row["mark"] or "").split()) - {"provisional"}
-    return row | {"mark": marks, "chain": None}
-
-
-def final_answers(database, first, end):
-    period, answers = ("--from", first, "--to", end, "--check"), {}
-    for name in NAMES:
-        found = report(database, "statement", name, *period) or {"opening": "0", "rows": [], "closing": "0"}
-        answers[name] = found["opening"], [lasting_part(row) for row in found["rows"]], found["closing"]
-    balances = report(database, "balances", "--at", end, "--check")["budgets"]
-    listed = {row["budget"]: row["balance"] for row in balances}
-    assert {name: listed.get(name, "0") for name in NAMES} == {name: answers[name][2] for name in NAMES}
-    return answers | {"balances": balances, "top-ups": report(database, "balances", "--at", end, "--by", "topup")}
 
 
 class History:
@@ -63,7 +36,7 @@ class History:
         self.home, self.is_enabled, self.needs_take_over = self.nodes[0], False, False
         self.numbers, self.recent = iter(range(1_000_000)), []
         self.counts = {}  # by budget and id: how often the books must count the step; None if 0 and 1 are both right
-        self.answers, self.final_until = {}, None
+        self.answers = FinalAnswers(NAMES)
         for name in NAMES[:self.random.randint(0, 2)]:  # these are older than the ledger
             self.api(name).set(name, 100, "month")
             self.api(name).topup(name, "old", 50)
@@ -242,14 +215,8 @@ class History:
         self.replicate()
         output = output_at(self.home, "ledger", "export", self.database.location, "--json",
                            *["--take-over"] * self.needs_take_over)
-        until = round(datetime.fromisoformat(json.loads(output)["complete_until"]).timestamp() * 1000)
         self.needs_take_over = False
-        print("complete until", json.loads(output)["complete_until"])
-        if self.final_until is None:
-            self.final_until = until + 2 * MINUTE  # after the enabling
-        elif until > self.final_until + MINUTE:
-            self.answers[self.final_until, until] = final_answers(self.database, self.final_until, until)
-            self.final_until = until
+        self.answers.keep(self.database, output)
 
     def run(self):
         rare = (self.delete, self.disable, self.discard, self.back_up, self.restore, self.dump_budgets,
@@ -266,8 +233,7 @@ class History:
             self.clock.advance(5 * MINUTE)
 
     def check(self):
-        for (first, end), kept in self.answers.items():
-            assert final_answers(self.database, first, end) == kept, (first, end)
+        self.answers.check(self.database)
         latest = {row["budget"]: row for row in report(self.database, "balances")["budgets"]}
         for name in NAMES:
             info, whole = self.api(name).info(name), report(self.database, "statement", name)
@@ -285,11 +251,6 @@ class History:
                 assert counted.get(f"{name}:{id}", 0) in ((0, 1) if count is None else (count,)), (name, id)
 
 
-def print_rows(database):
-    for row in database.rows():
-        print(*(value for name, value in row.items() if name not in ("db", "meters", "user_name", "amount")))
-
-
 @pytest.mark.parametrize("seed", range(FIRST_SEED, LAST_SEED + 1))
 def test_final_answers_never_change(cluster, request, seed):
     def databases():
@@ -301,4 +262,4 @@ def test_final_answers_never_change(cluster, request, seed):
         history.run()
     finally:
         print_rows(history.database)
-    assert history.answers
+    assert history.answers.kept

@@ -22,6 +22,7 @@ from support.budgets import clock  # noqa: F401 (fixture)
 from support.cli import output_at, run_quipu
 from support.ledger import COLUMNS
 from support.ledger import database, postgres  # noqa: F401 (fixtures)
+from support.ledger_books import brief
 from support.ledger_consumer import enable
 from support.levels import wait_strict
 from support.voters import EAST, WEST, list_each_other, start_together, wait_voters
@@ -111,10 +112,6 @@ def chain(name, *steps, parent=None, at=JANUARY, budget="acme", **first):
 
 def charges(count, prefix="r"):
     return [("charge", f"{prefix}{number}", -1) for number in range(1, count + 1)]
-
-
-def brief(statement):
-    return [" ".join(row[name] for name in ("type", "id", "change", "mark") if row[name]) for row in statement["rows"]]
 
 
 def reasons(statement):

@@ -1,0 +1,386 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Closing a month: the corrections for what is learnt later, the reports for finance, and databases that lose rows."""
+import shutil
+import subprocess
+from decimal import Decimal
+
+import pytest
+
+from cluster import clean_environment, wait_digests, wait_mesh
+from releases import release
+from support import ledger
+from support.budgets import DAY, FLAGS, MINUTE, Clock, HttpBudgets, Resending, meter, start, take_by_force
+from support.cli import output_at, run_at, run_quipu
+from support.guides import BLOCK, PAID_API
+from support.ledger import SqliteDatabase
+from support.ledger_books import brief, report
+from support.ledger_consumer import enable
+from support.levels import wait_strict
+from support.voters import EAST, WEST, forget, list_each_other, start_together, wait_voters
+
+database, postgres = ledger.database, ledger.postgres  # fixtures
+
+BREAK = 3
+JANUARY, FEBRUARY = (("--month", f"2031-{month}") for month in ("01", "02"))
+MONTHLY_COSTS = next(body for language, body in BLOCK.findall(PAID_API.read_text()) if language == "sql")
+
+
+class Books:
+    """One node in January, whose ledger is not enabled yet."""
+
+    def __init__(self, cluster, database):
+        self.database, self.folder = database, cluster.folder
+        self.clock = Clock(cluster.folder, "2031-01-15T12:10")
+        self.node = cluster.new(*FLAGS, environment=self.clock.environment)
+
+    def start(self):
+        self.api = Resending(HttpBudgets(wait_voters(wait_strict([self.node.start()]))[0]))
+
+    def export(self, at=None, *options):
+        if at:
+            self.clock.move_to(f"2031-{at}")
+        run = run_at(self.node, "ledger", "export", self.database.location, *options)
+        assert run.returncode == 0, run.stderr
+        return run
+
+    def back_up(self):
+        output_at(self.node, "backup", self.folder / "backup.tar")
+
+    def restore(self):
+        self.node.stop()
+        shutil.rmtree(self.node.data)
+        run_quipu("restore", self.folder / "backup.tar", self.node.data).check_returncode()
+        self.start()
+
+    def statement(self, *words, budget="acme", status=0):
+        return report(self.database, "statement", budget, *words, status=status)
+
+    def meters(self, *words):
+        return {row["meter"]: row["amount"] for row in self.statement("--by", "meter", *words)["meters"]}
+
+    def balances(self, *words):
+        rows = report(self.database, "balances", *words)["budgets"]
+        return {row["budget"]: (row["balance"], row["purchased"], row["expiring"]) for row in rows}
+
+    def topups(self, *words):
+        rows = report(self.database, "balances", "--by", "topup", *words)["topups"]
+        return [(row["budget"], row["topup"], row["left"]) for row in rows]
+
+    def costs_by_sql(self, month):
+        sql = MONTHLY_COSTS.replace("2027-02", f"2031-{month + 1:02}").replace("2027-01", f"2031-{month:02}")
+        return {row["budget"]: (Decimal(row["costs"]), Decimal(row["from_topups"] or 0))
+                for row in self.database.query(sql.rstrip(";\n"))}
+
+
+@pytest.fixture
+def older(cluster, database):
+    books = Books(cluster, database)
+    books.start()
+    return books
+
+
+@pytest.fixture
+def books(older):
+    enable(older.node)
+    return older
+
+
+def tokens(amount):
+    return {"meters": [meter("tokens", amount)]}
+
+
+# What is learnt later
+
+def test_a_restore_corrects_a_final_month_in_the_next(books):
+    books.api.topup("acme", "pay", 100)
+    books.back_up()
+    books.api.charge("acme", "again", 2, **tokens(20))
+    books.api.charge("acme", "lost", 4, **tokens(40))
+    books.export("02-10T00:00")
+    january = books.statement(*JANUARY, "--check")
+    books.restore()
+    books.api.charge("acme", "again", 2, **tokens(20))
+    for at in None, "03-02T00:00":  # before and after February is final
+        books.export(at)
+        assert books.statement(*JANUARY, "--check") == january and january["closing"] == "94"
+        february = books.statement(*FEBRUARY)
+        assert brief(february) == ["correction again 2", "correction lost 4", "charge again -2"]
+        assert february["rows"][1]["at"].startswith("2031-02-10") and february["closing"] == "98"
+        assert february["rows"][1]["detail"].items() >= {"of": "charge", "reason": "rolled_back", "paid_topups": "-4",
+                                                         "corrects": f"{january['rows'][2]['chain']}:3"}.items()
+        assert (books.meters(*JANUARY), books.meters(*FEBRUARY)) == ({"tokens": "60"}, {"tokens": "-40"})
+        assert brief(books.statement("--id", "lost")) == ["charge lost -4", "correction lost 4"]
+        assert books.topups() == [("acme", "pay", "98")] and books.topups("--at", "2031-02-01") == [("acme", "pay", "94")]
+    assert (books.costs_by_sql(1), books.costs_by_sql(2)) == ({"acme": (6, 6)}, {"acme": (-4, -4)})
+
+
+def test_a_month_that_is_closed_after_a_restore_keeps_its_marks(books):
+    books.api.topup("acme", "pay", 100)
+    books.back_up()
+    books.api.charge("acme", "lost", 4)
+    books.export()
+    books.restore()
+    books.export("02-10T00:00")
+    assert brief(books.statement(*JANUARY, "--check")) == ["topup pay 100", "charge lost 0 rolled_back"]
+    assert books.balances("--at", "2031-02-01") == {"acme": ("100", "100", "0")}
+    assert books.costs_by_sql(1) == {"acme": (0, 0)}
+
+
+def test_a_resend_after_an_import_counts_once_across_a_closing(books):
+    books.clock.move_to("2031-01-31T22:00")
+    books.api.topup("acme", "pay", 100)
+    (books.folder / "acme.jsonl").write_text(output_at(books.node, "export", "--types", "all"))
+    books.api.charge("acme", "again", 2, **tokens(20))
+    output_at(books.node, "import", books.folder / "acme.jsonl", "--types", "all")
+    books.api.charge("acme", "next", 1)
+    books.export("02-01T00:05")
+    january = books.statement(*JANUARY, "--check")
+    books.api.charge("acme", "again", 2, **tokens(20))
+    books.export("03-01T00:05")
+    assert books.statement(*JANUARY) == january and books.meters() == {"tokens": "20"}
+    assert brief(books.statement(*FEBRUARY)) == ["correction again -2", "charge again 0 resent"]
+    assert (books.costs_by_sql(1), books.costs_by_sql(2)) == ({"acme": (3, 3)}, {"acme": (0, 0)})
+
+
+@pytest.mark.parametrize("options", [(), ("--discard",)])
+def test_a_final_opening_balance_outlasts_disabling(older, options):
+    older.api.topup("acme", "pay", 411)
+    enable(older.node)
+    older.export("02-10T00:00")
+    output_at(older.node, "ledger", "disable", *options)
+    enable(older.node)
+    for at in None, "03-02T00:00":
+        older.export(at, "--take-over")
+        assert older.balances("--at", "2031-02-01", "--check") == older.balances() == {"acme": ("411", "411", "0")}
+    older.api.charge("acme", "job", 1)
+    older.export("04-02T00:00")
+    assert [older.statement("--month", f"2031-0{month}")["closing"] for month in (1, 2, 3)] == ["411", "411", "410"]
+
+
+@pytest.mark.parametrize("has_step", [False, True])
+def test_a_late_opening_balance_is_dated_when_it_was_found(books, has_step):
+    books.export("02-01T00:05")
+    books.clock.move_to("2031-03-10T00:00")
+    books.api.topup("acme", "pay", 30, consistency="local")
+    if has_step:
+        books.api.charge("acme", "job", 1)
+    books.export()
+    assert books.balances("--at", "2031-03-01", "--check") == {}
+    assert brief(books.statement()) == (["correction 30", "unlisted 0 late", "charge job -1"] if has_step else
+                                        ["unlisted 30 provisional"])
+
+
+def test_a_change_after_the_closing_leaves_a_final_balance_certain(books):
+    books.api.topup("acme", "pay", 100)
+    books.export("02-01T00:05")
+    january = books.statement(*JANUARY, "--check")
+    books.api.charge("acme", "job", 3, consistency="local")
+    books.export()
+    assert books.statement(*JANUARY) == january
+
+
+def test_a_late_row_that_comes_again_is_stored_once(books):
+    books.api.set("acme", 100, "month")
+    books.export("02-02T00:00")
+    february = books.statement("--from", "2031-02-01", "--to", "2031-02-01T12:00", "--check")
+    books.api.charge("acme", "local", 3, consistency="local")
+    books.api.charge("acme", "job", 1)
+    books.back_up()  # with the rows that wait
+    books.export("02-03T00:00")
+    rows = books.database.rows("chain NOT IN ('provisional', '(corrections)')")
+    books.restore()
+    books.export("02-04T00:00")
+    assert books.database.rows("chain NOT IN ('provisional', '(corrections)')") == rows
+    again = books.statement("--from", "2031-02-01", "--to", "2031-02-01T12:00")
+    assert brief(again) == ["expiry -100", "renewal 100"] and again["closing"] == february["closing"]
+    assert Decimal(books.statement()["closing"]) == books.api.available("acme")
+
+
+@pytest.mark.parametrize("is_final", [False, True])
+def test_a_restore_undoes_the_deletion_of_a_budget_that_is_older_than_the_ledger(older, is_final):
+    older.api.topup("acme", "pay", 100)
+    enable(older.node)
+    older.back_up()
+    older.api.charge("acme", "lost", 4, **tokens(40))
+    older.api.delete("acme")
+    older.export("02-02T00:00" if is_final else None)
+    older.restore()
+    older.export()
+    assert older.meters().get("tokens", "0") == "0" and older.statement()["closing"] == "100"
+    older.export("07-01T00:00")  # the server would have forgotten the deletion by now
+    older.api.charge("acme", "job", 1)
+    older.export()
+    assert older.meters().get("tokens", "0") == "0" and older.statement()["closing"] == "99"
+
+
+@pytest.mark.parametrize("is_final", [False, True])
+def test_the_last_steps_of_a_region_that_is_gone_are_named(cluster, database, is_final):
+    clock = Clock(cluster.folder, "2031-01-15T12:10")
+    east, west = nodes = list_each_other([cluster.new(*FLAGS, *region, environment=clock.environment)
+                                          for region in (EAST, WEST)])
+    wait_mesh(start_together(nodes))
+    for node in nodes:
+        wait_voters([node])
+    enable(east)
+    api = Resending(HttpBudgets(east))
+    api.topup("acme", "pay", 100)
+    wait_digests(nodes)
+    west.stop()
+    api.charge("acme", "lost", 4)
+    output_at(east, "ledger", "export", database.location, "--timeout", "2s", status=1)
+    east.kill()
+    if is_final:
+        database.execute("UPDATE quipu_ledger_state SET value = '2031-01-15T12:14:00.000Z' WHERE name = 'complete_until'")
+    clock.advance(5 * MINUTE)
+    forget(take_by_force(wait_strict([west.start()])[0]), east, "--override-vote")
+    output_at(west, "ledger", "export", database.location)
+    found = report(database, "statement", "acme", "--id", "lost")
+    assert brief(found) == (["charge lost -4", "correction lost 4"] if is_final else ["charge lost 0 rolled_back"])
+    assert [row["balance"] for row in report(database, "balances")["budgets"]] == ["100"]
+
+
+def test_what_a_wrong_clock_has_closed_is_opened_again(books):
+    books.api.set("acme", 100, "month")
+    books.export("06-02T00:00")
+    books.node.stop()
+    books.clock.move_to("2031-01-16T00:00")
+    books.start()
+    books.api.charge("acme", "job", 1)
+    books.export()
+    found = books.statement(*JANUARY)
+    assert brief(found) == ["plan 100", "charge job -1"] and not found["final"]
+    assert books.statement()["closing"] == "99"
+
+
+# Reports
+
+def test_balances_have_the_unspent_top_ups(books):
+    books.api.set("acme", 10, "month")
+    books.api.topup("acme", "b-pack", 50, ttl_ms=30 * DAY)
+    books.api.topup("acme", "a-pack", 20, ttl_ms=5 * DAY)
+    books.api.topup("acme", "=lasting", 7)
+    books.api.set("free", 10, "month")
+    books.api.charge("acme", "job", 15)
+    books.export("03-01T00:05")
+    expected = {"2031-01-16": ("72", "55", [("=lasting", "7"), ("a-pack", "5"), ("b-pack", "50")]),
+                "2031-02-02": ("67", "50", [("=lasting", "7"), ("b-pack", "50")]),
+                "2031-03-01": ("17", "0", [("=lasting", "7")])}
+    for _ in range(2):  # with provisional rows, and with those that a step writes
+        for at, (balance, expiring, topups) in expected.items():
+            assert books.balances("--at", at) == {"acme": (balance, "7", expiring), "free": ("10", "0", "0")}
+            assert books.topups("--at", at) == [("acme", *topup) for topup in topups]
+        books.api.charge("acme", f"later{_}", 1)
+        books.export()
+    listed = run_quipu("ledger", "balances", books.database.location, "--by", "topup", "--format", "csv")
+    assert listed.stdout.splitlines() == ["budget,db,topup,left", '"acme",0,"\'=lasting",7']
+
+
+def test_meters_are_summed_to_the_second_and_a_shared_step_counts_once(books):
+    for name in "acme", "team":
+        books.api.topup(name, "pay", 100)
+    books.api.charge("acme", "early", 1, **tokens(1))
+    books.clock.move_to("2031-01-20T10:00")
+    books.api.charge("acme", "both", 8, budgets=[{"name": "team"}], meters=[meter("tokens", "0.5"), meter("calls", 1)])
+    books.api.refund("acme", "back", 2, **tokens("0.125"))
+    books.export("02-01T00:05")
+    assert books.meters("--from", "2031-01-20T09:59:58", "--to", "2031-02-01", "--check") == {"calls": "1",
+                                                                                             "tokens": "0.375"}
+    assert books.costs_by_sql(1) == {"acme": (7, 7)}
+    run = run_quipu("ledger", "statement", books.database.location, "acme", "--by", "meter", "--format", "csv")
+    assert (run.stdout.splitlines(), run.stderr) == (["meter,amount", '"calls",1', '"tokens",1.375'], "")
+    books.api.charge("acme", "local", 3, consistency="local")
+    books.export()
+    assert "add up to -3" in run_quipu("ledger", "statement", books.database.location, "acme", "--by", "meter").stderr
+    run = run_quipu("ledger", "statement", books.database.location, "acme", "--id", "early", *FEBRUARY)
+    assert (run.returncode, run.stdout) == (1, "") and 'no row with the id "early" in this period' in run.stderr
+
+
+@pytest.mark.parametrize("words, message", [
+    ("statement x.db a --by topup", "meter"), ("balances x.db --by meter", "topup"),
+    ("statement x.db a --by meter --id r", "either"), ("balances x.db --id r", "does not apply"),
+    ("copy x.db", "TARGET")])
+def test_usage_errors(words, message):
+    run = run_quipu("ledger", *words.split())
+    assert run.returncode == 2 and message in run.stderr
+
+
+# Other databases
+
+def test_a_database_that_is_restored_in_place_shows_breaks(books):
+    for name in "acme", "untouched":
+        books.api.topup(name, "pay", 100)
+    books.export()
+    books.database.execute("CREATE TABLE kept_rows AS SELECT * FROM quipu_ledger;"
+                           "CREATE TABLE kept_state AS SELECT * FROM quipu_ledger_state")
+    books.api.charge("acme", "job", 4)
+    books.api.delete("acme")
+    books.export()
+    books.database.execute("DELETE FROM quipu_ledger; INSERT INTO quipu_ledger SELECT * FROM kept_rows;"
+                           "DELETE FROM quipu_ledger_state; INSERT INTO quipu_ledger_state SELECT * FROM kept_state")
+    assert "lacks rows" in books.export("02-01T00:05").stderr
+    assert "has lost rows" in books.statement(*JANUARY, status=BREAK)["breaks"][0]["reason"]
+    assert books.statement(*JANUARY, "--check", budget="untouched")["closing"] == "100"
+    report(books.database, "balances", "--at", "2031-02-01", "--check", status=BREAK)
+    assert books.export("04-01T00:05").stderr == ""
+    assert books.balances("--at", "2031-04-01", "--check") == {"untouched": ("100", "100", "0")}
+
+
+def test_balances_check_names_missing_rows_but_not_pruned_ones(books):
+    for number in range(4):
+        books.api.topup("acme", f"pay{number}", 1)
+    books.export("02-01T00:05")
+    books.database.execute("DELETE FROM quipu_ledger WHERE seq = 1")
+    assert books.balances("--at", "2031-02-01", "--check") == {"acme": ("4", "4", "0")}
+    books.database.execute("DELETE FROM quipu_ledger WHERE seq = 3")
+    run = run_quipu("ledger", "balances", books.database.location, "--at", "2031-02-01", "--check")
+    assert run.returncode == BREAK and 'break in "acme" at the row' in run.stderr
+
+
+def test_a_copy_has_every_row_and_needs_an_empty_target(books):
+    books.api.set("acme", 100, "month")
+    books.back_up()
+    books.api.charge("acme", "lost", "0.000000000001", meters=[meter("a'\"\\", 1)])
+    books.export("02-02T00:00")
+    books.restore()
+    books.export("03-02T00:00")
+    target = books.database.another()
+    assert run_quipu("ledger", "copy", books.database.location, target.location).stdout.startswith("copied ")
+    assert target.rows() == books.database.rows() and report(target, "statement", "acme") == books.statement()
+    assert "has a ledger already" in run_quipu("ledger", "copy", books.database.location, target.location).stderr
+    assert "--take-over" in output_at(books.node, "ledger", "export", target.location, status=2)
+    books.database = target
+    assert books.export(None, "--take-over").stderr == ""
+
+
+def test_the_final_answers_of_release_0_9_0_stay(cluster, tmp_path):
+    def run_old(*words):
+        return subprocess.run([old, "ledger", *words], capture_output=True, text=True, check=True,
+                              env=clean_environment({"QUIPU_NODE": books.node.id})).stdout
+
+    def january_by_csv():
+        return run_quipu("ledger", "statement", location, "acme", *JANUARY, "--check", "--format", "csv").stdout
+    books, old = Books(cluster, SqliteDatabase(tmp_path / "ledger.db")), release("0.9.0")
+    location, new = books.database.location, books.node.program
+    books.node.program = old
+    books.start()
+    enable(books.node)
+    books.api.set("acme", 10, "month")
+    books.api.topup("acme", "pack", 50, ttl_ms=90 * DAY)
+    books.back_up()
+    books.api.charge("acme", "lost", 4)
+    run_old("export", location)
+    books.restore()
+    books.api.charge("acme", "job", 12)
+    books.clock.move_to("2031-02-02T00:00")
+    run_old("export", location)
+    january = run_old("statement", location, "acme", *JANUARY, "--check", "--format", "csv")
+    assert "rolled_back" in january and january_by_csv() == january
+    books.node.stop()
+    books.node.program = new
+    books.start()
+    books.export()
+    assert books.topups() == [("acme", "pack", "48")]
+    books.api.charge("acme", "after", 11)
+    books.export("03-02T00:00")
+    assert january_by_csv() == january and books.balances("--at", "2031-02-01") == {"acme": ("48", "0", None)}
+    assert books.balances() == {"acme": ("57", "0", "47")} and books.topups() == [("acme", "pack", "47")]
