@@ -60,7 +60,7 @@ static void expect_value(struct sim *s, const char *name, int64_t value, const c
 
 void scenario_retirement(uint64_t seed, struct tally *tally)
 {
-    static const char *const names[] = { "expired", "expired later", "missed", "live", "deleted" };
+    static const char *const names[] = { "expired", "expired later", "missed", "live", "deleted", "deleted later" };
     const struct change set = { .kind = CHANGE_SET, .amount = 9, .ttl = TTL_CHANGE_PERSIST };
     const int64_t amount = seed % 4 >= 2 ? -5 : 5;
     struct sim *s = begin(seed, RETENTION_MS, tally);
@@ -84,6 +84,9 @@ void scenario_retirement(uint64_t seed, struct tally *tally)
     sim_start_all(s);
     sim_run_ms(s, FREED_WITHIN_MS);
     scenario_expect(s, nodes_storing(s, "deleted") == 0, "a restart does not prolong the retention");
+    scenario_delete(s, 0, "deleted later");
+    sim_run_ms(s, FREED_WITHIN_MS);
+    scenario_expect(s, nodes_storing(s, "deleted later") == 3, "the retention of a DEL counts from its own time");
     expect_value(s, "live", 3 * amount, "live entries stay");
     expect_value(s, "assigned", set.amount, "so does an assigned value");
     scenario_end(s);
