@@ -4,8 +4,6 @@
 #include "base/alloc.h"
 #include "base/little_endian.h"
 #include "node/context.h"
-#include "node/gc/reconcile.h"
-#include "node/peers/bootstrap.h"
 #include "node/staging.h"
 
 #include <xxhash.h>
@@ -84,8 +82,7 @@ static void update(struct node *n)
 
 void ownerless_step(struct node *n)
 {
-    if (n->ownerless->view_version != n->view_version && bootstrap_knows_cluster(n) && reconcile_may_remove(n))
-        update(n);
+    if (n->ownerless->view_version != n->view_version) update(n);
 }
 
 bool ownerless_list(struct node *n, struct buffer *since_ms)

@@ -14,7 +14,8 @@
 
 struct member_item;
 
-/* Call it often. It does nothing unless the members may have changed. */
+/* Call it often, while the node knows its cluster and can write. It does nothing unless the members may have changed.
+ */
 void ownerless_step(struct node *n);
 /* Brings the times up to date, and replaces *since_ms with a uint64_t for each replica: 0 if this node or a connected
  * peer owns it. Returns whether any other has entries. */

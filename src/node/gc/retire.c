@@ -78,7 +78,7 @@ void retire_step(struct node *n)
 {
     struct retire *r = n->retire;
     if (n->config.retention_ms == 0) return;
-    ownerless_step(n);
+    if (bootstrap_knows_cluster(n) && reconcile_may_remove(n)) ownerless_step(n);
     if (!r->is_scanning && n->now_ms < r->scan_at_ms) return;
     r->is_scanning = may_retire(n) && (r->is_scanning || scan_begin(n));
     if (r->is_scanning) bulk_continue_at(n, n->now_ms + STEP_PAUSE_MS);
