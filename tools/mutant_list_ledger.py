@@ -5,6 +5,7 @@ from mutant_list import Mutant
 CHAIN = "src/command/budget/chain.c"
 CREDITS = "src/command/budget/credits.c"
 HEADS = "src/command/ledger/heads.c"
+PAYERS = "src/command/budget/payers.c"
 QUEUE = "src/command/ledger/queue.c"
 SPENDING = "src/command/budget/spending.c"
 TIMELINE = "src/command/budget/timeline.c"
@@ -38,6 +39,10 @@ LEDGER_MUTANTS = tuple(Mutant(name, rule, file, old, new, scenario=scenario)
      "src/command/budget/due.c",
      "        slice->visit(slice->context, &due);\n",
      "        if (due.rows.len > 0) slice->visit(slice->context, &due);\n"),
+    ("SIM-92", "ledger_hides_carried_payer", "a cost names the carried credit that has paid it", PAYERS,
+     ".carried = now->carried_paid - before->carried_paid,", ".carried = 0,"),
+    ("SIM-92", "ledger_omits_carried_expiry", "a top-up's expiry has a row, even if holds keep all of it", CREDITS,
+     "(event.change == 0 && event.left == 0)", "event.change == 0"),
     ("SIM-92i", "ledger_skips_idle_months", "an idle month has an expiry and a renewal", CREDITS,
      "t->allowance.period < PERIOD_MONTH) return;", "t->allowance.period <= PERIOD_MONTH) return;"),
     ("SIM-92m", "ledger_outage_keeps_rows", "acknowledged rows are freed while a member is down", "src/crdt/gc/rules.c",

@@ -137,14 +137,16 @@ def test_revocations(api, drain):
     api.topup("a", "trial", 9, ttl_ms=DAY)
     drain()
     api.revoke("a", "new", amount=15, revoke_id="part")
+    api.revoke("a", "middle", amount=0, revoke_id="nothing")
     api.revoke("a", "old")
     api.revoke("a", "trial", amount=4, revoke_id="part")
     api.revoke("a", "middle")
     api.charge("a", "y", 6)
     api.refund("a", "all", 31)
     assert drain() == [
-        "revoke: new=25 | 50+9", "revoke: old=0 | 50+9", "revoke: trial=5 | 50+5", "revoke: middle=0 | 25+5",
-        "charge: topups 6 | trial=0(5) new=24(1) | 24+0", "refund: topups -6, lapsed -25 | trial=5(-5) new=25(-1) | 25+5"]
+        "revoke: new=25 | 50+9", "revoke: middle=25 | 50+9", "revoke: old=0 | 50+9", "revoke: trial=5 | 50+5",
+        "revoke: middle=0 | 25+5", "charge: topups 6 | trial=0(5) new=24(1) | 24+0",
+        "refund: topups -6, lapsed -25 | trial=5(-5) new=25(-1) | 25+5"]
 
 
 def test_a_revocation_undoes_the_repayment_of_the_cap(api, drain):
@@ -222,6 +224,17 @@ def test_ids_that_are_not_text(node, api, clock):  # noqa: F811
     assert base64.b64decode(rows[3]["id_base64"]) == ids[1]
 
 
+def test_the_first_row_after_a_gap_lists_the_topups(node, api, drain):
+    """Here the missed steps leave the balance as it was, so there is no `unlisted` row."""
+    api.topup("a", "first", 5)
+    assert node.http("PUT", "/v1/ledger", {"enabled": False}).status == 200
+    api.charge("a", "x", 5)
+    api.topup("a", "second", 5)
+    enable(node)
+    api.charge("a", "y", 1)
+    assert drain()[1:] == ["charge: topups 1 | second=4(1) all | 4+0"]
+
+
 def test_an_unlisted_row_lists_the_topups_of_its_time(node, clock, drain):  # noqa: F811
     api = HttpBudgets(node)
     for name, amount in ("used", 5), ("old", 20), ("new", 30):
@@ -269,7 +282,7 @@ def test_a_long_history(node, api, clock):  # noqa: F811
         api.charge("a", f"x{number}", 3)
         api.refund("a", f"r{number}", "0.5")
         if number % 7 == 0:
-            api.topup("a", f"later {number}", 5)
+            api.topup("a", f"later {number}", 5 if number % 2 else "0.25")
         if number % 25 == 0:
             api.revoke("a", f"pack {number * 2 + 10}", amount=1, revoke_id="part")
     rows = Consumer().drain(node)

@@ -157,6 +157,7 @@ struct naming {
     struct buffer *detail;
     bool lists_all;
     bool is_payment;       /* false: the top-ups have lost credit without paying */
+    bool is_revocation;    /* which can change any of the spans */
     decimal before, after; /* the purchased credit; `before` includes a new top-up */
     struct {
         int64_t hash;  /* of the top-up that the step adds or revokes; 0 once it is named */
@@ -227,7 +228,7 @@ static void offer_topups(struct naming *n, bool is_step)
         if (g->id != 0) offer_topup(n, g->id, NULL, g->listed, is_step ? grant_left(credits, g) : g->listed);
     }
     const decimal low = n->before < n->after ? n->before : n->after, high = n->before + n->after - low;
-    topup_index_visit(&p->index, n->lists_all || n->subject.asked > 0 ? 0 : low, high, offer_span, n);
+    topup_index_visit(&p->index, n->lists_all || n->is_revocation ? 0 : low, high, offer_span, n);
 }
 
 /* --- Rows --- */
@@ -269,6 +270,7 @@ static void describe_revocation(struct naming *n, decimal taken)
     const struct bytes request = run_request_key(r, &room).name;
     const struct revocation revocation = revocation_of_call(r->call, request);
     n->subject.hash = revocation.topup;
+    n->is_revocation = true;
     n->subject.asked = revocation.asked;
     n->subject.taken = taken;
     offer_topups(n, true);

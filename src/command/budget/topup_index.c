@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/budget/topup_index.h"
 
-#define SHORT_WALK_MAX 2u /* credits; a budget that needs no more gets no memo */
+#define SHORT_WALK_MAX 2u        /* credits; a budget that needs no more gets no memo */
+#define EXTENSION_MEMBERS 8u     /* that are read at once */
+#define EXTENDED_BYTES_MAX 8192u /* of spans; each further one would copy them all */
 
 /* Zeroes are an empty memo. Each list has room for the longest id of a client. */
 struct memo {
@@ -25,11 +27,13 @@ static struct key_ref history_key(const struct topup_index *index)
 
 /* --- Top-ups without a TTL --- */
 
-static void add_span(struct buffer *spans, int64_t hash, decimal size, struct bytes id)
+static void add_span(struct buffer *spans, const struct topup_span *span)
 {
-    buffer_u64(spans, (uint64_t)hash);
-    buffer_signed(spans, size);
-    buffer_string(spans, id);
+    buffer_u64(spans, (uint64_t)span->hash);
+    buffer_u32(spans, span->rank);
+    buffer_u32(spans, span->revoked_rank);
+    buffer_signed(spans, span->size);
+    buffer_string(spans, span->id);
 }
 
 /* Replaces *span with the one that follows it. False after the last. */
@@ -38,6 +42,8 @@ static bool next_span(struct reader *spans, struct topup_span *span)
     if (reader_left(spans) == 0) return false;
     span->start += span->size;
     span->hash = (int64_t)reader_u64(spans);
+    span->rank = reader_u32(spans);
+    span->revoked_rank = reader_u32(spans);
     span->size = reader_signed(spans);
     span->id = reader_string(spans, SIZE_MAX);
     return !spans->failed;
@@ -49,21 +55,70 @@ static void drop_spans(struct topup_index *index)
     index->low = index->high = 0;
 }
 
-void topup_index_cover(struct topup_index *index, decimal low, decimal high)
+/* Replaces the spans with those from 0. */
+static void walk_spans(struct topup_index *index, decimal high)
 {
-    if (low >= high) return;
-    topup_index_load(index);
-    if (index->low <= low && high <= index->high) return;
     struct topup_walk walk = { .balance = index->balance };
-    struct credit topup;
+    struct topup_span span = { .revoked_rank = RANK_NONE };
     drop_spans(index);
-    for (decimal size; index->high < high && topup_walk_next_lasting(&walk, &topup, &size); index->high += size) {
-        if (size > 0) add_span(&index->spans, topup.hash, size, topup.request);
+    for (struct credit topup; index->high < high && topup_walk_next_lasting(&walk, &topup, &span.size);) {
+        span.hash = topup.hash;
+        span.id = topup.request;
+        span.rank = topup_walk_rank(&walk);
+        if (span.size > 0) add_span(&index->spans, &span);
+        if (span.size < topup.amount) span.revoked_rank = span.rank;
+        index->high += span.size;
     }
     if (index->high < high) index->high = high; /* the keys are damaged, or only partly merged */
     index->must_store |= walk.members_read > SHORT_WALK_MAX;
     topup_walk_release(&walk);
     (void)run_note(run_of(index), buffer_end(&index->spans));
+}
+
+struct extension {
+    struct topup_index *index;
+    uint32_t rank, revoked_rank; /* the first is that of the member that was read last */
+};
+
+static void prepend_span(void *context, struct member_value member)
+{
+    struct extension *e = context;
+    struct topup_index *index = e->index;
+    struct credit topup;
+    e->rank++;
+    if (!history_parse_credit(member.name, &topup) || !credit_is_purchase(&topup)) return;
+    struct buffer spans = { 0 };
+    add_span(&spans, &(struct topup_span){ topup.hash, topup.request, 0, topup.amount, e->rank, e->revoked_rank });
+    buffer_bytes(&spans, buffer_view(&index->spans));
+    (void)run_note(run_of(index), buffer_end(&spans));
+    buffer_release(&index->spans);
+    index->spans = spans;
+    index->low -= topup.amount;
+    index->must_store = true;
+}
+
+/* Adds newer spans. It may stop before it has reached `low`. */
+static void extend_spans(struct topup_index *index, decimal low)
+{
+    struct budget_run *r = run_of(index);
+    struct reader spans = reader_of(buffer_view(&index->spans));
+    struct topup_span newest = { 0 };
+    if (!next_span(&spans, &newest) || newest.rank == RANK_NONE) return;
+    struct extension e = { index, newest.rank, newest.revoked_rank };
+    while (index->low > low && index->spans.len < EXTENDED_BYTES_MAX && e.rank + 1 < e.revoked_rank) {
+        const uint32_t first = e.rank + 1, end = (uint32_t)lesser((uint64_t)first + EXTENSION_MEMBERS, e.revoked_rank);
+        const struct sorted_range range = { RANGE_BY_RANK, .low.rank = first, .high.rank = end - 1 };
+        run_visit(r, run_key(r, index->balance->name, PART_HISTORY), &range, prepend_span, &e);
+        if (e.rank + 1 < end) return;
+    }
+}
+
+void topup_index_cover(struct topup_index *index, decimal low, decimal high)
+{
+    if (low >= high) return;
+    topup_index_load(index);
+    if (index->low > low && high <= index->high) extend_spans(index, low);
+    if (index->low > low || high > index->high) walk_spans(index, high);
 }
 
 void topup_index_visit(struct topup_index *index, decimal low, decimal high, span_visitor *visit, void *context)
@@ -142,6 +197,7 @@ void topup_index_add(struct topup_index *index, const struct credit *credit)
     index->must_store |= index->has_memo;
     if (strcmp(credit->kind, "revoke") == 0) {
         drop_spans(index);
+        if (index->must_store) walk_spans(index, balance_purchased(index->balance)); /* so that no charge has to */
     } else if (is_topup && credit->end_ms > 0) {
         add_id(index, request_key_hash(credit->request), request_key_id(credit->request));
     } else if (is_topup && credit->amount > 0) {
@@ -150,14 +206,21 @@ void topup_index_add(struct topup_index *index, const struct credit *credit)
     }
 }
 
-/* Keeps the oldest, which pay first. */
+/* Keeps the spans that will pay next, and the one that a refund would restore first. */
 static void store_spans(const struct topup_index *index, struct memo *memo)
 {
-    struct reader spans = reader_of(buffer_view(&index->spans));
+    const decimal purchased = balance_purchased(index->balance);
+    struct bytes kept = buffer_view(&index->spans);
+    struct reader spans = reader_of(kept);
     struct topup_span span = { .start = index->low };
+    while (next_span(&spans, &span) && span.start + span.size <= purchased) continue;
+    kept.len -= reader_left(&spans);
+    memo->high = reader_left(&spans) > 0 ? span.start + span.size : index->high;
+
+    spans = reader_of(kept);
+    span = (struct topup_span){ .start = index->low };
     while (reader_left(&spans) > sizeof memo->spans) REQUIRE(next_span(&spans, &span));
     memo->low = span.start + span.size;
-    memo->high = index->high;
     memo->spans_len = (uint16_t)reader_left(&spans);
     if (memo->spans_len > 0) memcpy(memo->spans, reader_take(&spans, memo->spans_len), memo->spans_len);
 }

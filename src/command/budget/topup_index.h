@@ -6,8 +6,9 @@
  * each a *span*. By rule (2) of topups.h, what is left of them is the range from 0 to the purchased credit. So a cost
  * is paid by the spans between the purchased credit after it and before it.
  *
- * After a long walk, the node keeps the top-ups that will pay next in the memo of NAME:history. Any change of the
- * history drops the memo, so a step that adds a refund or a top-up writes it again. Nothing of this is replicated. */
+ * After a long walk, the node keeps the top-ups that will pay next in the memo of NAME:history. Once those are used
+ * up, it reads on from there toward the newer ones. It walks again only to learn the size of a revoked top-up. Any
+ * change of the history drops the memo, so a step that adds a credit writes it again. Nothing of this is replicated. */
 #ifndef QUIPU_COMMAND_BUDGET_TOPUP_INDEX_H
 #define QUIPU_COMMAND_BUDGET_TOPUP_INDEX_H
 
@@ -18,7 +19,7 @@ struct topup_index {
     struct balance *balance;
     int64_t earliest_end_ms; /* of the top-ups with a TTL whose ids will be needed */
 
-    struct buffer spans; /* the hash, size and id of each, from `low` to `high` */
+    struct buffer spans; /* encoded, from `low` to `high` */
     decimal low, high;
     struct buffer ids;              /* of top-ups with a TTL */
     struct revoked_sums id_offsets; /* for each hash, 1 more than the offset in `ids` */
@@ -30,6 +31,8 @@ struct topup_span {
     int64_t hash;
     struct bytes id;
     decimal start, size;
+    uint32_t rank;         /* as topup_walk_rank */
+    uint32_t revoked_rank; /* of the next newer top-up that has had a revocation, or RANK_NONE */
 };
 typedef void span_visitor(void *context, const struct topup_span *span);
 

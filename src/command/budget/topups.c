@@ -21,7 +21,9 @@ static void read_page(struct topup_walk *w)
     const struct key key = run_key(r, w->balance->name, is_history ? PART_HISTORY : PART_ENTRIES);
     scored_page_release(&w->page);
     w->page = (struct scored_page){ 0 };
-    (void)run_note(r, command_range_read(r->context, key, &range, &w->page, &(struct read_result){ 0 }));
+    struct read_result set = { 0 };
+    (void)run_note(r, command_range_read(r->context, key, &range, &w->page, &set));
+    w->set_length = (uint32_t)set.value;
     if (w->page.count > 0) return;
     w->stage = is_history ? WALK_ENTRIES : WALK_ENDED;
     w->offset = 0;
@@ -45,7 +47,12 @@ static bool next_credit(struct topup_walk *w, struct credit *ret_credit)
     return false;
 }
 
-static bool is_purchase(const struct credit *credit)
+uint32_t topup_walk_rank(const struct topup_walk *w)
+{
+    return w->stage == WALK_HISTORY ? w->set_length - w->offset : RANK_NONE;
+}
+
+bool credit_is_purchase(const struct credit *credit)
 {
     return credit->end_ms == 0 && credit->amount > 0 && strcmp(credit->kind, "topup") == 0;
 }
@@ -56,7 +63,7 @@ bool topup_walk_next_lasting(struct topup_walk *w, struct credit *ret_topup, dec
     for (struct credit credit; next_credit(w, &credit);) {
         if (strcmp(credit.kind, "revoke") == 0)
             revoked_sums_add_revocation(&w->revoked, w->balance->run, w->balance->name, credit.hash);
-        if (!is_purchase(&credit)) continue;
+        if (!credit_is_purchase(&credit)) continue;
         const decimal revoked = revoked_sums_get(&w->revoked, credit.hash);
         *ret_unrevoked = amount_within(credit.amount, credit.amount - revoked);
         *ret_topup = credit;
@@ -78,7 +85,8 @@ static struct topup_share walk_to(struct topup_walk *w, const struct credit *top
 {
     struct credit credit;
     decimal unrevoked;
-    while (is_purchase(topup) && (w->rest > 0 || needs_unrevoked) && topup_walk_next_lasting(w, &credit, &unrevoked)) {
+    while (credit_is_purchase(topup) && (w->rest > 0 || needs_unrevoked) &&
+           topup_walk_next_lasting(w, &credit, &unrevoked)) {
         const decimal left = amount_within(unrevoked, w->rest);
         w->rest -= left;
         if (credit.hash == topup->hash) return (struct topup_share){ unrevoked, left };

@@ -20,9 +20,13 @@ struct topup_walk {
     enum { WALK_HISTORY, WALK_ENTRIES, WALK_ENDED } stage;
     uint32_t offset;       /* in this stage */
     uint32_t members_read; /* in all stages */
+    uint32_t set_length;
     struct scored_page page;
     struct revoked_sums revoked;
 };
+
+/* A positive top-up without a TTL. */
+bool credit_is_purchase(const struct credit *credit);
 
 struct topup_share {
     decimal unrevoked, left;
@@ -39,6 +43,9 @@ struct topup_share topup_walk_share(struct topup_walk *w, const struct credit *t
  * which is valid until the next call. False at the end. */
 bool topup_walk_next_lasting(struct topup_walk *w, struct credit *ret_topup, decimal *ret_unrevoked);
 bool topup_walk_next_expiring(struct topup_walk *w, struct credit *ret_topup);
+#define RANK_NONE UINT32_MAX
+/* Of that top-up in NAME:history, from the lowest member. RANK_NONE if the history lacks it. */
+uint32_t topup_walk_rank(const struct topup_walk *w);
 
 void topup_walk_release(struct topup_walk *w);
 
