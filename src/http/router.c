@@ -116,7 +116,7 @@ static const struct route routes[] = {
       LEDGER_ROUTE, .write_right = RIGHT_ADMIN },
     { "/v1/ledger/ack", STYLE_PROBLEM, .post = ledger_post_ack, .needs_body = true, LEDGER_ROUTE,
       .write_right = RIGHT_WRITE },
-    { "/v1/ledger/due", STYLE_PROBLEM, .get = ledger_get_due, .query = "cursor", .has_db = true, LEDGER_ROUTE },
+    { "/v1/ledger/due", STYLE_PROBLEM, .get = ledger_get_due, .query = "cursor, budget", .has_db = true, LEDGER_ROUTE },
     { "/v1/watch", STYLE_PROBLEM, .get = watch_get, .query = "name, prefix, types", .repeats = true,
       .is_observer = true, READ_ROUTE },
     { "/v1/top", STYLE_PROBLEM, .get = route_top, .parses_first = true, .has_db = true,

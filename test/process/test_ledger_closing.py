@@ -183,7 +183,7 @@ def test_a_late_row_that_comes_again_is_stored_once(books):
     books.api.set("acme", 100, "month")
     books.export("02-02T00:00")
     february = books.statement("--from", "2031-02-01", "--to", "2031-02-01T12:00", "--check")
-    books.api.charge("acme", "local", 3, consistency="local")
+    books.api.settle("acme", "local", 3, consistency="local")
     books.api.charge("acme", "job", 1)
     books.back_up()  # with the rows that wait
     books.export("02-03T00:00")

@@ -455,7 +455,9 @@ def test_a_period_is_not_complete_while_a_backdated_row_waits(cluster, clock, sq
 
 
 @pytest.mark.parametrize("starts_chain", [False, True], ids=["same_chain", "new_chain"])
-def test_a_region_that_lags_adds_no_provisional_rows(node, database, starts_chain):
+def test_a_region_that_lags_adds_no_provisional_rows(cluster, database, starts_chain):
+    (node,), (other,) = start_regions(cluster, 1, 1)
+    output_at(node, "ledger", "enable")
     api = HttpBudgets(node)
     api.topup("acme", "pay", 10)
     api.charge("acme", "job", 3, consistency="local")
@@ -464,6 +466,7 @@ def test_a_region_that_lags_adds_no_provisional_rows(node, database, starts_chai
     if starts_chain:
         api.delete("acme")
     api.topup("acme", "later", 1)
+    wait_digests([node, other])
     with balancer(lambda method, path, body: (200, outdated) if "/due?db=0&" in path else
                   forward(node, method, path, body)) as proxy:
         export(proxy, database)
@@ -556,7 +559,7 @@ def test_a_restore_shows_which_rows_were_rolled_back(cluster, node, database):
 
     export(node, database)
     assert brief(database.rows("provisional"), "budget", "type", "balance", "parent_seq") == [
-        ("changed", "unlisted", 10, 1), ("created", "delete", 0, 1)]
+        ("changed", "unlisted", 10, 1), ("created", "delete", 0, None)]
     before, replays = database.rows(), [lost_rows]
     with replaying(node, replays) as proxy:
         export(proxy, database)

@@ -56,6 +56,13 @@ class History:
         if not self.shards:
             wait_digests(self.nodes, 30)
 
+    def forget_deleted(self, kept):
+        """A budget that the backup lacks, and whose deletion was exported, keeps its rows until its name is used again."""
+        for name in NAMES:
+            found = report(self.database, "statement", name)
+            if found and found["rows"][-1]["type"] == "delete" and self.api(name).info(name) == "absent":
+                self.counts |= {key: None for key in self.counts if key[0] == name and key not in kept}
+
     # The application
 
     def send(self, kind, name, id, amount):
@@ -143,9 +150,7 @@ class History:
         lost = [step for step in self.recent if step[1:3] not in counts]
         self.counts = {key: counts.get(key, 0) for key in self.counts}
         self.recent, self.dump = [], None
-        for name in NAMES:  # the ledger cannot tell a budget that the backup lacks from one that was flushed
-            if self.api(name).info(name) == "absent":
-                self.counts |= {key: None for key in self.counts if key[0] == name and key not in counts}
+        self.forget_deleted(counts)
         self.resend(lost)
 
     def dump_budgets(self):
@@ -181,8 +186,7 @@ class History:
             print("the region is gone")
             forget(new, old, "--override-vote")
             self.nodes = [new]
-            self.counts |= {key: None if self.api(key[0]).info(key[0]) == "absent" else 0
-                            for key in self.counts if key not in before}
+            self.counts |= {key: 0 for key in self.counts if key not in before}
         self.resend(self.recent)
         self.recent = []
         if not is_gone:

@@ -59,11 +59,11 @@ class StandIn:
         rows = [served_row(self.world.stored[index]) | {"key": str(index), "written_ms": self.written[index]}
                 for index in waiting]
         return {"enabled": True, "waiting": len(rows), "time_ms": self.world.now, "since_ms": self.since,
-                "consumer": self.consumer, "rows": rows[:limit]} | ({"oldest_ms": 1} if rows else {})
+                "checkpoint": 0, "consumer": self.consumer, "rows": rows[:limit]} | ({"oldest_ms": 1} if rows else {})
 
-    def due(self):
+    def due(self, lists_absent):
         world, region = self.world, self.world.regions[self.world.home].snapshot()
-        if not region.live():
+        if not region.live() and not lists_absent:
             return []
         last, merged, continues = world.choose_head(world.home, region)
         is_reset = bool(last and not continues and not merged and world.home in region.heads and
@@ -79,12 +79,12 @@ class StandIn:
             self.acknowledged.update(map(int, keys))
             answer = {"acknowledged": len(keys)}
         elif path.startswith("/v1/ledger/due"):
-            answer = {"time_ms": self.world.now, "budgets": self.due() if "db=0&" in path else []}
+            answer = {"time_ms": self.world.now, "budgets": self.due("budget=" in path) if "db=0&" in path else []}
         elif path.startswith("/v1/ledger"):
             answer = self.page(0 if "limit=0" in path else 4000)
         else:
             answer = {"node": self.address, "shards": [{"slots": "0-16383", "nodes": [self.address]}],
-                      "members": [{"node": self.address, "state": "alive", "version": "1.0.0"}]}
+                      "members": [{"node": self.address, "state": "alive", "consistency": "exact"}]}
         return 200, json.dumps(answer).encode()
 
 

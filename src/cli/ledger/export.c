@@ -24,6 +24,7 @@
 #define TASK_TOPOLOGY "list the cluster's members"
 #define TASK_DRAIN "export the rows"
 #define TASK_SURVEY "read the idle budgets"
+#define TASK_VANISHED "check the budgets that are gone"
 
 struct run {
     struct exporter exporter;
@@ -198,17 +199,24 @@ static bool needs_vanished_check(const struct exporter *e)
 static void check_vanished(struct run *run)
 {
     struct exporter *e = &run->exporter;
-    if (vanished_check_page(&e->vanished, e->database, surveyed_since(&e->sources)))
+    struct vanished_check check = { e->database, &e->sources, &e->options->caller,
+                                    .survey_ms = surveyed_since(&e->sources) };
+    if (vanished_check_page(&e->vanished, &check)) {
         e->progress_ms = clock_ms();
-    else
+        retry_succeed(&e->vanished.retry, e->out, TASK_VANISHED, 0);
+    } else if (check.failed) {
+        check.failed->survey.address++;
+        note_failure(run, &e->vanished.retry, source_addresses_count(check.failed), TASK_VANISHED, &check.request);
+    } else {
         close_database(run);
+    }
 }
 
 /* All surveys restart together, since a budget has vanished only if none lists it. One that fails delays no other. */
 static void restart_surveys(struct run *run)
 {
     struct exporter *e = &run->exporter;
-    bool is_due = false, is_busy = needs_vanished_check(e);
+    bool is_due = false, is_busy = needs_vanished_check(e) && e->vanished.retry.failures == 0;
     for (const struct source *s = e->sources.first; s; s = s->next) {
         is_due |= survey_is_outdated(s);
         is_busy |= s->survey.phase != SURVEY_DONE && s->drain.claim == CLAIM_OWNED && s->drain.is_enabled &&
@@ -242,7 +250,7 @@ static void take_turns(struct run *run)
     for (struct source *s = e->sources.first; s && can_continue(run); s = s->next) {
         if (run->is_state_current && survey_is_runnable(s) && retry_is_due(&s->survey.retry)) run_survey(run, s);
     }
-    if (can_continue(run) && needs_vanished_check(e)) check_vanished(run);
+    if (can_continue(run) && needs_vanished_check(e) && retry_is_due(&e->vanished.retry)) check_vanished(run);
     if (!can_continue(run)) return;
     /* A database that opens may still refuse writes, so only a write ends its backoff. */
     if (e->progress_ms != progress_ms || e->added_rows != added_rows)
@@ -258,8 +266,10 @@ static void sleep_until_due(const struct run *run)
         if (needs_drain(run, s)) due_ms = lesser(due_ms, s->drain.retry.due_ms);
         if (survey_is_runnable(s)) due_ms = lesser(due_ms, s->survey.retry.due_ms);
     }
+    if (e->database && e->sources.is_whole && needs_vanished_check(e))
+        due_ms = lesser(due_ms, e->vanished.retry.due_ms);
     const uint64_t now_ms = clock_ms();
-    if (due_ms <= now_ms || (e->database && e->sources.is_whole && needs_vanished_check(e))) return;
+    if (due_ms <= now_ms) return;
     (void)poll(NULL, 0, (int)lesser(due_ms - now_ms, SLEEP_MS_MAX)); /* a signal may end it early */
 }
 
@@ -306,6 +316,7 @@ static void report_timeout(const struct run *run)
     const struct exporter *e = &run->exporter;
     const bool has_sources = e->database && e->sources.is_whole;
     if (!has_sources) output_error(e->out, "gave up trying to %s", e->database ? TASK_TOPOLOGY : TASK_DATABASE);
+    if (has_sources && needs_vanished_check(e)) output_error(e->out, "gave up trying to " TASK_VANISHED);
     for (const struct source *s = e->sources.first; has_sources && s; s = s->next) {
         if (is_finished(s)) continue;
         output_error(e->out, "gave up trying to %s%s; no later period is final",

@@ -152,11 +152,16 @@ static bool place_row(struct intake *in, size_t index)
 {
     json_t *row = json_array_get(in->rows, index);
     struct page_budget *budget = budget_at(in, index);
+    const char *since = export_row_detail(row, "since");
+    int64_t since_ms;
+    if (in->states[index].state == ROW_STORED) return true;
+    if (since && bytes_to_int64(bytes_of_text(since), &since_ms) == ERR_OK &&
+        !store_keep_earlier_ledger(in->database, budget->provisional, since_ms))
+        return false;
     const json_t *first = json_array_get(budget->provisional, 0);
     const bool is_ancestor =
         json_equal(json_array_get(first, EXPORT_PARENT_CHAIN), json_array_get(row, EXPORT_CHAIN)) &&
         export_row_integer(first, EXPORT_PARENT_SEQ) >= export_row_integer(row, EXPORT_SEQ);
-    if (in->states[index].state == ROW_STORED) return true;
     const bool replaces = first && !budget->has_late && can_replace(in, index, first);
     const bool is_placed = replaces                ? replace_first(in, row, budget->provisional)
                            : is_backdated(in, row) ? place_late(in, index)

@@ -51,8 +51,9 @@ struct update {
 
 struct comparison {
     const json_t *item, *due;
-    const json_t *latest, *stored; /* the database's latest row of a step, and its provisional rows */
-    const char *chain;             /* these three are of the node's latest row */
+    const json_t *latest; /* the database's latest row of a step */
+    json_t *stored;       /* and its provisional rows */
+    const char *chain;    /* these three are of the node's latest row */
     int64_t seq, at_ms;
 };
 
@@ -81,11 +82,11 @@ static bool merges_latest(const struct comparison *c)
 /* Whether the database has later rows that are still in effect, although the item's region has not received them. */
 static bool check_outdated(const struct update *u, const struct comparison *c, bool *ret_is_outdated)
 {
-    if (!c->latest || json_is_true(json_object_get(c->item, "reset")) || merges_latest(c) ||
-        export_row_ms(c->latest) < u->forgotten_ms)
+    if (!c->latest || !u->context.has_other_regions || json_is_true(json_object_get(c->item, "reset")) ||
+        merges_latest(c) || export_row_ms(c->latest) < u->forgotten_ms)
         *ret_is_outdated = false;
     else if (!c->chain)
-        *ret_is_outdated = u->context.has_other_regions && export_row_ms(c->latest) >= u->context.since_ms;
+        *ret_is_outdated = export_row_ms(c->latest) >= u->context.since_ms;
     else if (strcmp(c->chain, export_row_text(c->latest, EXPORT_CHAIN)) == 0)
         *ret_is_outdated = export_row_integer(c->latest, EXPORT_SEQ) > c->seq;
     else
@@ -105,7 +106,6 @@ static bool has_waiting_rows(const struct update *u, const struct comparison *c)
 static bool plan_item(struct update *u, const struct comparison *c, const json_t *budget)
 {
     const struct due_context *context = &u->context;
-    const json_t *first = json_array_get(c->stored, 0);
     char since[INT128_TEXT_BYTES];
     struct provisional_chain chain = { budget,
                                        c->item,
@@ -117,6 +117,9 @@ static bool plan_item(struct update *u, const struct comparison *c, const json_t
     if (json_object_get(c->item, "error") || has_waiting_rows(u, c)) return true;
     if (!check_outdated(u, c, &is_outdated)) return false;
     if (is_outdated) return true;
+    const bool had_rows = json_array_size(c->stored) > 0;
+    if (!c->chain && !store_keep_earlier_ledger(u->database, c->stored, context->since_ms)) return false;
+    const json_t *first = json_array_get(c->stored, 0);
     const bool continues = first && provisional_chain_has_origin(&chain, first);
     if (continues) chain.last = json_array_get(c->stored, json_array_size(c->stored) - 1);
     /* If the database has lost the latest rows, the mark names them as missing, and restores the balance. */
@@ -125,10 +128,9 @@ static bool plan_item(struct update *u, const struct comparison *c, const json_t
     const json_t *last = continues ? chain.last : c->latest;
     const bool lacks_topups = last && !export_row_detail(last, "expiring") && detail_of_first(c, "topups_listed");
     const bool changes_line =
-        !follows_latest(c) || detail_of_first(c, "merged") || (first && export_row_ms(first) < context->closed_ms);
+        !follows_latest(c) || detail_of_first(c, "merged") || (had_rows && export_row_ms(first) < context->closed_ms);
     chain.needs_mark = lacks_topups || (!continues && changes_line);
-    return ((continues || json_array_extend(u->ended, (json_t *)c->stored) == 0) &&
-            provisional_chain_extend(&chain, u->added)) ||
+    return ((continues || json_array_extend(u->ended, c->stored) == 0) && provisional_chain_extend(&chain, u->added)) ||
            driver_fail(u->database, "cannot store a budget's balance: it is malformed, or memory is short");
 }
 

@@ -19,7 +19,7 @@ struct due_context {
     int64_t survey_ms; /* when the survey began; all earlier rows have been stored */
     int64_t since_ms;  /* when the ledger was first enabled */
     int64_t now_ms, closed_ms;
-    bool has_other_regions;
+    bool has_other_regions; /* in its shard */
 };
 
 /* The page must have been read at the level strict, after the transaction began. Then a stored row that it does not

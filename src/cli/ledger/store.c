@@ -159,6 +159,19 @@ bool store_end_provisional(struct database *d, const json_t *rows, int64_t close
     return is_ok;
 }
 
+bool store_keep_earlier_ledger(struct database *d, json_t *provisional, int64_t since_ms)
+{
+    const int64_t first_ms = export_row_ms(json_array_get(provisional, 0));
+    char chain[LINEAGE_CHAIN_BYTES];
+    if (json_array_size(provisional) == 0 || first_ms >= since_ms) return true;
+    snprintf(chain, sizeof chain, PROVISIONAL_CHAIN "%" PRIx64, first_ms); /* it sorts as before */
+    bool is_ok = store_delete_rows(d, provisional);
+    for (size_t i = 0; is_ok && i < json_array_size(provisional); i++)
+        is_ok = json_array_set_new(json_array_get(provisional, i), EXPORT_CHAIN, json_string(chain)) == 0 ||
+                fail_without_memory(d);
+    return is_ok && store_add_rows(d, provisional, &(uint64_t){ 0 }) && json_array_clear(provisional) == 0;
+}
+
 struct collection {
     json_t *array;
     bool has_failed;

@@ -18,6 +18,11 @@ MUST_USE bool store_set_details(struct database *d, const json_t *rows);
  */
 MUST_USE bool store_end_provisional(struct database *d, const json_t *rows, int64_t closed_ms);
 
+/* For one budget's provisional rows, before a row follows that has no parent. If they are older than since_ms, they are
+ * the end of a ledger that was discarded or replaced, and no step will write them. They then become an ordinary chain,
+ * and leave the array. */
+MUST_USE bool store_keep_earlier_ledger(struct database *d, json_t *provisional, int64_t since_ms);
+
 /* These return a new array with an array of rows for each item, or NULL after a failure. */
 
 /* The latest row that a step has written, if there is one. */

@@ -13,6 +13,7 @@ struct due_slice {
     due_visitor *visit;
     void *context;
     size_t row_bytes;
+    bool visits_absent;
 };
 
 static void visit_budget(struct budget_run *r, struct bytes name, void *context)
@@ -25,7 +26,7 @@ static void visit_budget(struct budget_run *r, struct bytes name, void *context)
     const decimal purchased = preview.latest.has_purchased ? preview.latest.purchased : balance_purchased(&b);
     const decimal expiring = credits_expiring(&b.terms.credits);
     balance_close(&b);
-    if (r->err == ERR_OK && b.exists) {
+    if (r->err == ERR_OK && (b.exists || slice->visits_absent)) {
         const struct due_budget due = { name,
                                         preview.latest.position,
                                         preview.latest.at_ms,
@@ -62,6 +63,18 @@ enum err due_scan(struct command_context *c, enum consistency level, struct budg
     if (!is_cut_short) *position = walk.after;
     budget_walk_release(&walk);
     return r.err == ERR_OK && (is_cut_short || !walk.has_ended) ? ERR_PARTIAL : r.err;
+}
+
+enum err due_read(struct command_context *c, enum consistency level, struct bytes name, due_visitor *visit,
+                  void *context)
+{
+    REQUIRE(name.len > 0 && name.len <= BUDGET_NAME_BYTES_MAX);
+    if (!command_authorize(c, RIGHT_READ_ALL)) return ERR_DENIED;
+    struct budget_call call = { .step = &budget_steps[BUDGET_LIST], .level = level };
+    struct budget_run r = { .context = c, .call = &call, .ledger = ledger_settings_read(c) };
+    if (r.ledger.is_enabled)
+        survey_read_budget(&r, name, visit_budget, &(struct due_slice){ visit, context, .visits_absent = true });
+    return r.err;
 }
 
 bool due_parse_cursor(struct bytes text, struct budget_name *ret_position)

@@ -25,6 +25,10 @@ typedef void due_visitor(void *context, const struct due_budget *budget);
 MUST_USE enum err due_scan(struct command_context *c, enum consistency level, struct budget_name *position,
                            due_visitor *visit, void *context);
 
+/* The same for one name, even if no budget has it. A budget that was flushed or deleted still has its latest row. */
+MUST_USE enum err due_read(struct command_context *c, enum consistency level, struct bytes name, due_visitor *visit,
+                           void *context);
+
 /* A position as a client's cursor. An empty text is the start. */
 bool due_parse_cursor(struct bytes text, struct budget_name *ret_position);
 void due_write_cursor(const struct budget_name *position, struct buffer *out);

@@ -98,10 +98,18 @@ void ledger_get_due(struct exchange *x)
         (void)exchange_refuse(x, "invalid cursor: pass that of the previous page, or none");
         return;
     }
+    struct name room;
+    struct bytes name = { 0 };
+    if (!exchange_decode_parameter(x, "budget", &room, &name)) return;
+    if (name.len > BUDGET_NAME_BYTES_MAX) {
+        (void)exchange_refuse(x, "a budget's name has at most %u bytes", (unsigned)BUDGET_NAME_BYTES_MAX);
+        return;
+    }
     struct ledger_status status;
     ledger_read_status(x->service, &status);
     buffer_printf(body, "{\"time_ms\":%lld,\"budgets\":[", (long long)status.now_ms);
-    const enum err err = due_scan(x->context, x->level, &position, add_due_budget, body);
+    const enum err err = name.len > 0 ? due_read(x->context, x->level, name, add_due_budget, body)
+                                      : due_scan(x->context, x->level, &position, add_due_budget, body);
     if (err != ERR_PARTIAL && !exchange_succeeded(x, err)) return;
     buffer_u8(body, ']');
     if (err == ERR_PARTIAL) {
