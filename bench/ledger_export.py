@@ -26,7 +26,15 @@ from workloads import Results, Size
 
 STATEMENT_ROWS, MONTHS, STATEMENT_MONTH = 1000, 10, "2025-06"
 FIRST_ROW_S, ROW_INTERVAL_S = 1_735_689_600, 2592  # 2025-01-01; a month of 30 days has STATEMENT_ROWS rows
-COLUMNS = "budget, db, chain, seq, at, type, id, amount, meters, user_name, change, balance, purchased, provisional"
+COLUMNS = ("budget, db, chain, seq, at, type, id, amount, meters, user_name, change, balance, purchased, detail, "
+           "provisional")
+BALANCES_ROWS, BALANCES_TIME = 200, "2025-01-04T00:00:00.000Z"  # of each budget, and the time of its hundredth
+LAST_ROWS = """
+    WITH RECURSIVE names (name) AS (
+        SELECT min(budget) FROM quipu_ledger
+        UNION ALL SELECT (SELECT min(budget) FROM quipu_ledger WHERE budget > name) FROM names WHERE name IS NOT NULL)
+    SELECT count((SELECT balance FROM quipu_ledger WHERE budget = name AND db = 0 AND at < '{end}'
+                  ORDER BY at DESC, chain DESC, seq DESC LIMIT 1)) FROM names"""
 
 
 class Sqlite:
@@ -205,9 +213,10 @@ class RowMemory(LedgerRow):
                    "resident bytes/row": extra_bytes("used_memory_rss") / rows}
 
 
-def insert_history(database: Database, budgets: int) -> None:
-    """Each budget has a top-up and then charges of 1, for ten months. Rows arrive by time, as from an exporter."""
-    count = STATEMENT_ROWS * MONTHS
+def insert_history(database: Database, budgets: int, count: int = STATEMENT_ROWS * MONTHS) -> None:
+    """Each budget has a top-up and then charges of 1, by default for ten months.
+
+    Rows arrive by time, as from an exporter."""
     database.call(f"""
         INSERT INTO quipu_ledger ({COLUMNS})
         WITH RECURSIVE numbers (n) AS (VALUES (0) UNION ALL SELECT n + 1 FROM numbers WHERE n < {count * budgets - 1})
@@ -215,7 +224,8 @@ def insert_history(database: Database, budgets: int) -> None:
                {database.time_of(f"{FIRST_ROW_S} + step * {ROW_INTERVAL_S}")},
                CASE step WHEN 0 THEN 'topup' ELSE 'charge' END, '00000000-0000-0000-0000-' || (100000000000 + n),
                CASE step WHEN 0 THEN {count} ELSE 1 END, '[{{"name":"tokens","amount":"{TOKENS}"}}]', 'api',
-               CASE step WHEN 0 THEN {count} ELSE -1 END, {count} - step, {count} - step, FALSE
+               CASE step WHEN 0 THEN {count} ELSE -1 END, {count} - step, {count} - step,
+               '{{"paid_topups":"1","topup_1":"opening","topup_1_left":"1","topup_1_paid":"1","expiring":"0"}}', FALSE
         FROM (SELECT n, n / {budgets} AS step FROM numbers) AS steps""")
 
 
@@ -236,6 +246,33 @@ class StatementSpeed(LedgerRow):
             yield {"ms": statement.seconds * 1000}
 
 
+class BalancesSpeed(LedgerRow):
+    """The balances of a hundredth of --counters budgets at a month's end and now, beside a query for their last rows."""
+
+    def start(self, product: Product, size: Size, stack: contextlib.ExitStack) -> Results:
+        database, server = self.database(self.config, stack), QuipuSide(product, self, 0, stack).servers[0]
+        run_ledger(server, "enable")
+        run_ledger(server, "export", database.address)  # creates the tables, and closes the past
+        budgets = max(1, size.counters // 100)
+        insert_history(database, budgets, BALANCES_ROWS)
+        database.call("ANALYZE")
+
+        def measure(end: str, *options: str) -> tuple[float, float]:
+            began = time.monotonic()
+            counted = database.call(LAST_ROWS.format(end=end))
+            query_s = time.monotonic() - began
+            balances = run_ledger(server, "balances", database.address, "--format", "csv", *options)
+            if not int(counted) == balances.output.count("customer:") == budgets:
+                raise BenchError(f"the query or the balances do not have {budgets} budgets")
+            return balances.seconds, query_s
+
+        while True:
+            final_s, final_query_s = measure(BALANCES_TIME, "--at", BALANCES_TIME)
+            latest_s, latest_query_s = measure("9999-01-01T00:00:00.000Z")
+            yield {"ms, final": final_s * 1000, "final / plain query": final_s / final_query_s,
+                   "latest / plain query": latest_s / latest_query_s}
+
+
 LEDGER_ROWS = [
     RequestCost("ledger-request", "`cloud-request` with the ledger exported to SQLite, beside the ledger off; targets: "
                 "p50 at most 1.1, CPU at most 1.3", cloud()),
@@ -245,4 +282,6 @@ LEDGER_ROWS = [
     StatementSpeed("ledger-statement", "1,000 of 10 million rows in SQLite; target: 1,000 ms", cloud(nodes=1)),
     StatementSpeed("ledger-statement-pg", "`ledger-statement` in PostgreSQL", cloud(nodes=1),
                    database=Postgresql),
+    BalancesSpeed("ledger-balances", "10,000 budgets in SQLite; target: 2.5 times the query", cloud(nodes=1)),
+    BalancesSpeed("ledger-balances-pg", "`ledger-balances` in PostgreSQL", cloud(nodes=1), database=Postgresql),
 ]

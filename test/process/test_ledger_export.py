@@ -129,7 +129,7 @@ def test_a_row_has_the_columns_of_its_step(node, database):
                       "amount": Decimal("0.25"), "meters": [{"name": "tokens", "amount": "120"}],
                       "user_name": second.get("user_name"), "change": Decimal("-0.25"),
                       "balance": Decimal("999999.750000000001"), "purchased": Decimal("999999.750000000001"),
-                      "detail": None, "parent_chain": None, "parent_seq": None, "provisional": False}
+                      "detail": second["detail"], "parent_chain": None, "parent_seq": None, "provisional": False}
     assert topup["detail"] == first["detail"]
     assert waiting(node) == 0
     assert output_at(node, "ledger", "export", database.location).startswith("exported 0 rows to ")

@@ -72,22 +72,40 @@ static json_t *decode_member(const json_t *object, const char *member)
     return ask_bytes(object, member, room, &text) ? string_of(text) : NULL;
 }
 
-static bool copy_member(json_t *copy, const json_t *object, const char *key, json_t *value)
+static bool is_encoded(const char *key)
 {
     const size_t len = strlen(key), suffix_len = strlen(BASE64_SUFFIX);
-    if (len > suffix_len && len - suffix_len < MEMBER_NAME_BYTES_MAX &&
-        strcmp(key + len - suffix_len, BASE64_SUFFIX) == 0) {
+    return len > suffix_len && len - suffix_len < MEMBER_NAME_BYTES_MAX &&
+           strcmp(key + len - suffix_len, BASE64_SUFFIX) == 0;
+}
+
+static bool copy_member(json_t *copy, const json_t *object, const char *key, json_t *value)
+{
+    if (is_encoded(key)) {
         char name[MEMBER_NAME_BYTES_MAX] = { 0 };
-        memcpy(name, key, len - suffix_len);
+        memcpy(name, key, strlen(key) - strlen(BASE64_SUFFIX));
         return json_object_set_new(copy, name, decode_member(object, name)) == 0;
     }
     const bool is_plain = json_is_integer(value) || json_is_boolean(value);
     return json_object_set_new(copy, key, is_plain ? json_incref(value) : convert_text(value)) == 0;
 }
 
+static bool needs_conversion(json_t *object)
+{
+    for (void *at = json_object_iter(object); at; at = json_object_iter_next(object, at)) {
+        const json_t *value = json_object_iter_value(at);
+        if (is_encoded(json_object_iter_key(at)) || !json_is_string(value) ||
+            !stored_text_is_unchanged(bytes_of(json_string_value(value), json_string_length(value))))
+            return true;
+    }
+    return false;
+}
+
 static json_t *convert_object(json_t *object)
 {
-    json_t *copy = json_is_object(object) ? json_object() : NULL;
+    if (!json_is_object(object)) return NULL;
+    if (!needs_conversion(object)) return json_incref(object);
+    json_t *copy = json_object();
     for (void *at = json_object_iter(object); copy && at; at = json_object_iter_next(object, at)) {
         if (copy_member(copy, object, json_object_iter_key(at), json_object_iter_value(at))) continue;
         json_decref(copy);

@@ -25,6 +25,7 @@ struct intake {
     struct database *database;
     json_t *rows;
     int64_t closed_ms;
+    struct database_time closed;
     struct page_row *states;
     struct lineage_table budgets, late_chains;
     json_t *provisional; /* of all budgets */
@@ -69,7 +70,7 @@ static bool read_provisional(struct intake *in)
 
 static bool is_backdated(const struct intake *in, const json_t *row)
 {
-    return strcmp(export_row_text(row, EXPORT_AT), database_time(in->closed_ms).text) < 0;
+    return strcmp(export_row_text(row, EXPORT_AT), in->closed.text) < 0;
 }
 
 /* A change that no step has made. A node dates it when it finds it, which a survey may have done earlier. */
@@ -155,7 +156,7 @@ static bool place_row(struct intake *in, size_t index)
     const char *since = export_row_detail(row, "since");
     int64_t since_ms;
     if (in->states[index].state == ROW_STORED) return true;
-    if (since && bytes_to_int64(bytes_of_text(since), &since_ms) == ERR_OK &&
+    if (since && !budget->ends_provisional && bytes_to_int64(bytes_of_text(since), &since_ms) == ERR_OK &&
         !store_keep_earlier_ledger(in->database, budget->provisional, since_ms))
         return false;
     const json_t *first = json_array_get(budget->provisional, 0);
@@ -213,6 +214,7 @@ bool intake_store(struct database *d, json_t *rows, const json_t *sources, int64
     struct intake in = { d,
                          rows,
                          closed_ms,
+                         database_time(closed_ms),
                          mem_alloc_zero(json_array_size(rows), sizeof *in.states),
                          .budgets.value_bytes = sizeof(struct page_budget),
                          .late_chains.value_bytes = sizeof(struct late_chain),
