@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The input is a user's text, a time from the database, and the budgets of a page of GET /v1/ledger/due. Text and times
- * must survive the database, and an accepted row must hold nothing that a database would refuse. */
+ * must survive the database, and an accepted row must hold nothing that a database would refuse. json_tree.h
+ * must agree with jansson. */
+#include "cli/json_tree.h"
 #include "cli/ledger/provisional.h"
 #include "cli/ledger/stored_text.h"
 #include "fuzz/harness.h"
 #include "http/json.h"
-
-#include <stdlib.h>
 
 static void check_text(struct bytes text)
 {
@@ -30,20 +30,31 @@ static void check_time(struct bytes input)
 
 static void check_row(const json_t *row)
 {
-    char *text = json_dumps(row, JSON_COMPACT);
-    json_t *copy = json_loads(text, 0, NULL); /* like jsonb, it refuses \u0000 */
+    struct buffer text = { 0 };
+    export_row_write(row, &text);
+    json_t *copy = json_loadb((const char *)text.ptr, text.len, 0, NULL); /* like jsonb, it refuses \u0000 */
     int64_t ms;
     REQUIRE(json_equal(row, copy) && json_array_size(row) == EXPORT_COLUMNS_COUNT);
     REQUIRE(export_row_text(row, EXPORT_AT)[0] != '\0' && export_row_text(row, EXPORT_BALANCE)[0] != '\0');
     if (database_time_read(export_row_text(row, EXPORT_AT), &ms))
         REQUIRE(strcmp(database_time(ms).text, export_row_text(row, EXPORT_AT)) == 0);
     json_decref(copy);
-    free(text);
+    buffer_release(&text);
+}
+
+static bool may_be_too_deep(struct bytes input)
+{
+    size_t brackets = 0;
+    for (size_t i = 0; i < input.len; i++) brackets += input.ptr[i] == '[' || input.ptr[i] == '{';
+    return brackets > JSON_DEPTH_MAX || memchr(input.ptr, '\0', input.len); /* jansson ignores a NUL after a number */
 }
 
 static void check_page(struct bytes input)
 {
     json_t *items = json_loadb((const char *)input.ptr, input.len, JSON_ALLOW_NUL, NULL);
+    json_t *tree = json_tree_read(input);
+    REQUIRE(tree ? json_equal(tree, items) : !items || may_be_too_deep(input));
+    json_decref(tree);
     struct due_page page;
     const bool is_valid = due_page_read(items, 0, &page);
     for (size_t i = 0; is_valid && i < json_array_size(items); i++) {

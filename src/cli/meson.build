@@ -7,6 +7,7 @@ cli_sources = files(
   'fan_out.c',
   'help.c',
   'json_rows.c',
+  'json_tree.c',
   'key_shown.c',
   'kubernetes.c',
   'login.c',

@@ -2,6 +2,7 @@
 #include "cli/quiet_request.h"
 
 #include "cli/ask.h"
+#include "cli/json_tree.h"
 
 #include <stdio.h>
 
@@ -36,7 +37,7 @@ json_t *request_send(struct request *r, const struct caller *caller, const struc
         snprintf(r->reason, sizeof r->reason, "%s", failure.text);
         return NULL;
     }
-    json_t *body = json_loadb((const char *)answer.body.ptr, answer.body.len, JSON_ALLOW_NUL, NULL);
+    json_t *body = json_tree_read(buffer_view(&answer.body));
     buffer_release(&answer.body);
     r->status = answer.status;
     if (answer.status == 200 && json_is_object(body)) return body;

@@ -2,8 +2,12 @@
 #include "cli/ledger/export_row.h"
 
 #include "cli/ask.h"
+#include "cli/json_tree.h"
 #include "cli/ledger/database.h"
 #include "cli/ledger/stored_text.h"
+#include "http/json.h"
+
+#include <stdlib.h>
 
 #define BASE64_SUFFIX "_base64"
 #define MEMBER_NAME_BYTES_MAX 24
@@ -160,7 +164,7 @@ static json_t *column_from_database(const char *text, enum export_column column)
 {
     int64_t number;
     if (!text) return json_null();
-    if (column == EXPORT_METERS || column == EXPORT_DETAIL) return json_loads(text, 0, NULL);
+    if (column == EXPORT_METERS || column == EXPORT_DETAIL) return json_tree_read(bytes_of_text(text));
     if (column != EXPORT_DB && column != EXPORT_SEQ && column != EXPORT_PARENT_SEQ) return json_string(text);
     return bytes_to_int64(bytes_of_text(text), &number) == ERR_OK ? json_integer(number) : NULL;
 }
@@ -185,6 +189,62 @@ json_t *export_row_from_node(const json_t *source)
 json_t *export_row_from_database(const char *const *columns)
 {
     return build_row(NULL, columns);
+}
+
+static void write_scalar(const json_t *value, struct buffer *out)
+{
+    if (json_is_string(value)) {
+        json_write_text(out, bytes_of(json_string_value(value), json_string_length(value)));
+    } else if (json_is_integer(value)) {
+        buffer_decimal(out, json_integer_value(value));
+    } else if (json_is_null(value)) {
+        buffer_text(out, "null");
+    } else {
+        char *text = json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY); /* no node sends anything else */
+        buffer_text(out, text ? text : "");
+        out->failed |= !text;
+        free(text);
+    }
+}
+
+static void write_object(const json_t *value, struct buffer *out)
+{
+    if (json_object_size(value) == 0) {
+        write_scalar(value, out);
+        return;
+    }
+    uint8_t separator = '{';
+    for (void *at = json_object_iter((json_t *)value); at; at = json_object_iter_next((json_t *)value, at)) {
+        buffer_u8(out, separator);
+        json_write_text(out, bytes_of_text(json_object_iter_key(at)));
+        buffer_u8(out, ':');
+        write_scalar(json_object_iter_value(at), out);
+        separator = ',';
+    }
+    buffer_u8(out, '}');
+}
+
+static void write_list(const json_t *list, void (*write_item)(const json_t *, struct buffer *), struct buffer *out)
+{
+    buffer_u8(out, '[');
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        if (i > 0) buffer_u8(out, ',');
+        write_item(json_array_get(list, i), out);
+    }
+    buffer_u8(out, ']');
+}
+
+void export_row_write_column(const json_t *value, struct buffer *out)
+{
+    if (json_is_array(value))
+        write_list(value, write_object, out);
+    else
+        write_object(value, out);
+}
+
+void export_row_write(const json_t *row, struct buffer *out)
+{
+    write_list(row, export_row_write_column, out);
 }
 
 const char *export_row_text(const json_t *row, enum export_column column)

@@ -42,6 +42,10 @@ json_t *export_row_from_database(const char *const *columns);
 /* The stored form of the text in `member` or `member`_base64; JSON's null if the object has neither. */
 json_t *export_row_read_text(const json_t *object, const char *member);
 
+/* As compact JSON. json_dumps takes several times as long. */
+void export_row_write(const json_t *row, struct buffer *out);
+void export_row_write_column(const json_t *value, struct buffer *out);
+
 /* Empty or 0 if the row is NULL or has no such value. */
 const char *export_row_text(const json_t *row, enum export_column column);
 int64_t export_row_integer(const json_t *row, enum export_column column);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/ledger/lineage_row.h"
 
+#include "cli/json_tree.h"
 #include "cli/ledger/database.h"
 
 #include <stdio.h>
@@ -187,7 +188,7 @@ const char *lineage_row_parse(const char *const *columns, struct lineage_row *re
     row.booking = (struct booking){ row.summary.change, row.summary.balance, is_provisional ? MARK_PROVISIONAL : 0,
                                     row_is_of_chain(&row.summary, LINEAGE_CORRECTIONS) };
     row.occurred_ms = row.summary.at_ms;
-    if (columns[DETAIL]) row.detail = json_loads(columns[DETAIL], 0, NULL);
+    if (columns[DETAIL]) row.detail = json_tree_read(bytes_of_text(columns[DETAIL]));
     if (columns[DETAIL] && !read_detail(&row)) {
         lineage_row_release(&row);
         return "detail";

@@ -3,6 +3,7 @@
  * meters. period.h decides what they count. */
 #include "cli/ledger/actions.h"
 
+#include "cli/json_tree.h"
 #include "cli/ledger/breaks.h"
 #include "cli/ledger/statement_meters.h"
 #include "cli/ledger/statement_rows.h"
@@ -90,7 +91,7 @@ static void add_entry(void *context, const struct lineage_row *row)
     rows_add(&s->rows.source, &s->totals[summary->type].change, row->booking.change);
     if (summary->type == ENTRY_UNLISTED && summary->name.seq > 1)
         rows_add(&s->rows.source, &s->unmetered, row->booking.change);
-    json_t *meters = row->meters ? json_loads(row->meters, 0, NULL) : NULL;
+    json_t *meters = row->meters ? json_tree_read(bytes_of_text(row->meters)) : NULL;
     if ((row->meters && !json_is_array(meters)) ||
         (s->view == SHOW_METERS && !statement_meters_add(&s->meters, &s->rows.source, row, meters)))
         statement_rows_refuse(&s->rows, summary->name.chain, int128_text(summary->name.seq, seq), "meters");

@@ -6,7 +6,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 /* clang-format off */
 
@@ -84,48 +83,58 @@ static bool fail_without_memory(struct database *d)
     return driver_fail(d, "%s", err_text(ERR_NOMEM));
 }
 
-static bool run_with_array(struct database *d, const char *sql, const json_t *items, struct query query)
+static bool run_with_array(struct database *d, const char *sql, const json_t *items, struct query query,
+                           struct buffer *text)
 {
-    char *text = json_dumps(items, JSON_COMPACT);
+    for (size_t i = 0; i < json_array_size(items); i++) {
+        buffer_u8(text, i == 0 ? '[' : ',');
+        export_row_write(json_array_get(items, i), text);
+    }
+    buffer_bytes(text, bytes_of("]", sizeof "]"));
     query.sql = sql;
-    query.parameters = (const char *[]){ text };
+    query.parameters = (const char *[]){ (const char *)text->ptr };
     query.parameters_count = 1;
-    const bool is_ok = text ? database_query(d, &query) : fail_without_memory(d);
-    free(text);
-    return is_ok;
+    return text->failed ? fail_without_memory(d) : database_query(d, &query);
 }
 
-static bool run_with_item(struct database *d, const struct statement *statement, const json_t *item, size_t place,
-                          struct query query)
+static bool run_with_item(struct database *d, const char *sql, const json_t *item, size_t place, struct query query,
+                          struct buffer *text)
 {
     const char *parameters[EXPORT_COLUMNS_COUNT + 1];
-    char numbers[EXPORT_COLUMNS_COUNT + 1][INT128_TEXT_BYTES], *documents[EXPORT_COLUMNS_COUNT] = { 0 };
-    bool is_ok = true;
+    char place_text[INT128_TEXT_BYTES];
+    size_t starts[EXPORT_COLUMNS_COUNT];
+    buffer_clear(text);
     for (size_t i = 0; i < EXPORT_COLUMNS_COUNT; i++) {
         const json_t *value = json_array_get(item, i);
-        parameters[i] =
-            json_is_integer(value) ? int128_text(json_integer_value(value), numbers[i]) : json_string_value(value);
-        if (!json_is_array(value) && !json_is_object(value)) continue;
-        parameters[i] = documents[i] = json_dumps(value, JSON_COMPACT);
-        if (!documents[i]) is_ok = fail_without_memory(d);
+        parameters[i] = json_string_value(value);
+        starts[i] = !value || parameters[i] || json_is_null(value) ? SIZE_MAX : text->len;
+        if (starts[i] == SIZE_MAX) continue;
+        export_row_write_column(value, text);
+        buffer_u8(text, '\0');
     }
-    parameters[EXPORT_COLUMNS_COUNT] = int128_text(place, numbers[EXPORT_COLUMNS_COUNT]);
-    query.sql = statement->sqlite;
+    if (text->failed) return fail_without_memory(d);
+    for (size_t i = 0; i < EXPORT_COLUMNS_COUNT; i++) {
+        if (starts[i] != SIZE_MAX) parameters[i] = (const char *)text->ptr + starts[i];
+    }
+    parameters[EXPORT_COLUMNS_COUNT] = int128_text(place, place_text);
+    query.sql = sql;
     query.parameters = parameters;
     query.parameters_count = EXPORT_COLUMNS_COUNT + 1;
-    is_ok = is_ok && database_query(d, &query);
-    for (size_t i = 0; i < EXPORT_COLUMNS_COUNT; i++) free(documents[i]);
-    return is_ok;
+    return database_query(d, &query);
 }
 
 static bool run_with_items(struct database *d, const struct statement *statement, const json_t *items,
                            struct query query)
 {
-    if (database_kind(d) == DATABASE_POSTGRESQL)
-        return json_array_size(items) == 0 || run_with_array(d, statement->postgresql, items, query);
+    struct buffer text = { 0 };
     bool is_ok = true;
-    for (size_t i = 0; is_ok && i < json_array_size(items); i++)
-        is_ok = run_with_item(d, statement, json_array_get(items, i), i, query);
+    if (database_kind(d) == DATABASE_POSTGRESQL) {
+        is_ok = json_array_size(items) == 0 || run_with_array(d, statement->postgresql, items, query, &text);
+    } else {
+        for (size_t i = 0; is_ok && i < json_array_size(items); i++)
+            is_ok = run_with_item(d, statement->sqlite, json_array_get(items, i), i, query, &text);
+    }
+    buffer_release(&text);
     return is_ok;
 }
 
