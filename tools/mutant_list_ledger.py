@@ -48,5 +48,5 @@ LEDGER_MUTANTS = tuple(Mutant(name, rule, file, old, new, scenario=scenario)
     ("SIM-92m", "ledger_outage_keeps_rows", "acknowledged rows are freed while a member is down", "src/crdt/gc/rules.c",
      "time > 0 && time / 1000 < marks->contact_ms + marks->grace_ms;", "time > 0;"),
     ("SIM-92r", "ledger_merges_no_region", "a new chain names the other regions' rows that it includes", HEADS,
-     "if (has_foreign_news) list_merged(", "if (!has_foreign_news) list_merged("),
+     "if (has_foreign_news && !has_seen_all) list_merged(", "if (!has_foreign_news && !has_seen_all) list_merged("),
 ))

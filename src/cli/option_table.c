@@ -122,6 +122,8 @@ const struct option_row option_table[] = {
     { "ledger", "--follow", NULL, FIELD(flags.follow), ONLY_ONCE, "export keeps running, and retries without limit" },
     { "ledger", "--take-over", NULL, FIELD(flags.take_over), ONLY_ONCE,
       "export to this database although earlier rows went to another" },
+    { "ledger", "--reopen", NULL, FIELD(flags.reopen), ONLY_ONCE,
+      "export opens the periods that a clock has made final while it was ahead" },
     { "ledger", "--timeout", "DURATION", FIELD(flags.timeout), ONLY_ONCE,
       "how long export retries without progress (default: 60s)" },
     { "ledger", "--month", "YYYY-MM", FIELD(flags.month), ONLY_ONCE, "the statement's calendar month" },

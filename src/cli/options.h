@@ -38,7 +38,7 @@ struct option_flags {
     const char *limits[OPTION_REPEATS_MAX + 1], *meters[OPTION_REPEATS_MAX + 1];
     /* ledger */
     const char *when_full, *max_age;
-    bool discard, follow, take_over;
+    bool discard, follow, take_over, reopen;
     /* forget */
     bool override_vote;
     /* bench */

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Closing a month: the corrections for what is learnt later, the reports for finance, and databases that lose rows."""
+import json
 import shutil
 import subprocess
 from decimal import Decimal
@@ -9,7 +10,8 @@ import pytest
 from cluster import clean_environment, wait_digests, wait_mesh
 from releases import release
 from support import ledger
-from support.budgets import DAY, FLAGS, MINUTE, Clock, HttpBudgets, Resending, meter, start, take_by_force
+from support.balancer import balancer, forward
+from support.budgets import DAY, FLAGS, MINUTE, Clock, HttpBudgets, Resending, meter, run_many, start, take_by_force
 from support.cli import output_at, run_at, run_quipu
 from support.guides import BLOCK, PAID_API
 from support.ledger import SqliteDatabase
@@ -23,6 +25,11 @@ database, postgres = ledger.database, ledger.postgres  # fixtures
 BREAK = 3
 JANUARY, FEBRUARY = (("--month", f"2031-{month}") for month in ("01", "02"))
 MONTHLY_COSTS = next(body for language, body in BLOCK.findall(PAID_API.read_text()) if language == "sql")
+# What makes the second correction fail, and what removes that.
+OBSTACLES = {"sqlite": ("CREATE TRIGGER obstacle BEFORE INSERT ON quipu_ledger WHEN new.type = 'correction' AND "
+                        "new.budget = 'b2499' BEGIN SELECT raise(ABORT, 'no'); END", "DROP TRIGGER IF EXISTS obstacle"),
+             "postgresql": ("ALTER TABLE quipu_ledger ADD CONSTRAINT obstacle CHECK (type <> 'correction' OR "
+                            "budget <> 'b2499')", "ALTER TABLE quipu_ledger DROP CONSTRAINT IF EXISTS obstacle")}
 
 
 class Books:
@@ -51,6 +58,19 @@ class Books:
         shutil.rmtree(self.node.data)
         run_quipu("restore", self.folder / "backup.tar", self.node.data).check_returncode()
         self.start()
+
+    def restart_at(self, at):
+        self.node.stop()
+        self.clock.move_to(f"2031-{at}")
+        self.start()
+
+    def keep_database(self):
+        self.database.execute("CREATE TABLE kept_rows AS SELECT * FROM quipu_ledger;"
+                              "CREATE TABLE kept_state AS SELECT * FROM quipu_ledger_state")
+
+    def restore_database(self):
+        self.database.execute("DELETE FROM quipu_ledger; INSERT INTO quipu_ledger SELECT * FROM kept_rows;"
+                              "DELETE FROM quipu_ledger_state; INSERT INTO quipu_ledger_state SELECT * FROM kept_state")
 
     def statement(self, *words, budget="acme", status=0):
         return report(self.database, "statement", budget, *words, status=status)
@@ -83,6 +103,16 @@ def older(cluster, database):
 def books(older):
     enable(older.node)
     return older
+
+
+def start_two_regions(cluster):
+    clock = Clock(cluster.folder, "2031-01-15T12:10")
+    nodes = list_each_other([cluster.new(*FLAGS, *region, environment=clock.environment) for region in (EAST, WEST)])
+    wait_mesh(start_together(nodes))
+    for node in nodes:
+        wait_voters([node])
+    enable(nodes[0])
+    return clock, nodes
 
 
 def tokens(amount):
@@ -215,22 +245,17 @@ def test_a_restore_undoes_the_deletion_of_a_budget_that_is_older_than_the_ledger
 
 @pytest.mark.parametrize("is_final", [False, True])
 def test_the_last_steps_of_a_region_that_is_gone_are_named(cluster, database, is_final):
-    clock = Clock(cluster.folder, "2031-01-15T12:10")
-    east, west = nodes = list_each_other([cluster.new(*FLAGS, *region, environment=clock.environment)
-                                          for region in (EAST, WEST)])
-    wait_mesh(start_together(nodes))
-    for node in nodes:
-        wait_voters([node])
-    enable(east)
+    clock, (east, west) = start_two_regions(cluster)
     api = Resending(HttpBudgets(east))
     api.topup("acme", "pay", 100)
-    wait_digests(nodes)
+    wait_digests([east, west])
     west.stop()
     api.charge("acme", "lost", 4)
     output_at(east, "ledger", "export", database.location, "--timeout", "2s", status=1)
     east.kill()
     if is_final:
-        database.execute("UPDATE quipu_ledger_state SET value = '2031-01-15T12:14:00.000Z' WHERE name = 'complete_until'")
+        database.execute("UPDATE quipu_ledger_state SET value = '2031-01-15T12:14:00.000Z' "
+                         "WHERE name = 'complete_until'")
     clock.advance(5 * MINUTE)
     forget(take_by_force(wait_strict([west.start()])[0]), east, "--override-vote")
     output_at(west, "ledger", "export", database.location)
@@ -239,17 +264,97 @@ def test_the_last_steps_of_a_region_that_is_gone_are_named(cluster, database, is
     assert [row["balance"] for row in report(database, "balances")["budgets"]] == ["100"]
 
 
-def test_what_a_wrong_clock_has_closed_is_opened_again(books):
+def test_a_clock_that_is_behind_changes_no_final_period(books):
+    books.api.topup("acme", "pay", 100)
+    books.back_up()
+    books.api.charge("acme", "lost", 4)
+    books.export("02-10T00:00")
+    books.restore()
+    books.export()
+    books.export("03-02T00:00")
+    final = [books.statement(*month, "--check") for month in (JANUARY, FEBRUARY)]
+    books.restart_at("01-01T00:00")
+    books.api.charge("acme", "early", 1)
+    assert "--reopen" in output_at(books.node, "ledger", "export", books.database.location, status=1)
+    books.restart_at("03-02T01:00")
+    books.export("04-02T00:00")
+    assert [brief(books.statement(*month)) for month in (JANUARY, FEBRUARY)] == [
+        [entry.removesuffix(" provisional") for entry in brief(statement)] for statement in final]
+    assert brief(books.statement("--month", "2031-03")) == ["charge early -1 late"]
+
+
+def test_what_a_clock_has_closed_while_it_was_ahead_can_be_opened_again(books):
     books.api.set("acme", 100, "month")
     books.export("06-02T00:00")
-    books.node.stop()
-    books.clock.move_to("2031-01-16T00:00")
-    books.start()
+    books.restart_at("01-16T00:00")
     books.api.charge("acme", "job", 1)
-    books.export()
+    assert "--reopen" in output_at(books.node, "ledger", "export", books.database.location, status=1)
+    books.export(None, "--reopen")
     found = books.statement(*JANUARY)
     assert brief(found) == ["plan 100", "charge job -1"] and not found["final"]
     assert books.statement()["closing"] == "99"
+
+
+def test_a_cluster_whose_ledger_was_enabled_early_follows_all_rows_of_the_old_one(books, cluster):
+    books.api.topup("acme", "pay", 100)
+    new, = start(cluster, 1, environment=books.clock.environment)
+    enable(new)
+    books.clock.advance(10 * MINUTE)
+    books.api.charge("acme", "real", 4, **tokens(40))
+    books.export()
+    output_at(new, "import", f"redis://{books.node.id}/0", "--types", "all")
+    books.node = new
+    books.export(None, "--take-over")
+    Resending(HttpBudgets(new)).charge("acme", "new", 1, **tokens(10))
+    books.export("02-01T00:05")
+    assert books.meters(*JANUARY, "--check") == {"tokens": "50"} and books.statement()["closing"] == "95"
+
+
+def test_a_budget_that_has_moved_keeps_its_provisional_rows(cluster, database):
+    clock, (east, west) = start_two_regions(cluster)
+    Resending(HttpBudgets(east)).set("acme", 100, "month")
+    wait_digests([east, west])
+    output_at(west, "budget", "take-over", "--from", "east")
+    api = Resending(HttpBudgets(west))
+    for id, at in ("first", "02-01T00:05"), (None, "02-01T01:05"), ("second", "02-01T02:05"):
+        if id:
+            api.charge("acme", id, 1)
+        wait_digests([east, west])
+        clock.move_to(f"2031-{at}")
+        output_at(west, "ledger", "export", database.location)
+    assert brief(report(database, "statement", "acme")) == ["plan 100", "charge first -1", "expiry -99", "renewal 100",
+                                                            "charge second -1"]
+
+
+def test_a_budget_that_a_survey_has_missed_gets_no_deletion(books):
+    def hide_budgets(method, path, body):
+        status, text = forward(books.node, method, path, body)
+        is_listing = path.startswith("/v1/ledger/due") and "budget=" not in path
+        return status, json.dumps(json.loads(text) | {"budgets": []}).encode() if is_listing else text
+    books.api.topup("acme", "pay", 100)
+    with balancer(hide_budgets) as proxy:
+        output_at(proxy, "ledger", "export", books.database.location)
+    assert brief(books.statement()) == ["topup pay 100"]
+
+
+def test_a_closing_of_many_budgets_continues_after_a_failure(books):
+    run_many(books.node, [("TOPUP", f"b{number:04}", "pay", 100) for number in range(2500)])
+    books.export()
+    books.back_up()
+    for name in "b0000", "b2499":
+        books.api.charge(name, "lost", 4)
+    books.export("02-02T00:00")
+    books.restore()
+    books.export()
+    books.database.execute(OBSTACLES[books.database.kind][0])
+    books.clock.move_to("2031-03-02T00:00")
+    output_at(books.node, "ledger", "export", books.database.location, "--timeout", "2s", status=1)
+    for is_final in False, True:
+        for name in "b0000", "b2499":
+            found = books.statement(*FEBRUARY, budget=name)
+            assert (brief(found)[0], found["closing"], found["final"]) == ("correction lost 4", "100", is_final)
+        books.database.execute(OBSTACLES[books.database.kind][1])
+        books.export()
 
 
 # Reports
@@ -273,6 +378,17 @@ def test_balances_have_the_unspent_top_ups(books):
         books.export()
     listed = run_quipu("ledger", "balances", books.database.location, "--by", "topup", "--format", "csv")
     assert listed.stdout.splitlines() == ["budget,db,topup,left", '"acme",0,"\'=lasting",7']
+
+
+def test_a_budget_that_is_created_again_in_the_millisecond_of_its_deletion_has_its_top_up(books):
+    names = [f"b{number}" for number in range(8)]  # the order of the two rows is random
+    run_many(books.node, [("TOPUP", name, "old", 5) for name in names])
+    books.node.redis().flushdb()
+    run_many(books.node, [("TOPUP", name, "new", 100) for name in names])
+    for at in None, "02-01T00:05":
+        books.export(at)
+        assert books.balances() == dict.fromkeys(names, ("100", "100", "0"))
+        assert books.topups() == [(name, "new", "100") for name in names]
 
 
 def test_meters_are_summed_to_the_second_and_a_shared_step_counts_once(books):
@@ -310,19 +426,21 @@ def test_a_database_that_is_restored_in_place_shows_breaks(books):
     for name in "acme", "untouched":
         books.api.topup(name, "pay", 100)
     books.export()
-    books.database.execute("CREATE TABLE kept_rows AS SELECT * FROM quipu_ledger;"
-                           "CREATE TABLE kept_state AS SELECT * FROM quipu_ledger_state")
+    books.keep_database()
+    books.api.topup("spent", "pay", 10)
+    books.api.charge("spent", "job", 10)
     books.api.charge("acme", "job", 4)
     books.api.delete("acme")
     books.export()
-    books.database.execute("DELETE FROM quipu_ledger; INSERT INTO quipu_ledger SELECT * FROM kept_rows;"
-                           "DELETE FROM quipu_ledger_state; INSERT INTO quipu_ledger_state SELECT * FROM kept_state")
+    books.restore_database()
     assert "lacks rows" in books.export("02-01T00:05").stderr
-    assert "has lost rows" in books.statement(*JANUARY, status=BREAK)["breaks"][0]["reason"]
+    for name in "acme", "spent":
+        assert "has lost rows" in books.statement(*JANUARY, budget=name, status=BREAK)["breaks"][0]["reason"]
     assert books.statement(*JANUARY, "--check", budget="untouched")["closing"] == "100"
     report(books.database, "balances", "--at", "2031-02-01", "--check", status=BREAK)
     assert books.export("04-01T00:05").stderr == ""
-    assert books.balances("--at", "2031-04-01", "--check") == {"untouched": ("100", "100", "0")}
+    assert books.balances("--at", "2031-04-01", "--check") == {"spent": ("0", "0", "0"),
+                                                               "untouched": ("100", "100", "0")}
 
 
 def test_balances_check_names_missing_rows_but_not_pruned_ones(books):

@@ -63,7 +63,8 @@ class StandIn:
 
     def due(self, lists_absent):
         world, region = self.world, self.world.regions[self.world.home].snapshot()
-        if not region.live() and not lists_absent:
+        is_absent = not region.live()
+        if is_absent and not lists_absent:
             return []
         last, merged, continues = world.choose_head(world.home, region)
         is_reset = bool(last and not continues and not merged and world.home in region.heads and
@@ -71,7 +72,7 @@ class StandIn:
         rows = world.write(world.home, region, None, "provisional")
         rows = [row for row in rows if row.change or is_reset or row.merged]
         latest = {"chain": last.chain, "seq": last.seq, "at_ms": last.at, "balance": str(last.balance)} if last else {}
-        return [{"budget": "acme", "reset": is_reset, "rows": [served_row(row) for row in rows], **latest}]
+        return [{"budget": "acme", "reset": is_reset, "absent": is_absent, "rows": [served_row(row) for row in rows], **latest}]
 
     def respond(self, method, path, body):
         if path.startswith("/v1/ledger/ack"):

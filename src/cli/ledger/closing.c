@@ -5,13 +5,11 @@
 #include "cli/ledger/ledger_sql.h"
 #include "cli/ledger/lineage_copies.h"
 #include "cli/ledger/posting.h"
-#include "cli/ledger/state.h"
 #include "cli/ledger/statement_rows.h"
 #include "cli/ledger/store.h"
-#include "os/clock.h"
 
 #define BATCH_ROWS 1000u
-#define CLOCK_ERROR_MS INT64_C(3600000) /* a closed time that is less far ahead is simply awaited */
+#define POSITION "closing_after" /* in the state: the last budget of the previous page */
 
 /* A page of budgets, and whether their rows from $3 to $4 may not count as they are stored. $2 is a day before $3. Each
  * open row of the others follows the row before it, and so does not depend on any other. */
@@ -129,25 +127,80 @@ static bool close_page(struct closing *c)
         close_budget(c, json_array_get(c->irregular, i));
     flush(c);
     require_memory(c, json_array_clear(c->irregular) == 0);
-    const bool has_advanced = c->position && !json_equal(c->position, after);
+    const bool has_advanced = c->position && strcmp(export_row_text(c->position, EXPORT_BUDGET), parameters[0]) != 0;
     json_decref(after);
     return has_advanced && !c->has_failed;
 }
 
-static bool close_until(struct database *d, int64_t closed_ms, int64_t until_ms)
+static bool keep_position(void *context, const char *const *columns)
 {
-    struct closing c = { d, closed_ms, until_ms, json_array(), .booked = json_array(), .added = json_array() };
-    c.has_failed = !statement_rows_prefer_indexes(d);
+    struct closing *c = context;
+    c->position = json_pack("[s]", columns[0]);
+    require_memory(c, c->position != NULL);
+    return false;
+}
+
+/* Rule (2). */
+static bool store_progress(const struct closing *c, bool has_ended)
+{
+    struct database *d = c->database;
+    const struct query position = { "INSERT INTO quipu_ledger_state VALUES ('" POSITION "', '', '', $1)",
+                                    (const char *[]){ export_row_text(c->position, EXPORT_BUDGET) },
+                                    .parameters_count = 1 };
+    return database_run(d,
+                        "DELETE FROM quipu_ledger_state WHERE name IN ('" POSITION "', '" STATE_CLOSING_UNTIL "')") &&
+           state_write_time(d, has_ended ? STATE_CLOSED_UNTIL : STATE_CLOSING_UNTIL, c->until_ms) &&
+           (has_ended || database_query(d, &position));
+}
+
+/* Closes the next page, or all that remain, and updates *times. */
+static bool close_pages(struct database *d, struct ledger_times *times, bool closes_all)
+{
+    struct closing c = { d,
+                         times->closed_ms,
+                         times->closing_ms > 0 ? times->closing_ms : times->complete_ms,
+                         json_array(),
+                         .booked = json_array(),
+                         .added = json_array() };
+    const struct query position = { "SELECT value FROM quipu_ledger_state WHERE name = '" POSITION "'",
+                                    .row = keep_position, .context = &c };
     require_memory(&c, c.irregular && c.booked && c.added);
-    while (!c.has_failed && close_page(&c)) continue;
+    bool has_more = !c.has_failed && statement_rows_prefer_indexes(d) && database_query(d, &position);
+    c.has_failed |= !has_more;
+    for (bool is_first = true; has_more && (is_first || closes_all); is_first = false) has_more = close_page(&c);
+    const bool is_ok = !c.has_failed && store_progress(&c, !has_more);
+    if (!has_more) times->closed_ms = c.until_ms;
+    times->closing_ms = has_more ? c.until_ms : 0;
     json_decref(c.irregular);
     json_decref(c.position);
     json_decref(c.booked);
     json_decref(c.added);
-    return !c.has_failed && state_write_time(d, STATE_CLOSED_UNTIL, until_ms);
+    return is_ok;
 }
 
-static bool reopen(struct database *d, int64_t from_ms)
+int64_t closing_final_ms(const struct ledger_times *times)
+{
+    return times->closed_ms > 0 ? times->closed_ms : times->complete_ms;
+}
+
+bool closing_begin_transaction(struct database *d, struct ledger_times *ret_times)
+{
+    return database_begin(d) && state_read_times(d, ret_times) &&
+           (closing_final_ms(ret_times) == ret_times->closed_ms || close_pages(d, ret_times, true));
+}
+
+bool closing_take_turn(struct database *d, bool *ret_is_done)
+{
+    struct ledger_times times;
+    const bool is_ok =
+        closing_begin_transaction(d, &times) &&
+        ((times.closed_ms == times.complete_ms && times.closing_ms == 0) || close_pages(d, &times, false)) &&
+        database_commit(d);
+    *ret_is_done = is_ok && times.closed_ms == times.complete_ms && times.closing_ms == 0;
+    return is_ok;
+}
+
+bool closing_reopen(struct database *d, int64_t from_ms)
 {
     static const char *const remove_bookings[] = {
         [DATABASE_SQLITE] = "UPDATE quipu_ledger SET detail = json_remove(detail, '$.book_change', '$.book_balance', "
@@ -155,28 +208,24 @@ static bool reopen(struct database *d, int64_t from_ms)
         [DATABASE_POSTGRESQL] = "UPDATE quipu_ledger SET detail = detail - '{book_change, book_balance, book_mark, "
                                 "book_off_line}'::text[] WHERE at >= $1 AND " HAS_DETAIL("book_change"),
     };
+    static const char *const redate_late_rows[] = {
+        [DATABASE_SQLITE] = "UPDATE quipu_ledger SET at = max(detail ->> 'occurred_at', $1), detail = CASE WHEN "
+                            "detail ->> 'occurred_at' < $1 THEN detail ELSE json_remove(detail, '$.occurred_at') END "
+                            "WHERE at > $1 AND " HAS_DETAIL("occurred_at"),
+        [DATABASE_POSTGRESQL] = "UPDATE quipu_ledger SET at = greatest((detail ->> 'occurred_at')::timestamptz, $1), "
+                                "detail = CASE WHEN (detail ->> 'occurred_at')::timestamptz < $1 THEN detail "
+                                "ELSE detail - 'occurred_at' END WHERE at > $1 AND " HAS_DETAIL("occurred_at"),
+    };
     const char *const statements[] = {
-        remove_bookings[database_kind(d)],
         "DELETE FROM quipu_ledger WHERE at >= $1 AND chain IN ('" LINEAGE_CORRECTIONS "', '" LINEAGE_PROVISIONAL "')",
-        "UPDATE quipu_ledger_state SET value = $1 WHERE name IN ('complete_until', '" STATE_CLOSED_UNTIL
-        "') AND value > $1",
+        remove_bookings[database_kind(d)],
+        redate_late_rows[database_kind(d)],
+        "UPDATE quipu_ledger_state SET value = $1 WHERE value > $1 AND name IN ('complete_until', '" STATE_CLOSED_UNTIL
+        "', '" STATE_CLOSING_UNTIL "')",
     };
     const struct database_time from = database_time(from_ms);
     bool is_ok = true;
     for (size_t i = 0; is_ok && i < sizeof statements / sizeof *statements; i++)
         is_ok = database_query(d, &(struct query){ statements[i], (const char *[]){ from.text }, 1, .is_long = true });
     return is_ok;
-}
-
-bool closing_catch_up(struct database *d, int64_t now_ms, int64_t *ret_closed_ms)
-{
-    int64_t closed_ms, complete_ms;
-    if (!state_read_time(d, STATE_CLOSED_UNTIL, &closed_ms) || !database_complete_until(d, &complete_ms)) return false;
-    *ret_closed_ms = complete_ms > closed_ms ? complete_ms : closed_ms;
-    if (*ret_closed_ms - CLOCK_ERROR_MS > now_ms &&
-        *ret_closed_ms - CLOCK_ERROR_MS > (int64_t)(clock_wall_us() / 1000)) {
-        *ret_closed_ms = now_ms - CLOCK_ERROR_MS;
-        if (!reopen(d, *ret_closed_ms)) return false;
-    }
-    return *ret_closed_ms <= closed_ms || close_until(d, closed_ms, *ret_closed_ms);
 }

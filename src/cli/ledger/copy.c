@@ -20,7 +20,7 @@ static bool flush(struct copy *c)
 {
     uint64_t added = 0;
     c->has_failed = c->has_failed || !store_add_rows(c->target, c->rows, &added) ||
-                    !store_end_provisional(c->target, c->replaced, INT64_MAX) || json_array_clear(c->rows) != 0 ||
+                    !store_unmark_rows(c->target, c->replaced) || json_array_clear(c->rows) != 0 ||
                     json_array_clear(c->replaced) != 0;
     c->count += added;
     return !c->has_failed;
@@ -61,7 +61,7 @@ static int report_failure(const struct output *out, const struct database *d)
 /* The target keeps its own identity. */
 #define LEDGER_STATE                                                                                                   \
     " FROM quipu_ledger_state WHERE name IN ('start', 'since', 'complete_until', 'closed_until', 'forgotten', "        \
-    "'checkpoint', 'lost')"
+    "'closing_until', 'closing_after', 'cutover', 'checkpoint', 'lost')"
 
 static int copy_all(struct copy *c, const struct output *out)
 {

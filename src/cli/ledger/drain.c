@@ -12,6 +12,7 @@
 
 #define PAGE_ROWS_MAX 4000u
 #define PAGE_HALVINGS_MAX 9u
+#define CLOCK_ERROR_MS INT64_C(3600000)
 #define ACK_KEY_BYTES_MAX (128u << 10) /* even if all are escaped, the body stays below the node's limit */
 
 bool ledger_page_read(const json_t *response, struct ledger_page *ret_page)
@@ -163,11 +164,29 @@ static json_t *convert_rows(const json_t *sources, size_t count)
     return rows;
 }
 
-bool drain_begin(struct exporter *e, struct source *s, const struct ledger_page *page, int64_t *ret_closed_ms)
+/* Either this clock is behind, or an earlier one was ahead. Only the operator knows which. */
+static bool check_clock(struct exporter *e, int64_t now_ms, struct ledger_times *times)
+{
+    const bool was_ahead = e->is_ahead;
+    e->is_ahead = times->complete_ms - CLOCK_ERROR_MS > now_ms;
+    if (e->is_ahead && e->options->flags.reopen) {
+        e->is_ahead = false;
+        return closing_reopen(e->database, now_ms - CLOCK_ERROR_MS) && state_read_times(e->database, times);
+    }
+    if (e->is_ahead && !was_ahead)
+        output_error(
+            e->out,
+            "warning: %s is final until %s, so new rows get that time, but a node's clock says %s. Correct that "
+            "clock. If it is right, and one was ahead before, run the export once with --reopen",
+            database_name(e->database), database_time(times->complete_ms).text, database_time(now_ms).text);
+    return true;
+}
+
+bool drain_begin(struct exporter *e, struct source *s, const struct ledger_page *page, struct ledger_times *ret_times)
 {
     struct database *d = e->database;
-    if (!database_begin(d) || !closing_catch_up(d, page->time_ms, ret_closed_ms)) return false;
-    struct checkpoint checkpoint = { s->shard, page->checkpoint, *ret_closed_ms, .now_ms = page->time_ms };
+    if (!closing_begin_transaction(d, ret_times) || !check_clock(e, page->time_ms, ret_times)) return false;
+    struct checkpoint checkpoint = { s->shard, page->checkpoint, ret_times->complete_ms, .now_ms = page->time_ms };
     if (!losses_raise_checkpoint(d, &checkpoint)) return false;
     s->drain.checkpoint = page->checkpoint < 0 ? 0 : checkpoint.raised;
     if (checkpoint.found.to_ms > 0)
@@ -186,10 +205,9 @@ static enum turn store_rows(struct exporter *e, struct source *s, const struct l
         return TURN_NODE_FAILED;
     }
     uint64_t added;
-    int64_t closed_ms;
-    const bool is_stored = drain_begin(e, s, page, &closed_ms) &&
-                           intake_store(e->database, rows, page->rows, closed_ms, &added) &&
-                           database_commit(e->database);
+    struct ledger_times times;
+    const bool is_stored = drain_begin(e, s, page, &times) &&
+                           intake_store(e->database, rows, page->rows, &times, &added) && database_commit(e->database);
     json_decref(rows);
     if (is_stored) e->added_rows += added;
     return is_stored ? TURN_DONE : TURN_DATABASE_FAILED;

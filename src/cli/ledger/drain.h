@@ -17,9 +17,10 @@ struct ledger_page {
 /* The result points into the response. False if that is malformed. */
 MUST_USE bool ledger_page_read(const json_t *response, struct ledger_page *ret_page);
 
-/* Begins a transaction that depends on this page: it closes what is final, and raises the checkpoint. False leaves the
+/* Begins a transaction that depends on this page: it compares the clocks, and raises the checkpoint. False leaves the
  * reason in database_error. */
-MUST_USE bool drain_begin(struct exporter *e, struct source *s, const struct ledger_page *page, int64_t *ret_closed_ms);
+MUST_USE bool drain_begin(struct exporter *e, struct source *s, const struct ledger_page *page,
+                          struct ledger_times *ret_times);
 
 /* Finds out whose the ledger is, or claims it, or exports a page. These take separate turns, so that the caller can
  * stop before any shard is claimed if one belongs to another database. *ret_pause_ms: until the next turn. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* quipu ledger export: schedules the tasks of exporter.h, and decides when the run ends. */
 #include "cli/ledger/actions.h"
+#include "cli/ledger/closing.h"
 #include "cli/ledger/drain.h"
 #include "cli/ledger/survey.h"
 #include "cli/ledger/topology.h"
@@ -107,6 +108,7 @@ static void write_sources(struct run *run)
     if (!owned || run->is_state_current) return;
     run->is_state_current =
         database_begin(e->database) && state_write_sources(e->database, &e->sources) && database_commit(e->database);
+    e->needs_closing = true; /* a source may have left */
     if (!run->is_state_current) close_database(run);
 }
 
@@ -212,6 +214,15 @@ static void check_vanished(struct run *run)
     }
 }
 
+static void run_closing(struct run *run)
+{
+    struct exporter *e = &run->exporter;
+    bool is_done;
+    if (!closing_take_turn(e->database, &is_done)) close_database(run);
+    if (e->database && !is_done) e->progress_ms = clock_ms();
+    e->needs_closing = !is_done;
+}
+
 /* All surveys restart together, since a budget has vanished only if none lists it. One that fails delays no other. */
 static void restart_surveys(struct run *run)
 {
@@ -251,6 +262,7 @@ static void take_turns(struct run *run)
         if (run->is_state_current && survey_is_runnable(s) && retry_is_due(&s->survey.retry)) run_survey(run, s);
     }
     if (can_continue(run) && needs_vanished_check(e) && retry_is_due(&e->vanished.retry)) check_vanished(run);
+    if (can_continue(run) && e->needs_closing) run_closing(run);
     if (!can_continue(run)) return;
     /* A database that opens may still refuse writes, so only a write ends its backoff. */
     if (e->progress_ms != progress_ms || e->added_rows != added_rows)
@@ -269,7 +281,7 @@ static void sleep_until_due(const struct run *run)
     if (e->database && e->sources.is_whole && needs_vanished_check(e))
         due_ms = lesser(due_ms, e->vanished.retry.due_ms);
     const uint64_t now_ms = clock_ms();
-    if (due_ms <= now_ms) return;
+    if (due_ms <= now_ms || (e->database && e->sources.is_whole && e->needs_closing)) return;
     (void)poll(NULL, 0, (int)lesser(due_ms - now_ms, SLEEP_MS_MAX)); /* a signal may end it early */
 }
 
@@ -329,7 +341,7 @@ static void check_end(struct run *run)
 {
     const struct exporter *e = &run->exporter;
     const struct source *foreign = e->database ? find_foreign(&e->sources) : NULL;
-    bool is_done = e->database && e->sources.is_whole && !needs_vanished_check(e);
+    bool is_done = e->database && e->sources.is_whole && !needs_vanished_check(e) && !e->needs_closing;
     bool is_occupied = false;
     for (const struct source *s = e->sources.first; s; s = s->next) {
         is_done &= is_finished(s);
@@ -352,7 +364,7 @@ static void check_end(struct run *run)
             run->disabled_warning_ms = clock_ms() + DISABLED_WARNING_INTERVAL_MS;
         if (is_stopping) run->status = EXIT_OK;
     } else if (is_done) {
-        run->status = warn_of_disabled(e) ? EXIT_FAILED : EXIT_OK;
+        run->status = warn_of_disabled(e) || e->is_ahead ? EXIT_FAILED : EXIT_OK;
     } else if (is_stopping) {
         output_error(e->out, "interrupted; run the export again to continue");
         run->status = EXIT_FAILED;
@@ -365,12 +377,13 @@ static void check_end(struct run *run)
 static void print_summary(struct run *run, struct output *out)
 {
     const struct exporter *e = &run->exporter;
-    int64_t until_ms;
-    if (!database_complete_until(e->database, &until_ms)) {
+    struct ledger_times times;
+    if (!state_read_times(e->database, &times)) {
         output_error(out, "%s", database_error(e->database));
         run->status = EXIT_FAILED;
         return;
     }
+    const int64_t until_ms = closing_final_ms(&times);
     const struct database_time until = database_time(until_ms);
     if (out->json)
         output_json_new(out, json_pack("{s:I,s:s?}", "rows", (json_int_t)e->added_rows, "complete_until",
@@ -399,6 +412,7 @@ int ledger_export(const struct options *o, struct output *out, const struct ledg
                        .status = RUNNING };
     struct exporter *e = &run.exporter;
     if (!read_timeout(o, out, &run.timeout_ms)) return EXIT_USAGE;
+    if (o->flags.reopen && run.follows) return output_usage_error(out, "--reopen is for one run, not for --follow");
     if (!vanished_restart(&e->vanished)) {
         output_error(out, "%s", err_text(ERR_NOMEM));
         return EXIT_FAILED;

@@ -283,9 +283,9 @@ bool export_row_set_detail(json_t *row, const char *name, const char *value)
     return json_array_set_new(row, EXPORT_DETAIL, json_pack("{s:s}", name, value)) == 0;
 }
 
-bool export_row_note_checked(json_t *row, int64_t closed_ms)
+bool export_row_note_checked(json_t *row, int64_t complete_ms)
 {
-    return closed_ms == 0 || strcmp(export_row_text(row, EXPORT_TYPE), "unlisted") != 0 ||
+    return complete_ms == 0 || strcmp(export_row_text(row, EXPORT_TYPE), "unlisted") != 0 ||
            strcmp(export_row_text(row, EXPORT_CHANGE), "0") == 0 || export_row_integer(row, EXPORT_SEQ) == 1 ||
-           export_row_set_detail(row, "checked_at", database_time(closed_ms).text);
+           export_row_set_detail(row, "checked_at", database_time(complete_ms).text);
 }

@@ -59,7 +59,7 @@ bool export_row_has_detail(const json_t *row, const char *name, const char *valu
 
 /* NULL removes the member. */
 MUST_USE bool export_row_set_detail(json_t *row, const char *name, const char *value);
-/* If the row has a change that no step explains, this records that the surveys until closed_ms have not seen it. */
-MUST_USE bool export_row_note_checked(json_t *row, int64_t closed_ms);
+/* If the row has a change that no step explains, this records that the surveys until complete_ms have not seen it. */
+MUST_USE bool export_row_note_checked(json_t *row, int64_t complete_ms);
 
 #endif

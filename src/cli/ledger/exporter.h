@@ -21,6 +21,8 @@ struct exporter {
     char consumer[CONSUMER_BYTES];
     struct sources sources;
     struct vanished vanished;
+    bool needs_closing;
+    bool is_ahead; /* the database is complete until a time that a node has not reached */
     uint64_t added_rows;
     uint64_t progress_ms; /* when the run last came closer to its end */
 };

@@ -11,11 +11,6 @@ struct page_budget {
     int64_t next_ms; /* for rule (3) */
 };
 
-struct late_chain {
-    bool is_read;
-    int64_t stored_seq; /* of its last late row */
-};
-
 struct page_row {
     uint32_t budget;
     enum { ROW_NEW, ROW_STORED, ROW_LATE } state;
@@ -24,12 +19,14 @@ struct page_row {
 struct intake {
     struct database *database;
     json_t *rows;
-    int64_t closed_ms;
+    int64_t complete_ms;
     struct database_time closed;
     struct page_row *states;
-    struct lineage_table budgets, late_chains;
-    json_t *provisional; /* of all budgets */
-    json_t *replaced;    /* provisional rows, by rule (2) */
+    int64_t cutover_ms;
+    struct lineage_table budgets;
+    struct lineage_table late_rows; /* by chain and seq; a seq of 0 says that the chain was read */
+    json_t *provisional;            /* of all budgets */
+    json_t *replaced;               /* provisional rows, by rule (2) */
 };
 
 static bool has_memory(const struct intake *in, bool is_allocated)
@@ -50,15 +47,15 @@ static struct page_budget *budget_at(const struct intake *in, size_t row_index)
 
 static bool read_provisional(struct intake *in)
 {
-    json_t *budgets = json_array();
+    json_t *budgets = json_array(); /* the last row of each */
     bool is_ok = budgets != NULL;
     for (size_t i = 0; is_ok && i < json_array_size(in->rows); i++) {
         json_t *row = json_array_get(in->rows, i);
         const struct page_budget *budget = lineage_table_add(&in->budgets, budget_key(row));
-        is_ok = budget && (in->budgets.count == json_array_size(budgets) ||
-                           json_array_append_new(budgets, json_pack("[O,O]", json_array_get(row, EXPORT_BUDGET),
-                                                                    json_array_get(row, EXPORT_DB))) == 0);
-        if (is_ok) in->states[i].budget = (uint32_t)(budget - (struct page_budget *)lineage_table_at(&in->budgets, 0));
+        if (budget) in->states[i].budget = (uint32_t)(budget - (struct page_budget *)lineage_table_at(&in->budgets, 0));
+        is_ok = budget &&
+                (in->budgets.count == json_array_size(budgets) ? json_array_set(budgets, in->states[i].budget, row)
+                                                               : json_array_append(budgets, row)) == 0;
     }
     if (has_memory(in, is_ok)) in->provisional = store_read_provisional(in->database, budgets);
     for (uint32_t i = 0; i < json_array_size(in->provisional); i++)
@@ -134,31 +131,53 @@ static bool replace_first(struct intake *in, json_t *row, json_t *provisional)
                               json_array_append(in->replaced, first) == 0 && json_array_remove(provisional, 0) == 0);
 }
 
+static struct row_digest late_key(const json_t *row, int64_t seq)
+{
+    const struct row_digest chain = row_digest_add(budget_key(row), bytes_of_text(export_row_text(row, EXPORT_CHAIN)));
+    return row_digest_add(chain, bytes_of(&seq, sizeof seq));
+}
+
+static bool read_late_rows(struct intake *in, const json_t *row)
+{
+    if (lineage_table_find(&in->late_rows, late_key(row, 0))) return true;
+    json_t *seqs = store_read_late_seqs(in->database, row);
+    bool is_ok = seqs && has_memory(in, lineage_table_add(&in->late_rows, late_key(row, 0)));
+    for (size_t i = 0; is_ok && i < json_array_size(seqs); i++)
+        is_ok = has_memory(
+            in, lineage_table_add(&in->late_rows, late_key(row, json_integer_value(json_array_get(seqs, i)))));
+    json_decref(seqs);
+    return is_ok;
+}
+
 /* Rules (3) and (4). */
 static bool place_late(struct intake *in, size_t index)
 {
     const json_t *row = json_array_get(in->rows, index);
-    struct page_budget *budget = budget_at(in, index);
-    const struct row_digest key = row_digest_add(budget_key(row), bytes_of_text(export_row_text(row, EXPORT_CHAIN)));
-    struct late_chain *chain = lineage_table_add(&in->late_chains, key);
-    if (!has_memory(in, chain) || !chain) return false;
-    if (!chain->is_read && !store_read_late_seq(in->database, row, &chain->stored_seq)) return false;
-    chain->is_read = true;
-    in->states[index].state = export_row_integer(row, EXPORT_SEQ) <= chain->stored_seq ? ROW_STORED : ROW_LATE;
-    budget->has_late |= in->states[index].state == ROW_LATE;
+    if (!read_late_rows(in, row)) return false;
+    const bool is_stored = lineage_table_find(&in->late_rows, late_key(row, export_row_integer(row, EXPORT_SEQ)));
+    in->states[index].state = is_stored ? ROW_STORED : ROW_LATE;
+    budget_at(in, index)->has_late |= !is_stored;
     return true;
+}
+
+/* For a row without a parent: it follows all rows of earlier ledgers. */
+static bool begin_life(const struct intake *in, json_t *row, const struct page_budget *budget)
+{
+    const char *since = export_row_detail(row, "since");
+    char digits[INT128_TEXT_BYTES];
+    int64_t since_ms;
+    if (!since || bytes_to_int64(bytes_of_text(since), &since_ms) != ERR_OK) return true;
+    if (in->cutover_ms > since_ms) since_ms = in->cutover_ms;
+    return has_memory(in, export_row_set_detail(row, "since", int128_text(since_ms, digits))) &&
+           (budget->ends_provisional || store_keep_earlier_ledger(in->database, budget->provisional, since_ms));
 }
 
 static bool place_row(struct intake *in, size_t index)
 {
     json_t *row = json_array_get(in->rows, index);
     struct page_budget *budget = budget_at(in, index);
-    const char *since = export_row_detail(row, "since");
-    int64_t since_ms;
     if (in->states[index].state == ROW_STORED) return true;
-    if (since && !budget->ends_provisional && bytes_to_int64(bytes_of_text(since), &since_ms) == ERR_OK &&
-        !store_keep_earlier_ledger(in->database, budget->provisional, since_ms))
-        return false;
+    if (!begin_life(in, row, budget)) return false;
     const json_t *first = json_array_get(budget->provisional, 0);
     const bool is_ancestor =
         json_equal(json_array_get(first, EXPORT_PARENT_CHAIN), json_array_get(row, EXPORT_CHAIN)) &&
@@ -166,7 +185,7 @@ static bool place_row(struct intake *in, size_t index)
     const bool replaces = first && !budget->has_late && can_replace(in, index, first);
     const bool is_placed = replaces                ? replace_first(in, row, budget->provisional)
                            : is_backdated(in, row) ? place_late(in, index)
-                                                   : has_memory(in, export_row_note_checked(row, in->closed_ms));
+                                                   : has_memory(in, export_row_note_checked(row, in->complete_ms));
     budget->ends_provisional |= in->states[index].state != ROW_STORED && !is_ancestor; /* rule (1) */
     return is_placed;
 }
@@ -185,7 +204,7 @@ static bool date_late_rows(struct intake *in, const json_t *sources)
             if (in->states[i].state == ROW_LATE) {
                 at_ms = json_integer_value(json_object_get(json_array_get(sources, i), "written_ms"));
                 if (at_ms > budget->next_ms) at_ms = budget->next_ms;
-                if (at_ms < in->closed_ms) at_ms = in->closed_ms;
+                if (at_ms < in->complete_ms) at_ms = in->complete_ms;
                 is_ok = export_row_set_detail(row, "occurred_at", export_row_text(row, EXPORT_AT)) &&
                         json_array_set_new(row, EXPORT_AT, json_string(database_time(at_ms).text)) == 0;
             }
@@ -201,23 +220,26 @@ static bool end_provisional(const struct intake *in)
     bool is_ok = ended != NULL;
     for (uint32_t i = 0; is_ok && i < in->budgets.count; i++) {
         const struct page_budget *budget = lineage_table_at(&in->budgets, i);
-        is_ok = !budget->ends_provisional || json_array_extend(ended, budget->provisional) == 0;
+        json_t *first = json_array_get(budget->provisional, 0);
+        is_ok = !budget->ends_provisional || !first || json_array_append(ended, first) == 0;
     }
     is_ok = has_memory(in, is_ok) && store_delete_rows(in->database, in->replaced) &&
-            store_end_provisional(in->database, ended, in->closed_ms);
+            store_end_provisional(in->database, ended, in->complete_ms);
     json_decref(ended);
     return is_ok;
 }
 
-bool intake_store(struct database *d, json_t *rows, const json_t *sources, int64_t closed_ms, uint64_t *ret_added)
+bool intake_store(struct database *d, json_t *rows, const json_t *sources, const struct ledger_times *times,
+                  uint64_t *ret_added)
 {
     struct intake in = { d,
                          rows,
-                         closed_ms,
-                         database_time(closed_ms),
+                         times->complete_ms,
+                         database_time(times->complete_ms),
                          mem_alloc_zero(json_array_size(rows), sizeof *in.states),
                          .budgets.value_bytes = sizeof(struct page_budget),
-                         .late_chains.value_bytes = sizeof(struct late_chain),
+                         .cutover_ms = times->cutover_ms,
+                         .late_rows.value_bytes = 1,
                          .replaced = json_array() };
     bool is_ok = has_memory(&in, in.states && in.replaced) && in.states && read_provisional(&in) &&
                  find_stored(&in, has_side_effects, store_read_same) &&
@@ -226,7 +248,7 @@ bool intake_store(struct database *d, json_t *rows, const json_t *sources, int64
     is_ok = is_ok && date_late_rows(&in, sources) && end_provisional(&in) && store_add_rows(d, rows, ret_added);
     mem_free(in.states);
     lineage_table_release(&in.budgets);
-    lineage_table_release(&in.late_chains);
+    lineage_table_release(&in.late_rows);
     json_decref(in.provisional);
     json_decref(in.replaced);
     return is_ok;

@@ -257,25 +257,19 @@ void lineage_init(struct lineage *l, struct row_source *source)
     }
 }
 
-int64_t lineage_first_fork_ms(const struct lineage *l)
+int64_t lineage_undone_merges_ms(const struct lineage *l, int64_t from_ms)
 {
-    int64_t fork_ms = LINEAGE_END_MS;
+    int64_t earliest_ms = LINEAGE_END_MS;
     for (uint32_t i = 0; i < l->chains.count; i++) {
         const struct chain_start *chain = lineage_table_at(&l->chains, i);
-        const struct span *span = lineage_find_span(l, &chain->first);
-        int64_t ms = fork_ms;
-        if (!span || !lineage_is_on_line(l, span)) {
-            ms = rows_find(l->source, &chain->parent, chain->first.at_ms).at_ms;
-        } else if (span < l->spans + l->line_count - 1) {
-            const struct row_filter rest = { .from_ms = span->last.at_ms,
-                                             .to_ms = LINEAGE_END_MS,
-                                             .chain = span->last.name.chain,
-                                             .seq_min = span->last.name.seq + 1 };
-            if (span->last.at_ms < fork_ms && rows_read_one(l->source, rest).name.seq > 0) ms = span->last.at_ms;
+        const struct row_name *names = (const void *)chain->merged.ptr;
+        const bool is_undone = chain->first.at_ms >= from_ms && !lineage_find_span(l, &chain->first);
+        for (size_t k = 0; is_undone && k < chain->merged.len / sizeof *names; k++) {
+            const struct chain_start *merged = find_chain(l, names[k].chain);
+            if (merged && merged->first.at_ms < earliest_ms) earliest_ms = merged->first.at_ms;
         }
-        if (ms < fork_ms) fork_ms = ms;
     }
-    return fork_ms;
+    return earliest_ms;
 }
 
 void lineage_release(struct lineage *l)

@@ -47,7 +47,7 @@ const struct span *lineage_find_span(const struct lineage *l, const struct row_s
 bool lineage_is_on_line(const struct lineage *l, const struct span *span);
 /* Whether it begins a life, so that its balances start at 0. */
 bool span_is_root(const struct span *span);
-/* The time from which the budget has had more than one history; LINEAGE_END_MS if all its rows are on the line. */
-int64_t lineage_first_fork_ms(const struct lineage *l);
+/* When the earliest chain began that a rolled-back one from from_ms on has merged; LINEAGE_END_MS if there is none. */
+int64_t lineage_undone_merges_ms(const struct lineage *l, int64_t from_ms);
 
 #endif

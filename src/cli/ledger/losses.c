@@ -15,15 +15,20 @@ static bool read_checkpoint(void *context, const char *const *columns)
     return true;
 }
 
+bool losses_read_checkpoint(struct database *d, const char *shard, int64_t *ret_ms)
+{
+    *ret_ms = 0;
+    return database_query(d, &(struct query){ SELECT_CHECKPOINT, &shard, 1, read_checkpoint, .context = ret_ms });
+}
+
 /* A checkpoint is a time, so that it tells where a loss ends. */
 bool losses_raise_checkpoint(struct database *d, struct checkpoint *c)
 {
-    int64_t stored = 0;
-    if (!database_query(d, &(struct query){ SELECT_CHECKPOINT, &c->shard, 1, read_checkpoint, .context = &stored }))
-        return false;
+    int64_t stored;
+    if (!losses_read_checkpoint(d, c->shard, &stored)) return false;
     c->raised = (c->acknowledged > stored ? c->acknowledged : stored) + 1;
     if (c->now_ms > c->raised) c->raised = c->now_ms;
-    c->found = (struct loss){ c->closed_ms, c->acknowledged > stored ? c->acknowledged : 0 };
+    c->found = (struct loss){ c->complete_ms, c->acknowledged > stored ? c->acknowledged : 0 };
     if (c->found.to_ms > c->now_ms) c->found.to_ms = c->now_ms;
     const struct database_time from = database_time(c->found.from_ms), to = database_time(c->found.to_ms);
     const struct query loss = { "INSERT INTO quipu_ledger_state VALUES ('lost', $1, '', $2) " UPSERT
@@ -55,6 +60,9 @@ bool loss_affects_budget(const struct loss *loss, struct row_source *source, int
                          struct row_summary *ret_row)
 {
     if (to_ms <= loss->from_ms) return false;
+    /* Without all its earlier rows, it may look like one that was erased. */
+    *ret_row = rows_read_one(source, (struct row_filter){ .to_ms = LINEAGE_END_MS });
+    if (ret_row->name.seq > 1 && ret_row->at_ms >= loss->from_ms && from_ms <= loss->to_ms) return true;
     *ret_row = rows_read_one(source, (struct row_filter){ ROWS_ALL, loss->to_ms + 1, .to_ms = LINEAGE_END_MS });
     if (ret_row->name.seq > 0) {
         const bool is_found = ret_row->type == ENTRY_DELETE || ret_row->type == ENTRY_UNLISTED;

@@ -20,13 +20,16 @@ struct loss {
 struct checkpoint {
     const char *shard;
     int64_t acknowledged; /* as the cluster has reported it before the transaction began */
-    int64_t closed_ms, now_ms;
+    int64_t complete_ms, now_ms;
 
     /* Results */
     int64_t raised;
     struct loss found;
 };
 MUST_USE bool losses_raise_checkpoint(struct database *d, struct checkpoint *c);
+
+/* It is no earlier than the shard's rows; 0 if there is none. */
+MUST_USE bool losses_read_checkpoint(struct database *d, const char *shard, int64_t *ret_ms);
 
 /* Fills the buffer with a struct loss for each. */
 MUST_USE bool losses_read(struct database *d, struct buffer *losses);

@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "cli/ledger/correction.h"
+#include "cli/ledger/database.h"
 #include "cli/ledger/lineage_copies.h"
 
 struct posting {
@@ -10,12 +11,13 @@ struct posting {
     int64_t closed_ms;
     struct lineage lineage;
     struct copies copies;
-    decimal opening, remainder;     /* the books' balance at closed_ms, and rule (3) */
-    decimal *span_openings;         /* for each span of the line, the stored balance before its first open row */
-    struct row_summary cause;       /* rule (4); only a time if the line has no open row */
-    bool adjusts_cause;             /* rule (3) */
-    int64_t doubtful_from_ms;       /* no earlier closed row can need a correction */
-    struct lineage_table corrected; /* int, by row: what the closed corrections add to its count */
+    decimal opening, remainder;          /* the books' balance at closed_ms, and rule (3) */
+    decimal *span_openings;              /* for each span of the line, the stored balance before its first open row */
+    const struct span *last_closed_span; /* or the first */
+    struct row_summary cause;            /* rule (4); only a time if the line has no open row */
+    bool adjusts_cause;                  /* rule (3) */
+    int64_t doubtful_from_ms;            /* no earlier closed row can need a correction */
+    struct lineage_table corrected;      /* int, by row: what the closed corrections add to its count */
 };
 
 /* One pass over the open rows. */
@@ -24,7 +26,8 @@ struct pass {
     row_visitor *visit; /* or NULL */
     void *context;
     decimal balance, *span_balances;
-    int64_t next_added_ms; /* no added row is due before this time */
+    int64_t next_added_ms;          /* no added row is due before this time */
+    const struct span *latest_span; /* of the line so far */
     int64_t added_count;
     bool has_stopped;
 };
@@ -166,8 +169,9 @@ static bool post_row(void *context, const struct lineage_row *stored)
         decimal *previous = &pass->span_balances[span - p->lineage.spans];
         rows_add(p->source, &pass->balance, row.summary.balance - row.summary.change - *previous);
         *previous = row.summary.balance;
-        /* After a clock has stepped back, the next chain has overtaken it. */
-        row.booking.is_off_line = lineage_is_on_line(&p->lineage, span + 1) && span[1].first.at_ms < row.summary.at_ms;
+        /* A later chain has overtaken it: a clock has stepped back, or both have rows in one millisecond. */
+        row.booking.is_off_line = span < pass->latest_span;
+        if (span > pass->latest_span) pass->latest_span = span;
     }
     emit(pass, &row);
     return !pass->has_stopped;
@@ -177,9 +181,13 @@ static bool post_row(void *context, const struct lineage_row *stored)
 static decimal run_pass(const struct posting *p, row_visitor *visit, void *context)
 {
     const uint32_t count = p->lineage.line_count;
-    struct pass pass = {
-        p, visit, context, p->opening, mem_alloc_zero(count, sizeof(decimal)), .next_added_ms = p->closed_ms
-    };
+    struct pass pass = { p,
+                         visit,
+                         context,
+                         p->opening,
+                         mem_alloc_zero(count, sizeof(decimal)),
+                         .next_added_ms = p->closed_ms,
+                         .latest_span = p->last_closed_span };
     if (!pass.span_balances) {
         rows_fail(p->source, ERR_NOMEM);
         return 0;
@@ -193,23 +201,10 @@ static decimal run_pass(const struct posting *p, row_visitor *visit, void *conte
 
 /* Preparing */
 
-struct last_closed {
-    struct row_summary row;
-    struct booking booking;
-};
-
-static bool keep_last_closed(void *context, const struct lineage_row *row)
+static bool keep_opening(void *context, const struct lineage_row *row)
 {
-    *(struct last_closed *)context = (struct last_closed){ row->summary, row->booking };
+    ((struct posting *)context)->opening = row->booking.balance;
     return false;
-}
-
-static struct last_closed read_last_closed(const struct posting *p, enum row_set set)
-{
-    struct last_closed last = { 0 };
-    rows_read(p->source, (struct row_filter){ set, .to_ms = p->closed_ms, .is_newest_first = true, .limit = 1 },
-              keep_last_closed, &last);
-    return last;
 }
 
 static bool keep_cause(void *context, const struct lineage_row *row)
@@ -222,29 +217,48 @@ static bool keep_cause(void *context, const struct lineage_row *row)
     return false;
 }
 
-/* Sets span_openings and the cause. Returns the line's last closed row, or none if an open merge follows it. */
-static struct row_summary find_boundary(struct posting *p)
+/* Sets span_openings, last_closed_span and the cause. A closing must not leave corrections behind it. */
+static void find_boundary(struct posting *p)
 {
     const struct lineage *l = &p->lineage;
     const struct span *cause = NULL;
-    struct row_summary last = { 0 };
+    p->last_closed_span = l->spans;
     for (const struct span *span = l->spans; span < l->spans + l->line_count; span++) {
         const struct row_filter closed = { .from_ms = span->first.at_ms,
                                            .to_ms = p->closed_ms,
                                            .chain = span->first.name.chain,
                                            .is_newest_first = true };
         const bool is_open = span->first.at_ms >= p->closed_ms, has_open = span->last.at_ms >= p->closed_ms;
-        if (!is_open) last = has_open ? rows_read_one(p->source, closed) : span->last;
-        p->span_openings[span - l->spans] = !is_open ? last.balance : span_is_root(span) ? 0 : span->before.balance;
-        if (has_open && (!cause || (is_open && span->has_merged))) cause = span;
+        decimal *opening = &p->span_openings[span - l->spans];
+        if (is_open) *opening = span_is_root(span) ? 0 : span->before.balance;
+        if (!is_open && has_open) *opening = rows_read_one(p->source, closed).balance;
+        if (!is_open) p->last_closed_span = span;
+        if (has_open && (!cause || (is_open && span->has_merged && span->first.at_ms < p->copies.closing_ms)))
+            cause = span;
     }
     p->cause.at_ms = p->closed_ms;
-    if (!cause) return last;
+    if (!cause) return;
     const int64_t from_ms = cause->first.at_ms > p->closed_ms ? cause->first.at_ms : p->closed_ms;
     rows_read(p->source,
               (struct row_filter){ ROWS_CHAINS, from_ms, LINEAGE_END_MS, cause->first.name.chain, .limit = 1 },
               keep_cause, p);
-    return cause->has_merged && cause->first.at_ms >= p->closed_ms ? (struct row_summary){ 0 } : last;
+}
+
+static void doubt_from(struct posting *p, int64_t ms)
+{
+    if (ms < p->doubtful_from_ms) p->doubtful_from_ms = ms;
+}
+
+/* Goes back to the last row that was on the line when it was closed, and still is. The books were right up to it,
+ * except for what later corrections have changed. */
+static bool find_settled_row(void *context, const struct lineage_row *row)
+{
+    struct posting *p = context;
+    const struct span *span = lineage_find_span(&p->lineage, &row->summary);
+    int64_t corrected_ms;
+    doubt_from(p, database_time_read(lineage_row_detail(row, "corrects_at"), &corrected_ms) ? corrected_ms
+                                                                                            : row->summary.at_ms);
+    return !span || !lineage_is_on_line(&p->lineage, span) || row->booking.is_off_line;
 }
 
 static bool note_correction(void *context, const struct lineage_row *row)
@@ -257,21 +271,25 @@ static bool note_correction(void *context, const struct lineage_row *row)
     return true;
 }
 
-/* The closed rows are in doubt unless the line still leads through the last of them, as it did when that was closed. */
-static void find_doubtful_rows(struct posting *p, const struct row_summary *last_on_line)
+static void find_doubtful_rows(struct posting *p)
 {
-    const struct last_closed last = read_last_closed(p, ROWS_CHAINS);
-    const bool is_settled = row_is_same(&last.row, last_on_line) && !last.booking.is_off_line;
-    p->doubtful_from_ms = is_settled || last.row.name.seq == 0 ? p->closed_ms : lineage_first_fork_ms(&p->lineage);
+    p->doubtful_from_ms = p->closed_ms;
+    rows_read(p->source, (struct row_filter){ ROWS_ALL, .to_ms = p->closed_ms, .is_newest_first = true },
+              find_settled_row, p);
+    doubt_from(p, lineage_undone_merges_ms(&p->lineage, p->doubtful_from_ms));
+    for (const struct span *span = p->lineage.spans; span < p->lineage.spans + p->lineage.line_count; span++) {
+        if (copies_cover_merge(&p->copies, span)) doubt_from(p, span->merged_from_ms);
+    }
     const struct row_filter corrections = { ROWS_ALL, p->doubtful_from_ms, p->closed_ms, .chain = LINEAGE_CORRECTIONS };
     rows_read(p->source, corrections, note_correction, p);
 }
 
 static void post(struct posting *p, row_visitor *visit, void *context)
 {
-    const struct row_summary last_on_line = find_boundary(p);
-    find_doubtful_rows(p, &last_on_line);
-    p->opening = read_last_closed(p, ROWS_ALL).booking.balance;
+    find_boundary(p);
+    find_doubtful_rows(p);
+    rows_read(p->source, (struct row_filter){ ROWS_ALL, .to_ms = p->closed_ms, .is_newest_first = true, .limit = 1 },
+              keep_opening, p);
     p->remainder = p->lineage.spans[p->lineage.line_count - 1].last.balance - run_pass(p, NULL, NULL);
     (void)run_pass(p, visit, context);
 }

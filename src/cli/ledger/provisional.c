@@ -5,7 +5,6 @@
 #include "cli/ledger/driver.h"
 #include "cli/ledger/lineage_row.h"
 #include "cli/ledger/provisional_chain.h"
-#include "cli/ledger/state.h"
 
 static bool read_item(const json_t *item, uint32_t db, struct due_page *page)
 {
@@ -45,14 +44,13 @@ void due_page_release(struct due_page *page)
 struct update {
     struct database *database;
     struct due_context context;
-    int64_t forgotten_ms;
-    json_t *ended, *added; /* provisional rows */
+    json_t *ended, *added; /* budgets, and provisional rows */
 };
 
 struct comparison {
     const json_t *item, *due;
     const json_t *latest; /* the database's latest row of a step */
-    json_t *stored;       /* and its provisional rows */
+    json_t *stored;       /* and the ends of its provisional chain */
     const char *chain;    /* these three are of the node's latest row */
     int64_t seq, at_ms;
 };
@@ -83,7 +81,7 @@ static bool merges_latest(const struct comparison *c)
 static bool check_outdated(const struct update *u, const struct comparison *c, bool *ret_is_outdated)
 {
     if (!c->latest || !u->context.has_other_regions || json_is_true(json_object_get(c->item, "reset")) ||
-        merges_latest(c) || export_row_ms(c->latest) < u->forgotten_ms)
+        merges_latest(c) || export_row_ms(c->latest) < u->context.forgotten_ms)
         *ret_is_outdated = false;
     else if (!c->chain)
         *ret_is_outdated = export_row_ms(c->latest) >= u->context.since_ms;
@@ -111,7 +109,7 @@ static bool plan_item(struct update *u, const struct comparison *c, const json_t
                                        c->item,
                                        c->due,
                                        .since = int128_text(context->since_ms, since),
-                                       .closed_ms = context->closed_ms,
+                                       .complete_ms = context->complete_ms,
                                        .found_ms = context->now_ms };
     bool is_outdated;
     if (json_object_get(c->item, "error") || has_waiting_rows(u, c)) return true;
@@ -128,9 +126,10 @@ static bool plan_item(struct update *u, const struct comparison *c, const json_t
     const json_t *last = continues ? chain.last : c->latest;
     const bool lacks_topups = last && !export_row_detail(last, "expiring") && detail_of_first(c, "topups_listed");
     const bool changes_line =
-        !follows_latest(c) || detail_of_first(c, "merged") || (had_rows && export_row_ms(first) < context->closed_ms);
+        !follows_latest(c) || detail_of_first(c, "merged") || (had_rows && export_row_ms(first) < context->complete_ms);
     chain.needs_mark = lacks_topups || (!continues && changes_line);
-    return ((continues || json_array_extend(u->ended, c->stored) == 0) && provisional_chain_extend(&chain, u->added)) ||
+    return ((continues || !first || json_array_append(u->ended, (json_t *)budget) == 0) &&
+            provisional_chain_extend(&chain, u->added)) ||
            driver_fail(u->database, "cannot store a budget's balance: it is malformed, or memory is short");
 }
 
@@ -140,7 +139,7 @@ bool provisional_apply(struct database *d, const struct due_page *page, struct d
     struct update u = { d, context, .ended = json_array(), .added = json_array() };
     json_t *stored = store_read_provisional(d, page->budgets);
     json_t *latest = stored ? store_read_latest(d, page->budgets) : NULL;
-    bool is_ok = latest && state_read_time(d, STATE_FORGOTTEN, &u.forgotten_ms);
+    bool is_ok = latest != NULL;
     for (size_t i = 0; is_ok && i < json_array_size(page->items); i++) {
         const json_t *item = json_array_get(page->items, i);
         const struct comparison c = { item,
@@ -153,7 +152,7 @@ bool provisional_apply(struct database *d, const struct due_page *page, struct d
         is_ok = plan_item(&u, &c, json_array_get(page->budgets, i));
     }
     is_ok =
-        is_ok && store_end_provisional(d, u.ended, context.closed_ms) && store_add_rows(d, u.added, &(uint64_t){ 0 });
+        is_ok && store_end_provisional(d, u.ended, context.complete_ms) && store_add_rows(d, u.added, &(uint64_t){ 0 });
     json_decref(stored);
     json_decref(latest);
     json_decref(u.ended);

@@ -17,9 +17,10 @@ void due_page_release(struct due_page *page);
 
 struct due_context {
     int64_t survey_ms; /* when the survey began; all earlier rows have been stored */
-    int64_t since_ms;  /* when the ledger was first enabled */
-    int64_t now_ms, closed_ms;
-    bool has_other_regions; /* in its shard */
+    int64_t since_ms;  /* when the ledger was first enabled, or has taken over */
+    int64_t now_ms;
+    int64_t complete_ms, forgotten_ms; /* as in state.h */
+    bool has_other_regions;            /* in its shard */
 };
 
 /* The page must have been read at the level strict, after the transaction began. Then a stored row that it does not

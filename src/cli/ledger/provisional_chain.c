@@ -58,7 +58,7 @@ static bool append(struct extension *x, json_t *row)
     x->is_begun = true;
     x->seq++;
     x->at_ms = export_row_ms(row);
-    return export_row_note_checked(row, x->chain->closed_ms) &&
+    return export_row_note_checked(row, x->chain->complete_ms) &&
            read_amount(json_array_get(row, EXPORT_BALANCE), &x->balance);
 }
 
@@ -87,7 +87,7 @@ static bool append_difference(struct extension *x, size_t count, decimal balance
     const json_t *purchased_text =
         state ? json_array_get(state, EXPORT_PURCHASED) : json_object_get(c->item, "purchased");
     if (purchased_text && !read_amount(purchased_text, &purchased)) return false;
-    const int64_t earliest_ms = x->at_ms > c->closed_ms ? x->at_ms : c->closed_ms;
+    const int64_t earliest_ms = x->at_ms > c->complete_ms ? x->at_ms : c->complete_ms;
     json_t *row =
         json_pack("[O,O,s,i,s,s,n,n,n,n,o,o,o,{s:s*},n,n]", json_array_get(c->budget, EXPORT_BUDGET),
                   json_array_get(c->budget, EXPORT_DB), PROVISIONAL_CHAIN, 0,
@@ -102,7 +102,7 @@ static bool append_difference(struct extension *x, size_t count, decimal balance
 static bool can_append(const struct extension *x, const json_t *row)
 {
     const bool is_unlisted = strcmp(export_row_text(row, EXPORT_TYPE), "unlisted") == 0;
-    if (export_row_ms(row) < x->chain->closed_ms) return false;
+    if (export_row_ms(row) < x->chain->complete_ms) return false;
     if (x->is_begun) return !is_unlisted && export_row_ms(row) > x->at_ms;
     return !is_unlisted || strcmp(export_row_text(row, EXPORT_CHANGE), "0") != 0;
 }

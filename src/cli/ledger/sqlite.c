@@ -103,7 +103,7 @@ static bool configure_writer(struct database *d)
     if (sqlite3_db_readonly(s->handle, "main") == 1) return driver_fail(d, "the file is not writable");
     return database_run(d, "PRAGMA journal_mode = WAL") && database_run(d, "PRAGMA synchronous = FULL") &&
            database_run(d, "PRAGMA journal_size_limit = 134217728") &&
-           database_run(d, "PRAGMA wal_autocheckpoint = 16000") && database_run(d, "PRAGMA cache_size = -20000") &&
+           database_run(d, "PRAGMA wal_autocheckpoint = 16000") && database_run(d, "PRAGMA cache_size = -40000") &&
            (sqlite3_file_control(s->handle, "main", SQLITE_FCNTL_PERSIST_WAL, &(int){ 1 }) == SQLITE_OK || fail(d));
 }
 

@@ -2,6 +2,7 @@
 #include "cli/ledger/state.h"
 
 #include "cli/ledger/driver.h"
+#include "cli/ledger/losses.h"
 
 #include <stdio.h>
 
@@ -72,7 +73,7 @@ bool state_write_sources(struct database *d, const struct sources *sources)
 struct other_ledger {
     const struct sources *sources;
     const char *shard, *since;
-    bool exists, has_other_shards;
+    bool exists, has_other_shards, is_older;
 };
 
 static bool find_other_ledger(void *context, const char *const *columns)
@@ -82,7 +83,20 @@ static bool find_other_ledger(void *context, const char *const *columns)
     while (s && strcmp(s->shard, columns[0]) != 0) s = s->next;
     if (s && (strcmp(columns[0], other->shard) != 0 || strcmp(columns[1], other->since) == 0)) return true;
     other->has_other_shards |= !s;
+    other->is_older |= strcmp(columns[1], other->since) < 0;
     return other->exists = true;
+}
+
+static bool cut_over(struct database *d, const struct source *source)
+{
+    int64_t last_commit_ms;
+    if (!losses_read_checkpoint(d, source->shard, &last_commit_ms)) return false;
+    if (last_commit_ms < source->drain.since_ms) return true;
+    const struct database_time cutover = database_time(last_commit_ms + 1);
+    return state_write_time(d, STATE_CUTOVER, last_commit_ms + 1) &&
+           database_query(d,
+                          &(struct query){ "UPDATE quipu_ledger_state SET value = $1 WHERE " IS_TIME " AND value < $1",
+                                           (const char *[]){ cutover.text }, .parameters_count = 1 });
 }
 
 bool state_adopt_ledger(struct database *d, const struct sources *sources, const struct source *source,
@@ -95,6 +109,7 @@ bool state_adopt_ledger(struct database *d, const struct sources *sources, const
     if (!database_query(d, &find)) return false;
     *ret_is_occupied = other.exists && !source->drain.may_take_over;
     if (*ret_is_occupied) return true;
+    if (other.is_older && !cut_over(d, source)) return false;
     const char *const parameters[] = { source->shard, since.text };
     if (other.has_other_shards && !database_run(d, "DELETE FROM quipu_ledger_state WHERE name = 'since'")) return false;
     const struct query start = { "INSERT INTO quipu_ledger_state VALUES ('start', '', '', $1) ON CONFLICT DO NOTHING",
@@ -115,15 +130,31 @@ bool state_advance(struct database *d, const struct source *source, int64_t unti
 
 static bool keep_time(void *context, const char *const *columns)
 {
-    if (!database_time_read(columns[0], context)) *(int64_t *)context = 0;
+    struct ledger_times *times = context;
+    const struct {
+        const char *name;
+        int64_t *ms;
+    } fields[] = { { STATE_CLOSED_UNTIL, &times->closed_ms },
+                   { STATE_CLOSING_UNTIL, &times->closing_ms },
+                   { STATE_CUTOVER, &times->cutover_ms },
+                   { STATE_FORGOTTEN, &times->forgotten_ms } };
+    for (size_t i = 0; i < sizeof fields / sizeof *fields; i++) {
+        if (strcmp(columns[0], fields[i].name) == 0 && !database_time_read(columns[1], fields[i].ms)) *fields[i].ms = 0;
+    }
     return true;
 }
 
-bool state_read_time(struct database *d, const char *name, int64_t *ret_ms)
+bool state_read_times(struct database *d, struct ledger_times *ret_times)
 {
-    *ret_ms = 0;
-    return database_query(d, &(struct query){ "SELECT value FROM quipu_ledger_state WHERE name = $1", &name, 1,
-                                              keep_time, .context = ret_ms });
+    struct ledger_times *t = ret_times;
+    *t = (struct ledger_times){ 0 };
+    if (!database_query(
+            d, &(struct query){ "SELECT name, value FROM quipu_ledger_state", .row = keep_time, .context = t }) ||
+        !database_complete_until(d, &t->complete_ms))
+        return false;
+    if (t->closed_ms > t->complete_ms) t->complete_ms = t->closed_ms;
+    if (t->closing_ms > t->complete_ms) t->complete_ms = t->closing_ms;
+    return true;
 }
 
 bool state_write_time(struct database *d, const char *name, int64_t ms)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/ledger/statement_report.h"
 
+#include "cli/ledger/closing.h"
 #include "cli/ledger/losses.h"
-#include "cli/ledger/state.h"
 #include "cli/ledger/statement_rows.h"
 #include "cli/ledger/stored_text.h"
 #include "cli/transfer/cell.h"
@@ -72,18 +72,20 @@ static void decide_finality(struct ledger_report *r, int64_t to_ms, int64_t star
 int ledger_report_open(struct ledger_report *r, const char *location, int64_t to_ms)
 {
     char error[DATABASE_ERROR_BYTES];
-    int64_t start_ms, complete_ms;
+    int64_t start_ms;
+    struct ledger_times times;
     if (database_open(location, DATABASE_READ, &r->database, error) != ERR_OK) {
         (void)output_error(r->out, "%s", error);
         return EXIT_FAILED;
     }
     if (!database_begin(r->database) || !statement_rows_prefer_indexes(r->database) ||
-        !state_read_time(r->database, STATE_CLOSED_UNTIL, &r->closed_ms) || !losses_read(r->database, &r->losses) ||
-        !database_ledger_start(r->database, &start_ms) || !database_complete_until(r->database, &complete_ms)) {
+        !state_read_times(r->database, &times) || !losses_read(r->database, &r->losses) ||
+        !database_ledger_start(r->database, &start_ms)) {
         (void)output_error(r->out, "%s", database_error(r->database));
         return EXIT_FAILED;
     }
-    decide_finality(r, to_ms, start_ms, complete_ms > r->closed_ms ? complete_ms : r->closed_ms);
+    r->closed_ms = times.closed_ms;
+    decide_finality(r, to_ms, start_ms, closing_final_ms(&times));
     return EXIT_OK;
 }
 

@@ -24,10 +24,12 @@
     "  (item->>10)::numeric, (item->>11)::numeric, (item->>12)::numeric, nullif(item->13, 'null'), item->>14, "        \
     "  (item->>15)::bigint FROM " ITEMS ") "
 #define IS_GIVEN " given g WHERE (l.budget, l.db, l.at, l.chain, l.seq) = (g.budget, g.db, g.at, g.chain, g.seq)"
+#define OF_GIVEN " given g WHERE l.provisional AND l.budget = g.budget AND l.db = g.db"
 
 /* --- SQLite. A statement runs once for each item, with its values as $1 to $16 and its place as $17. Without
  * statistics, SQLite would prefer the primary key to the partial index, and read all rows of a budget. --- */
 
+#define SQLITE_PROVISIONAL " INDEXED BY quipu_ledger_provisional"
 #define HAS_KEY " WHERE (budget, db, at, chain, seq) = ($1, $2, $5, $3, $4)"
 
 /* --- Both --- */
@@ -39,6 +41,11 @@
 #define FROM_LATEST(name, number)                                                                                      \
     STEP_ROWS(name, number) " AND at = (SELECT at" STEP_ROWS(name, number) " ORDER BY at DESC LIMIT 1)"                \
     " ORDER BY seq DESC LIMIT 1"
+#define PROVISIONAL_OF(name, number) " WHERE provisional AND budget = " name " AND db = " number
+#define PROVISIONAL_ENDS(index, name, number, seq)                                                                     \
+    " FROM quipu_ledger" index PROVISIONAL_OF(name, number) " AND (seq <= " seq                                        \
+    " OR seq = (SELECT min(seq) FROM quipu_ledger" index PROVISIONAL_OF(name, number) ")"                              \
+    " OR seq = (SELECT max(seq) FROM quipu_ledger" index PROVISIONAL_OF(name, number) "))"
 #define SAME_EVENT(name, number, chain, seq, at)                                                                       \
     " WHERE " EVENT_ROWS " AND budget = " name " AND db = " number " AND at <= " at " AND chain = " chain              \
     " AND seq <= " seq " ORDER BY at DESC, seq DESC LIMIT 1"
@@ -60,9 +67,20 @@ static const struct statement set_details = { GIVEN_ROWS "UPDATE quipu_ledger l 
 static const struct statement unmark_rows = { GIVEN_ROWS "UPDATE quipu_ledger l SET provisional = false FROM" IS_GIVEN,
                                               "UPDATE quipu_ledger SET provisional = false" HAS_KEY };
 static const struct statement select_provisional = {
-    FOR_EACH_BUDGET("SELECT * FROM quipu_ledger WHERE provisional AND budget = name AND db = number"),
-    "SELECT $17, " EXPORT_COLUMNS " FROM quipu_ledger INDEXED BY quipu_ledger_provisional "
-    "WHERE provisional AND budget = $1 AND db = $2 ORDER BY seq"
+    FOR_EACH_BUDGET("SELECT *" PROVISIONAL_ENDS("", "name", "number", "(item->>3)::bigint")),
+    "SELECT $17, " EXPORT_COLUMNS PROVISIONAL_ENDS(SQLITE_PROVISIONAL, "$1", "$2", "$4") " ORDER BY seq"
+};
+/* The items of these have a time, or the name of a chain. */
+static const struct statement unmark_provisional = {
+    GIVEN_ROWS "UPDATE quipu_ledger l SET provisional = false FROM" OF_GIVEN " AND l.at < g.at",
+    "UPDATE quipu_ledger" SQLITE_PROVISIONAL " SET provisional = false" PROVISIONAL_OF("$1", "$2") " AND at < $5"
+};
+static const struct statement delete_provisional = { GIVEN_ROWS "DELETE FROM quipu_ledger l USING" OF_GIVEN,
+                                                     "DELETE FROM quipu_ledger" SQLITE_PROVISIONAL PROVISIONAL_OF(
+                                                         "$1", "$2") };
+static const struct statement rename_provisional = {
+    GIVEN_ROWS "UPDATE quipu_ledger l SET provisional = false, chain = g.chain FROM" OF_GIVEN,
+    "UPDATE quipu_ledger" SQLITE_PROVISIONAL " SET provisional = false, chain = $3" PROVISIONAL_OF("$1", "$2")
 };
 static const struct statement select_latest = { FOR_EACH_BUDGET("SELECT *" FROM_LATEST("name", "number")),
                                                 "SELECT $17, " EXPORT_COLUMNS FROM_LATEST("$1", "$2") };
@@ -154,31 +172,40 @@ bool store_set_details(struct database *d, const json_t *rows)
     return run_with_items(d, &set_details, rows, (struct query){ 0 });
 }
 
-bool store_end_provisional(struct database *d, const json_t *rows, int64_t closed_ms)
+bool store_unmark_rows(struct database *d, const json_t *rows)
 {
-    json_t *closed = json_array(), *open = json_array();
+    return run_with_items(d, &unmark_rows, rows, (struct query){ 0 });
+}
+
+bool store_end_provisional(struct database *d, const json_t *budgets, int64_t complete_ms)
+{
+    const struct database_time complete = database_time(complete_ms);
+    json_t *items = json_array();
     bool is_ok = true;
-    for (size_t i = 0; is_ok && i < json_array_size(rows); i++) {
-        json_t *row = json_array_get(rows, i);
-        is_ok = json_array_append(export_row_ms(row) < closed_ms ? closed : open, row) == 0 || fail_without_memory(d);
+    for (size_t i = 0; is_ok && i < json_array_size(budgets); i++) {
+        const json_t *budget = json_array_get(budgets, i);
+        is_ok = json_array_append_new(items, json_pack("[O,O,n,n,s]", json_array_get(budget, EXPORT_BUDGET),
+                                                       json_array_get(budget, EXPORT_DB), complete.text)) == 0 ||
+                fail_without_memory(d);
     }
-    is_ok = is_ok && run_with_items(d, &unmark_rows, closed, (struct query){ 0 }) && store_delete_rows(d, open);
-    json_decref(closed);
-    json_decref(open);
+    is_ok = is_ok && run_with_items(d, &unmark_provisional, items, (struct query){ 0 }) &&
+            run_with_items(d, &delete_provisional, items, (struct query){ 0 });
+    json_decref(items);
     return is_ok;
 }
 
 bool store_keep_earlier_ledger(struct database *d, json_t *provisional, int64_t since_ms)
 {
-    const int64_t first_ms = export_row_ms(json_array_get(provisional, 0));
+    const json_t *first = json_array_get(provisional, 0);
     char chain[LINEAGE_CHAIN_BYTES];
-    if (json_array_size(provisional) == 0 || first_ms >= since_ms) return true;
-    snprintf(chain, sizeof chain, PROVISIONAL_CHAIN "%" PRIx64, first_ms); /* it sorts as before */
-    bool is_ok = store_delete_rows(d, provisional);
-    for (size_t i = 0; is_ok && i < json_array_size(provisional); i++)
-        is_ok = json_array_set_new(json_array_get(provisional, i), EXPORT_CHAIN, json_string(chain)) == 0 ||
-                fail_without_memory(d);
-    return is_ok && store_add_rows(d, provisional, &(uint64_t){ 0 }) && json_array_clear(provisional) == 0;
+    if (!first || export_row_ms(first) >= since_ms) return true;
+    snprintf(chain, sizeof chain, PROVISIONAL_CHAIN "%" PRIx64, export_row_ms(first)); /* it sorts as before */
+    json_t *items =
+        json_pack("[[O,O,s]]", json_array_get(first, EXPORT_BUDGET), json_array_get(first, EXPORT_DB), chain);
+    const bool is_ok =
+        items ? run_with_items(d, &rename_provisional, items, (struct query){ 0 }) : fail_without_memory(d);
+    json_decref(items);
+    return is_ok && json_array_clear(provisional) == 0;
 }
 
 struct collection {
@@ -234,22 +261,34 @@ json_t *store_read_same_event(struct database *d, const json_t *rows)
     return read_rows(d, &select_same_event, rows);
 }
 
-static bool keep_seq(void *context, const char *const *columns)
+static bool collect_seq(void *context, const char *const *columns)
 {
-    if (!columns[0] || bytes_to_int64(bytes_of_text(columns[0]), context) != ERR_OK) *(int64_t *)context = 0;
-    return true;
+    struct collection *c = context;
+    int64_t seq;
+    c->has_failed = bytes_to_int64(bytes_of_text(columns[0]), &seq) != ERR_OK ||
+                    json_array_append_new(c->array, json_integer(seq)) != 0;
+    return !c->has_failed;
 }
 
-bool store_read_late_seq(struct database *d, const json_t *row, int64_t *ret_seq)
+json_t *store_read_late_seqs(struct database *d, const json_t *row)
 {
-    char db[INT128_TEXT_BYTES];
+    char db[INT128_TEXT_BYTES], seq[INT128_TEXT_BYTES];
     const char *const parameters[] = { export_row_text(row, EXPORT_BUDGET),
                                        int128_text(export_row_integer(row, EXPORT_DB), db),
-                                       export_row_text(row, EXPORT_AT), export_row_text(row, EXPORT_CHAIN) };
-    return database_query(
-        d, &(struct query){ "SELECT max(seq) FROM quipu_ledger WHERE budget = $1 AND db = $2 AND at > $3 "
-                            "AND chain = $4 AND " HAS_DETAIL("occurred_at"),
-                            parameters, 4, keep_seq, ret_seq, .is_long = true });
+                                       export_row_text(row, EXPORT_AT), export_row_text(row, EXPORT_CHAIN),
+                                       int128_text(export_row_integer(row, EXPORT_SEQ), seq) };
+    struct collection c = { .array = json_array() };
+    c.has_failed = !c.array;
+    const struct query query = {
+        "SELECT seq FROM quipu_ledger WHERE budget = $1 AND db = $2 AND at > $3 AND chain = $4 "
+        "AND seq >= $5 AND " HAS_DETAIL("occurred_at"),
+        parameters,
+        5,
+        collect_seq,
+        &c,
+        .is_long = true
+    };
+    return finish_collection(d, &c, !c.has_failed && database_query(d, &query));
 }
 
 static bool note_row(void *context, const char *const *columns)

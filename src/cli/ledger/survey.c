@@ -48,11 +48,11 @@ static enum turn fail_unexpected(const struct source *s, struct request *r)
 static enum turn finish(struct exporter *e, struct source *s, const struct ledger_page *page)
 {
     struct database *d = e->database;
-    int64_t closed_ms;
-    if (!drain_begin(e, s, page, &closed_ms) || !state_write_sources(d, &e->sources) ||
-        !state_advance(d, s, s->survey.start_ms - CLOCK_MARGIN_MS) || !closing_catch_up(d, page->time_ms, &closed_ms) ||
-        !database_commit(d))
+    struct ledger_times times;
+    if (!drain_begin(e, s, page, &times) || !state_write_sources(d, &e->sources) ||
+        !state_advance(d, s, s->survey.start_ms - CLOCK_MARGIN_MS) || !database_commit(d))
         return TURN_DATABASE_FAILED;
+    e->needs_closing = true;
     s->survey.phase = SURVEY_DONE;
     e->progress_ms = clock_ms();
     return TURN_DONE;
@@ -137,19 +137,21 @@ static void advance(struct exporter *e, struct survey *survey, json_t *cursor, i
     if (!cursor && ++survey->db == DATABASES) survey->phase = SURVEY_DRAIN_AFTER;
 }
 
-static enum turn store_page(struct exporter *e, struct source *s, const json_t *response, struct request *r)
+static enum turn store_page(struct exporter *e, struct source *s, const json_t *response,
+                            const struct ledger_times *times, struct request *r)
 {
     json_t *cursor = json_object_get(response, "cursor");
     struct due_page page;
-    struct due_context context = { s->survey.start_ms, s->drain.since_ms,
+    struct due_context context = { s->survey.start_ms,
+                                   s->drain.since_ms > times->cutover_ms ? s->drain.since_ms : times->cutover_ms,
+                                   .complete_ms = times->complete_ms, .forgotten_ms = times->forgotten_ms,
                                    .has_other_regions = has_other_regions(&e->sources, s) };
     enum turn turn = TURN_DONE;
     if (!due_page_read(json_object_get(response, "budgets"), s->survey.db, &page) ||
         !ask_integer(response, "time_ms", &context.now_ms) || (cursor && !json_is_string(cursor)) ||
         json_equal(cursor, s->survey.cursor)) {
         turn = fail_unexpected(s, r);
-    } else if (!closing_catch_up(e->database, context.now_ms, &context.closed_ms) ||
-               !provisional_apply(e->database, &page, context) || !database_commit(e->database)) {
+    } else if (!provisional_apply(e->database, &page, context) || !database_commit(e->database)) {
         turn = TURN_DATABASE_FAILED;
     } else {
         warn_of_damage(e, &page);
@@ -163,9 +165,10 @@ static enum turn store_page(struct exporter *e, struct source *s, const json_t *
 /* The request lies inside the transaction, so no other exporter can store a row that is newer than the page. */
 static enum turn survey_next_page(struct exporter *e, struct source *s, struct request *r)
 {
-    if (!database_begin(e->database)) return TURN_DATABASE_FAILED;
+    struct ledger_times times;
+    if (!closing_begin_transaction(e->database, &times)) return TURN_DATABASE_FAILED;
     json_t *response = fetch_page(e, s, r);
-    const enum turn turn = response ? store_page(e, s, response, r) : TURN_NODE_FAILED;
+    const enum turn turn = response ? store_page(e, s, response, &times, r) : TURN_NODE_FAILED;
     json_decref(response);
     return turn == TURN_NODE_FAILED && !database_run(e->database, "ROLLBACK") ? TURN_DATABASE_FAILED : turn;
 }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* survey: stores the rows that are due for a source's idle budgets, and then advances its `complete_until` and closes
- * what has become final.
+/* survey: stores the rows that are due for a source's idle budgets, and then advances its `complete_until`.
  *
  * All reads are strict. A survey notes the time, and waits until no older row waits. It reads all budgets. Then it
  * waits for the rows that were written meanwhile, because a step may have written a renewal that is dated earlier, and

@@ -90,7 +90,13 @@ static int64_t integer_of(const json_t *item, const char *name)
     return json_integer_value(json_object_get(item, name));
 }
 
-/* The item of GET /v1/ledger/due with the latest row in any source. NULL after a failure. */
+static bool is_absent(const json_t *item)
+{
+    return json_is_true(json_object_get(item, "absent"));
+}
+
+/* An item of GET /v1/ledger/due: one that has the budget after all, or else that with the latest row in any source.
+ * NULL after a failure. */
 static json_t *ask_for_latest(struct vanished_check *c, const json_t *budget)
 {
     struct buffer name = { 0 }, path = { 0 };
@@ -99,14 +105,13 @@ static json_t *ask_for_latest(struct vanished_check *c, const json_t *budget)
     buffer_printf(&path, "/v1/ledger/due?consistency=strict&db=%d&budget=", (int)export_row_integer(budget, EXPORT_DB));
     client_escape(&path, buffer_view(&name));
     const char *text = name.failed ? NULL : ask_path(&path);
-    if (!text) driver_fail(c->database, "%s", err_text(ERR_NOMEM));
-    for (struct source *s = c->sources->first; text && s && !c->failed; s = s->next) {
+    for (struct source *s = c->sources->first; text && s && !c->failed && (!latest || is_absent(latest)); s = s->next) {
         c->request = (struct request){ .path = text };
         json_t *response = source_request(s, s->survey.address, c->caller, &c->request);
         json_t *item = json_array_get(json_object_get(response, "budgets"), 0);
         if (response && !item) request_fail_unexpected(&c->request, &source_address_at(s, s->survey.address)->endpoint);
         if (!item) c->failed = s;
-        if (!item || !latest || integer_of(item, "at_ms") > integer_of(latest, "at_ms")) {
+        if (!is_absent(item) || !latest || integer_of(item, "at_ms") > integer_of(latest, "at_ms")) {
             json_decref(latest);
             latest = json_incref(item);
         }
@@ -118,12 +123,17 @@ static json_t *ask_for_latest(struct vanished_check *c, const json_t *budget)
     return latest;
 }
 
-/* When the latest ledger was enabled. It is later than all rows if a node cannot be asked for a name. */
-static int64_t known_since_ms(const struct sources *sources)
+/* Only a node that has checkpoints can be asked for one name. */
+static bool can_ask(const struct sources *sources)
 {
-    int64_t since_ms = 0;
+    const struct source *s = sources->first;
+    while (s && s->drain.checkpoint > 0) s = s->next;
+    return !s;
+}
+
+static int64_t latest_since_ms(const struct sources *sources, int64_t since_ms)
+{
     for (const struct source *s = sources->first; s; s = s->next) {
-        if (s->drain.checkpoint == 0) return INT64_MAX;
         if (s->drain.since_ms > since_ms) since_ms = s->drain.since_ms;
     }
     return since_ms;
@@ -141,24 +151,25 @@ struct deletions {
 };
 
 static bool plan_deletion(struct vanished_check *c, const struct deletions *d, const json_t *latest,
-                          json_t *provisional)
+                          const json_t *provisional)
 {
     const json_t *first = json_array_get(provisional, 0);
     const json_t *last = first ? json_array_get(provisional, json_array_size(provisional) - 1) : latest;
-    if (!last || strcmp(export_row_text(last, EXPORT_TYPE), "delete") == 0 || export_row_ms(last) >= d->at_ms)
+    if (!last || strcmp(export_row_text(last, EXPORT_TYPE), "delete") == 0 || export_row_ms(last) >= c->survey_ms)
         return true;
-    const bool may_be_rolled_back = latest && export_row_ms(latest) >= d->since_ms;
-    json_t *item = may_be_rolled_back ? ask_for_latest(c, last) : NULL;
-    if (may_be_rolled_back && !item) return false;
+    json_t *item = can_ask(c->sources) ? ask_for_latest(c, last)
+                                       : json_pack("{s:b,s:I}", "absent", true, "at_ms", (json_int_t)INT64_MAX);
+    if (!item) return c->failed ? false : driver_fail(c->database, "%s", err_text(ERR_NOMEM));
     const struct position known = { ask_text(item, "chain"), integer_of(item, "seq"), ask_text(item, "balance") };
     const struct position stored = { export_row_text(last, EXPORT_CHAIN), export_row_integer(last, EXPORT_SEQ),
                                      export_row_text(last, EXPORT_BALANCE) };
-    const bool forks = item && !json_object_get(item, "error") && integer_of(item, "at_ms") < export_row_ms(latest) &&
+    const bool forks = export_row_ms(latest) >= d->since_ms && integer_of(item, "at_ms") < export_row_ms(latest) &&
                        !(first ? names_row(known, first, EXPORT_PARENT_CHAIN, EXPORT_PARENT_SEQ)
                                : names_row(known, latest, EXPORT_CHAIN, EXPORT_SEQ));
     const bool is_planned =
-        (!forks || json_array_extend(d->ended, provisional) == 0) &&
-        json_array_append_new(d->added, deletion_after(last, forks ? known : stored, d->at_ms, d->since_ms)) == 0;
+        !is_absent(item) ||
+        ((!forks || json_array_append(d->ended, (json_t *)last) == 0) &&
+         json_array_append_new(d->added, deletion_after(last, forks ? known : stored, d->at_ms, d->since_ms)) == 0);
     json_decref(item);
     return is_planned || driver_fail(c->database, "%s", err_text(ERR_NOMEM));
 }
@@ -169,10 +180,12 @@ static bool have_same_name(const json_t *a, const json_t *b)
 }
 
 /* If that takes long, it stops after a name, and sets *last to it. */
-static bool add_deletions(struct vanished_check *c, const json_t *budgets, int64_t closed_ms, json_t **last)
+static bool add_deletions(struct vanished_check *c, const json_t *budgets, const struct ledger_times *times,
+                          json_t **last)
 {
-    const struct deletions d = { c->survey_ms > closed_ms ? c->survey_ms : closed_ms, known_since_ms(c->sources),
-                                 json_array(), json_array() };
+    const int64_t complete_ms = times->complete_ms;
+    const struct deletions d = { c->survey_ms > complete_ms ? c->survey_ms : complete_ms,
+                                 latest_since_ms(c->sources, times->cutover_ms), json_array(), json_array() };
     const uint64_t end_ms = clock_ms() + TURN_MS_MAX;
     json_t *latest = store_read_latest(c->database, budgets);
     json_t *provisional = latest ? store_read_provisional(c->database, budgets) : NULL;
@@ -183,7 +196,7 @@ static bool add_deletions(struct vanished_check *c, const json_t *budgets, int64
         *last = json_array_get(budgets, i);
         break;
     }
-    is_ok = is_ok && store_end_provisional(c->database, d.ended, closed_ms) &&
+    is_ok = is_ok && store_end_provisional(c->database, d.ended, complete_ms) &&
             store_add_rows(c->database, d.added, &(uint64_t){ 0 });
     json_decref(latest);
     json_decref(provisional);
@@ -195,12 +208,12 @@ static bool add_deletions(struct vanished_check *c, const json_t *budgets, int64
 bool vanished_check_page(struct vanished *v, struct vanished_check *c)
 {
     struct database *d = c->database;
-    int64_t closed_ms;
-    if (!database_begin(d) || !closing_catch_up(d, c->survey_ms, &closed_ms)) return false;
+    struct ledger_times times;
+    if (!closing_begin_transaction(d, &times)) return false;
     json_t *budgets = store_list_budgets(d, export_row_text(v->position, EXPORT_BUDGET));
     if (!budgets) return false;
     json_t *unlisted = select_unlisted(v, budgets), *last = json_array_get(budgets, json_array_size(budgets) - 1);
-    const bool is_ok = unlisted ? add_deletions(c, unlisted, closed_ms, &last) && database_commit(d)
+    const bool is_ok = unlisted ? add_deletions(c, unlisted, &times, &last) && database_commit(d)
                                 : driver_fail(d, "%s", err_text(ERR_NOMEM));
     if (is_ok) {
         json_decref(v->position);

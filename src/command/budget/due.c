@@ -33,6 +33,7 @@ static void visit_budget(struct budget_run *r, struct bytes name, void *context)
                                         preview.latest.balance,
                                         purchased,
                                         expiring,
+                                        !b.exists,
                                         preview.is_reset,
                                         .rows = buffer_view(&chain.rows) };
         slice->visit(slice->context, &due);

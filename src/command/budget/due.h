@@ -13,6 +13,7 @@ struct due_budget {
     int64_t latest_ms;
     decimal balance, purchased; /* of the latest row; `purchased` is the present one if the head lacks it */
     decimal expiring;           /* at present */
+    bool is_absent;             /* only from due_read */
     bool is_reset;              /* SUCCESSION_RESET of heads.h; only in a strict turn */
     const char *error;          /* unless NULL, the budget is damaged, and has no rows */
     struct bytes rows;          /* strings for ledger_row_decode, in CHAIN_PROVISIONAL */

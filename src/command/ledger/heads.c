@@ -93,18 +93,27 @@ static void list_merged(struct member_page *page, struct heads *heads)
     }
 }
 
+static uint64_t digest_of(const struct chain_head *head)
+{
+    return head->position.chain + (uint64_t)head->position.seq;
+}
+
 static void choose_head(struct member_page *page, struct strict_writer writer, struct heads *heads)
 {
     struct stored_head own = { 0 }, latest = { 0 };
+    uint64_t all_digest = 0;
     for (struct stored_head stored; next_head(page, writer.region, &stored);) {
         if (stored.is_own) own = stored;
-        if (!stored.is_own) heads->foreign_digest += stored.head.position.chain + (uint64_t)stored.head.position.seq;
+        if (!stored.is_own) heads->foreign_digest += digest_of(&stored.head);
+        all_digest += digest_of(&stored.head);
         if (is_later(&stored.head, &latest.head)) latest = stored;
     }
     const bool has_foreign_news = !own.is_own || own.foreign_digest != heads->foreign_digest;
     if (!has_foreign_news) latest = own;
     heads->latest = latest.head;
-    if (has_foreign_news) list_merged(page, heads);
+    /* A head that was written in view of all the others has merged them already. */
+    const bool has_seen_all = latest.foreign_digest == all_digest - digest_of(&latest.head);
+    if (has_foreign_news && !has_seen_all) list_merged(page, heads);
     if (latest.head.position.chain == CHAIN_NONE)
         heads->succession = SUCCESSION_NEW_CHAIN;
     else if (!has_foreign_news && own.electorate == writer.electorate)

@@ -5,7 +5,7 @@
  *  (2) A head is continued only under the voters that wrote it. A restore changes the voters, so a chain never gets a
  *      second row with one seq. A head of release 0.9.0 counts as one of other voters, so that the first row after
  *      an upgrade lists the top-ups.
- *  (3) A new chain follows the latest head of any region, and names the others as merged.
+ *  (3) A new chain follows the latest head of any region, and names the others as merged unless that has.
  *  (4) The key is a hash of the budget's name, and expires some time after the budget's deletion. */
 #ifndef QUIPU_COMMAND_LEDGER_HEADS_H
 #define QUIPU_COMMAND_LEDGER_HEADS_H

@@ -76,6 +76,7 @@ static void add_due_budget(void *context, const struct due_budget *budget)
                       word_of_amount(budget->balance).text, word_of_amount(budget->purchased).text);
     }
     if (!budget->error) buffer_printf(body, ",\"expiring\":\"%s\"", word_of_amount(budget->expiring).text);
+    if (budget->is_absent) buffer_text(body, ",\"absent\":true");
     if (budget->is_reset) buffer_text(body, ",\"reset\":true");
     if (budget->error) buffer_text(body, ",\"error\":");
     if (budget->error) json_write_text(body, bytes_of_text(budget->error));
