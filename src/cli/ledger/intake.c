@@ -14,6 +14,7 @@ struct page_budget {
 struct page_row {
     uint32_t budget;
     enum { ROW_NEW, ROW_STORED, ROW_LATE } state;
+    bool precedes_other; /* a row of another chain at the same time, which a provisional row follows */
 };
 
 struct intake {
@@ -99,7 +100,9 @@ static bool find_stored(struct intake *in, bool (*selects)(const struct intake *
         const json_t *row = json_array_get(in->rows, i);
         if (row != json_array_get(selected, k)) continue;
         const json_t *found = json_array_get(json_array_get(stored, k++), 0);
-        if (json_equal(json_array_get(found, EXPORT_SEQ), json_array_get(row, EXPORT_SEQ)))
+        if (found && !json_equal(json_array_get(found, EXPORT_CHAIN), json_array_get(row, EXPORT_CHAIN)))
+            in->states[i].precedes_other = true;
+        else if (json_equal(json_array_get(found, EXPORT_SEQ), json_array_get(row, EXPORT_SEQ)))
             in->states[i].state = ROW_STORED;
     }
     is_ok = stored != NULL;
@@ -113,6 +116,7 @@ static bool can_replace(const struct intake *in, size_t index, const json_t *pro
     static const enum export_column columns[] = { EXPORT_SEQ,    EXPORT_TYPE,    EXPORT_ID,        EXPORT_AMOUNT,
                                                   EXPORT_CHANGE, EXPORT_BALANCE, EXPORT_PURCHASED, EXPORT_USER_NAME };
     const json_t *row = json_array_get(in->rows, index);
+    if (in->states[index].precedes_other && is_backdated(in, row)) return false;
     for (size_t i = 0; i < sizeof columns / sizeof *columns; i++) {
         if (!json_equal(json_array_get(row, columns[i]), json_array_get(provisional, columns[i]))) return false;
     }

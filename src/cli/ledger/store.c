@@ -46,6 +46,10 @@
     " FROM quipu_ledger" index PROVISIONAL_OF(name, number) " AND (seq <= " seq                                        \
     " OR seq = (SELECT min(seq) FROM quipu_ledger" index PROVISIONAL_OF(name, number) ")"                              \
     " OR seq = (SELECT max(seq) FROM quipu_ledger" index PROVISIONAL_OF(name, number) "))"
+#define SAME_TIME(name, number, own_chain, own_seq, time)                                                              \
+    " FROM quipu_ledger WHERE budget = " name " AND db = " number " AND at = " time " AND (chain, seq) >= ("           \
+    own_chain ", " own_seq ") AND (chain <> " own_chain " OR seq = " own_seq ")"                                       \
+    " AND chain <> '" LINEAGE_PROVISIONAL "' ORDER BY chain, seq LIMIT 1"
 #define SAME_EVENT(name, number, chain, seq, at)                                                                       \
     " WHERE " EVENT_ROWS " AND budget = " name " AND db = " number " AND at <= " at " AND chain = " chain              \
     " AND seq <= " seq " ORDER BY at DESC, seq DESC LIMIT 1"
@@ -84,12 +88,10 @@ static const struct statement rename_provisional = {
 };
 static const struct statement select_latest = { FOR_EACH_BUDGET("SELECT *" FROM_LATEST("name", "number")),
                                                 "SELECT $17, " EXPORT_COLUMNS FROM_LATEST("$1", "$2") };
-static const struct statement select_same = {
-    FOR_EACH_BUDGET("SELECT * FROM quipu_ledger WHERE (budget, db, at, chain, seq) = "
-                    "(name, number, (item->>4)::timestamptz, item->>2, (item->>3)::bigint)"),
-    "SELECT $17, " EXPORT_COLUMNS " FROM quipu_ledger" HAS_KEY
-};
-
+static const struct statement select_same = { FOR_EACH_BUDGET("SELECT *" SAME_TIME("name", "number", "item->>2",
+                                                                                   "(item->>3)::bigint",
+                                                                                   "(item->>4)::timestamptz")),
+                                              "SELECT $17, " EXPORT_COLUMNS SAME_TIME("$1", "$2", "$3", "$4", "$5") };
 static const struct statement select_same_event = {
     FOR_EACH_BUDGET("SELECT * FROM quipu_ledger" SAME_EVENT("name", "number", "item->>2", "(item->>3)::bigint",
                                                             "(item->>4)::timestamptz")),

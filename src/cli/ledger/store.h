@@ -30,7 +30,7 @@ MUST_USE bool store_keep_earlier_ledger(struct database *d, json_t *provisional,
 json_t *store_read_latest(struct database *d, const json_t *budgets);
 /* The first and the last provisional row, and those up to the item's seq if it has one, in order. */
 json_t *store_read_provisional(struct database *d, const json_t *budgets);
-/* The row with the same key, if there is one. */
+/* The row with the same key, or else the next of that time in another chain that is not the provisional one. */
 json_t *store_read_same(struct database *d, const json_t *rows);
 /* The latest `unlisted` or `delete` row of the same chain, up to this row's time and seq. */
 json_t *store_read_same_event(struct database *d, const json_t *rows);
