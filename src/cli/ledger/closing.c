@@ -21,10 +21,17 @@
     "  OR parent_chain <> coalesce(lag(chain) OVER w, '') OR parent_seq <> lag(seq) OVER w"                            \
     " WHEN seq = 1 THEN lag(seq) OVER w IS NOT NULL"                                                                   \
     " ELSE chain <> coalesce(lag(chain) OVER w, '') OR seq <> lag(seq) OVER w + 1 END"
+/* A cheaper test that most budgets pass. */
+#define CONTINUES_ONE_CHAIN                                                                                            \
+    "(SELECT CASE WHEN min(chain) = max(chain) THEN min(chain) END" OF_BUDGET("") " AND at >= $3) = (SELECT CASE WHEN "\
+    HAS_DETAIL("book_change") " THEN '' ELSE chain END" OF_BUDGET("") " AND at < $3" NEWEST_FIRST " LIMIT 1)"          \
+    " AND (SELECT " FIRST_ROWS " OR " HAS_DETAIL("occurred_at") OF_BUDGET("") " AND at >= $3" OLDEST_FIRST             \
+    " LIMIT 1) IS NOT true"
 #define SELECT_IRREGULAR(EVENTS)                                                                                       \
     BUDGETS_AFTER " SELECT budget, db, CASE"                                                                           \
     " WHEN (SELECT 1" OF_BUDGET("") " AND at >= $3 AND at < $4 LIMIT 1) IS NULL THEN false"                            \
     " WHEN (SELECT 1" OF_BUDGET(EVENTS) " AND " UNLISTED_ROWS " AND at >= $2 LIMIT 1) IS NOT NULL THEN true"           \
+    " WHEN " CONTINUES_ONE_CHAIN " THEN false"                                                                         \
     " ELSE EXISTS (SELECT 1 FROM (SELECT " IS_IRREGULAR " AS is_irregular" OF_BUDGET("")                               \
     "  AND at >= coalesce((SELECT max(at)" OF_BUDGET("") " AND at < $3), $3)"                                          \
     "  WINDOW w AS (" OLDEST_FIRST ")) AS checked WHERE is_irregular) END"                                             \
