@@ -247,7 +247,7 @@ class StatementSpeed(LedgerRow):
 
 
 class BalancesSpeed(LedgerRow):
-    """The balances of a hundredth of --counters budgets at a month's end and now, beside a query for their last rows."""
+    """The balances of a hundredth of --counters budgets at a final time and now, beside a query for their last rows."""
 
     def start(self, product: Product, size: Size, stack: contextlib.ExitStack) -> Results:
         database, server = self.database(self.config, stack), QuipuSide(product, self, 0, stack).servers[0]

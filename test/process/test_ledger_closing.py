@@ -7,7 +7,7 @@ from decimal import Decimal
 
 import pytest
 
-from cluster import clean_environment, wait_digests, wait_mesh
+from cluster import ROOT, clean_environment, wait_digests, wait_mesh
 from releases import release
 from support import ledger
 from support.balancer import balancer, forward
@@ -24,7 +24,8 @@ database, postgres = ledger.database, ledger.postgres  # fixtures
 
 BREAK = 3
 JANUARY, FEBRUARY = (("--month", f"2031-{month}") for month in ("01", "02"))
-MONTHLY_COSTS = next(body for language, body in BLOCK.findall(PAID_API.read_text()) if language == "sql")
+MONTHLY_QUERIES = [next(body for language, body in BLOCK.findall(page.read_text()) if language == "sql")
+                   for page in (PAID_API, ROOT / "docs" / "reference" / "ledger.md")]
 # What makes the second correction fail, and what removes that.
 OBSTACLES = {"sqlite": ("CREATE TRIGGER obstacle BEFORE INSERT ON quipu_ledger WHEN new.type = 'correction' AND "
                         "new.budget = 'b2499' BEGIN SELECT raise(ABORT, 'no'); END", "DROP TRIGGER IF EXISTS obstacle"),
@@ -87,9 +88,11 @@ class Books:
         return [(row["budget"], row["topup"], row["left"]) for row in rows]
 
     def costs_by_sql(self, month):
-        sql = MONTHLY_COSTS.replace("2027-02", f"2031-{month + 1:02}").replace("2027-01", f"2031-{month:02}")
-        return {row["budget"]: (Decimal(row["costs"]), Decimal(row["from_topups"] or 0))
-                for row in self.database.query(sql.rstrip(";\n"))}
+        """With the part that top-ups have paid."""
+        costs, revenue = (self.database.query(sql.replace("2027-02", f"2031-{month + 1:02}").rstrip(";\n")
+                                              .replace("2027-01", f"2031-{month:02}")) for sql in MONTHLY_QUERIES)
+        from_topups = {row["budget"]: Decimal(row["from_topups"] or 0) for row in revenue}
+        return {row["budget"]: (Decimal(row["costs"]), from_topups[row["budget"]]) for row in costs}
 
 
 @pytest.fixture
@@ -140,7 +143,8 @@ def test_a_restore_corrects_a_final_month_in_the_next(books):
                                                          "corrects": f"{january['rows'][2]['chain']}:3"}.items()
         assert (books.meters(*JANUARY), books.meters(*FEBRUARY)) == ({"tokens": "60"}, {"tokens": "-40"})
         assert brief(books.statement("--id", "lost")) == ["charge lost -4", "correction lost 4"]
-        assert books.topups() == [("acme", "pay", "98")] and books.topups("--at", "2031-02-01") == [("acme", "pay", "94")]
+        assert books.topups() == [("acme", "pay", "98")]
+        assert books.topups("--at", "2031-02-01") == [("acme", "pay", "94")]
     assert (books.costs_by_sql(1), books.costs_by_sql(2)) == ({"acme": (6, 6)}, {"acme": (-4, -4)})
 
 
@@ -439,8 +443,8 @@ def test_a_database_that_is_restored_in_place_shows_breaks(books):
     assert books.statement(*JANUARY, "--check", budget="untouched")["closing"] == "100"
     report(books.database, "balances", "--at", "2031-02-01", "--check", status=BREAK)
     assert books.export("04-01T00:05").stderr == ""
-    assert books.balances("--at", "2031-04-01", "--check") == {"spent": ("0", "0", "0"),
-                                                               "untouched": ("100", "100", "0")}
+    later = books.balances("--at", "2031-04-01", "--check")
+    assert later == {"spent": ("0", "0", "0"), "untouched": ("100", "100", "0")}
 
 
 def test_balances_check_names_missing_rows_but_not_pruned_ones(books):

@@ -1,17 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The SQL in the paid API's guide on both databases, and the columns and commands in docs/reference/ledger.md."""
+"""The SQL, the columns and the commands in docs/reference/ledger.md, on both databases."""
 import json
 import re
 
 from cluster import ROOT
 from programs import needs
 from support.cli import output_at, run_quipu
-from support.guides import BLOCK, PAID_API, erasure_commands, shell
+from support.guides import BLOCK, erasure_commands, shell
 from support.ledger import COLUMNS, SqliteDatabase, database, postgres  # noqa: F401 (fixtures)
 from support.voters import wait_probes
 
 REFERENCE = ROOT / "docs" / "reference" / "ledger.md"
-MONTHLY_COSTS, LOW_BALANCES = (body for language, body in BLOCK.findall(PAID_API.read_text()) if language == "sql")
+_, LOW_BALANCES = (body for language, body in BLOCK.findall(REFERENCE.read_text()) if language == "sql")
 
 
 def run_steps(node, database, *steps):  # noqa: F811
@@ -39,7 +39,6 @@ def test_an_erased_customer_stays_erased_and_others_keep_their_rows(cluster, dat
     node, names = start(cluster), ("bob", "bob:ann", "bobby", "BOB:ann")
     run_steps(node, database, *(f"topup {name} 5 --id a" for name in names), "delete bob", "delete bob:ann")
     erase = erasure_commands()[-1].replace("acme", "bob")
-    assert f"`{erase.splitlines()[-1]}`" in PAID_API.read_text()
     shell(erase.replace("ledger.db", f"'{database.location}'"), node)
     run_steps(node, database)
     kept = sorted((re.sub("erased-[0-9a-f]+", "*", row["budget"]), row["change"]) for row in database.rows())

@@ -57,7 +57,7 @@ class History:
             wait_digests(self.nodes, 30)
 
     def forget_deleted(self, kept):
-        """A budget that the backup lacks, and whose deletion was exported, keeps its rows until its name is used again."""
+        """A budget that the backup lacks, and whose deletion was exported, keeps its rows until the name is reused."""
         for name in NAMES:
             found = report(self.database, "statement", name)
             if found and found["rows"][-1]["type"] == "delete" and self.api(name).info(name) == "absent":

@@ -45,12 +45,13 @@ class StandIn:
         for row in self.world.stored[len(self.written):]:
             self.written.append(max(row.at, self.written[-1] if self.written else 0))
         for index in range(len(self.written) - 2, -1, -1):  # a step writes its renewals together with its own row
-            if self.world.stored[index].step is None and self.world.stored[index + 1].chain == self.world.stored[index].chain:
+            row, following = self.world.stored[index:index + 2]
+            if row.step is None and following.chain == row.chain:
                 self.written[index] = self.written[index + 1]
 
     def hold_foreign_rows(self):
         world = self.world
-        own, seen = (region.heads.get(1 - world.home) for region in (world.regions[1 - world.home], world.regions[world.home]))
+        own, seen = (world.regions[index].heads.get(1 - world.home) for index in (1 - world.home, world.home))
         self.held = {index for index, row in enumerate(world.stored) if own and row.chain == own.row.chain and
                      not (seen and seen.row.chain == row.chain and seen.row.seq >= row.seq)}
 
@@ -72,7 +73,8 @@ class StandIn:
         rows = world.write(world.home, region, None, "provisional")
         rows = [row for row in rows if row.change or is_reset or row.merged]
         latest = {"chain": last.chain, "seq": last.seq, "at_ms": last.at, "balance": str(last.balance)} if last else {}
-        return [{"budget": "acme", "reset": is_reset, "absent": is_absent, "rows": [served_row(row) for row in rows], **latest}]
+        return [{"budget": "acme", "reset": is_reset, "absent": is_absent,
+                 "rows": [served_row(row) for row in rows], **latest}]
 
     def respond(self, method, path, body):
         if path.startswith("/v1/ledger/ack"):
@@ -93,7 +95,8 @@ def check_books(world, database):
     statement = report(database, "statement", "acme")
     balances = {row["budget"]: int(row["balance"]) for row in report(database, "balances")["budgets"]}
     assert int(statement["closing"]) == balances.get("acme", 0) == world.true_balance()
-    counted = {row["meter"]: int(row["amount"]) for row in report(database, "statement", "acme", "--by", "meter")["meters"]}
+    meters = report(database, "statement", "acme", "--by", "meter")["meters"]
+    counted = {row["meter"]: int(row["amount"]) for row in meters}
     assert {id: count for id, count in counted.items() if count} == Counter(step.id for step in world.steps_in_effect())
 
 

@@ -39,7 +39,7 @@ static struct chain_break check_merged(const struct reading *r, const struct lin
         if (rows_find(r->period->source, &name, row->summary.at_ms).name.seq != name.seq)
             return (struct chain_break){ BREAK_MISSING_MERGED, row->summary, .other = name };
     }
-    return (struct chain_break){ BREAK_NONE };
+    return (struct chain_break){ .kind = BREAK_NONE };
 }
 
 /* Compares a row with the one that it follows. Closed provisional rows may follow ones that have been replaced. */
@@ -51,7 +51,7 @@ static struct chain_break check_chain(struct reading *r, const struct lineage_ro
     const bool is_unchecked =
         row_is_of_chain(s, LINEAGE_CORRECTIONS) || (row_is_of_chain(s, LINEAGE_PROVISIONAL) && !is_first);
     struct row_summary *latest = r->period->chain_break && !is_unchecked ? latest_of_chain(r, row) : NULL;
-    if (!latest) return (struct chain_break){ BREAK_NONE };
+    if (!latest) return (struct chain_break){ .kind = BREAK_NONE };
     const struct row_summary before = is_first ? rows_find(source, &row->parent, s->at_ms) : *latest;
     *latest = *s;
     struct chain_break found = { BREAK_NONE, *s, before.name, before.balance + s->change };

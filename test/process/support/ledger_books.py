@@ -34,8 +34,7 @@ def lasting_part(row):
 def stored_before(database, end):
     rows = (row | dict.fromkeys(("chain", "parent_chain", "parent_seq", "provisional")) for row in database.rows()
             if round(datetime.fromisoformat(row["at"]).timestamp() * 1000) < end)
-    return sorted(json.dumps(row | {name: float(row[name] or 0) for name in ("amount", "change", "balance", "purchased")},
-                             sort_keys=True) for row in rows)
+    return sorted(json.dumps(row, sort_keys=True, default=float) for row in rows)
 
 
 class FinalAnswers:
