@@ -403,8 +403,8 @@ def test_meters_are_summed_to_the_second_and_a_shared_step_counts_once(books):
     books.api.charge("acme", "both", 8, budgets=[{"name": "team"}], meters=[meter("tokens", "0.5"), meter("calls", 1)])
     books.api.refund("acme", "back", 2, **tokens("0.125"))
     books.export("02-01T00:05")
-    assert books.meters("--from", "2031-01-20T09:59:58", "--to", "2031-02-01", "--check") == {"calls": "1",
-                                                                                             "tokens": "0.375"}
+    period = "--from", "2031-01-20T09:59:58", "--to", "2031-02-01"
+    assert books.meters(*period, "--check") == {"calls": "1", "tokens": "0.375"}
     assert books.costs_by_sql(1) == {"acme": (7, 7)}
     run = run_quipu("ledger", "statement", books.database.location, "acme", "--by", "meter", "--format", "csv")
     assert (run.stdout.splitlines(), run.stderr) == (["meter,amount", '"calls",1', '"tokens",1.375'], "")

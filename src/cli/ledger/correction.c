@@ -56,12 +56,11 @@ bool correction_init(struct correction *c, struct lineage_row row, const struct 
     row.user_name = corrected->user_name;
     row.has_amount = corrected->has_amount;
     row.amount = corrected->amount;
-    row.detail =
-        json_pack("{s:s,s:s,s:s++,s:s,s:O*,s:O*}", "reason", reason_names[reason], "of",
-                  entry_type_name(reason == CORRECTION_RESENT ? ENTRY_UNLISTED : s->type), "corrects", s->name.chain,
-                  ":", int128_text(s->name.seq, seq), "corrects_at", database_time(s->at_ms).text, "first_budget",
-                  json_object_get(corrected->detail, "first_budget"), "revoke_id",
-                  json_object_get(corrected->detail, "revoke_id"));
+    row.detail = json_pack(
+        "{s:s,s:s,s:s++,s:s,s:O*,s:O*}", "reason", reason_names[reason], reason == CORRECTION_RESENT ? "repeats" : "of",
+        entry_type_name(s->type), "corrects", s->name.chain, ":", int128_text(s->name.seq, seq), "corrects_at",
+        database_time(s->at_ms).text, "first_budget", json_object_get(corrected->detail, "first_budget"), "revoke_id",
+        json_object_get(corrected->detail, "revoke_id"));
     *c = (struct correction){ .row = row };
     if (!row.detail) return false;
     /* The first copy of a resent step has its meters and payers. */

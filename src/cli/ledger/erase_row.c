@@ -49,7 +49,9 @@ static struct shared_step read_step(struct row *r)
     const bool is_correction = has_type(r, "correction");
     if (is_correction || (c[ERASE_DETAIL] && strstr(c[ERASE_DETAIL], FIRST_BUDGET))) parse(r, ERASE_DETAIL, &r->detail);
     return (struct shared_step){ c[ERASE_DB], detail_or_column(r, FIRST_BUDGET, ERASE_BUDGET), c[ERASE_ID],
-                                 is_correction ? detail_or_column(r, "of", ERASE_TYPE) : c[ERASE_TYPE],
+                                 is_correction ? detail_or_column(
+                                                     r, json_object_get(r->detail, "of") ? "of" : "repeats", ERASE_TYPE)
+                                               : c[ERASE_TYPE],
                                  detail_or_column(r, "corrects_at", ERASE_AT) };
 }
 

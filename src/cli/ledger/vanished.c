@@ -75,12 +75,12 @@ static json_t *deletion_after(const json_t *budget, struct position last, int64_
 {
     char since[INT128_TEXT_BYTES];
     const bool has_parent = last.chain && strcmp(last.chain, PROVISIONAL_CHAIN) != 0;
+    const json_int_t seq = last.seq + (last.seq < INT64_MAX);
     const char *balance = last.balance ? last.balance : "0";
     const char *sign = balance[0] == '-' || strcmp(balance, "0") == 0 ? "" : "-";
     return json_pack("[O,O,s,I,s,s,n,n,n,n,s+,s,s,o,s?,o]", json_array_get(budget, EXPORT_BUDGET),
-                     json_array_get(budget, EXPORT_DB), PROVISIONAL_CHAIN,
-                     (json_int_t)(last.seq + (last.seq < INT64_MAX)), database_time(at_ms).text, "delete", sign,
-                     balance + (balance[0] == '-'), "0", "0",
+                     json_array_get(budget, EXPORT_DB), PROVISIONAL_CHAIN, seq, database_time(at_ms).text, "delete",
+                     sign, balance + (balance[0] == '-'), "0", "0",
                      last.chain ? json_null() : json_pack("{s:s}", "since", int128_text(since_ms, since)),
                      has_parent ? last.chain : NULL, has_parent ? json_integer(last.seq) : json_null());
 }
