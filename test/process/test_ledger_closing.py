@@ -415,6 +415,28 @@ def test_meters_are_summed_to_the_second_and_a_shared_step_counts_once(books):
     assert (run.returncode, run.stdout) == (1, "") and 'no row with the id "early" in this period' in run.stderr
 
 
+def test_the_costs_by_sql_include_a_refund_that_lapses(books):
+    books.api.set("acme", 10, "month")
+    books.api.charge("acme", "job", 8)
+    books.clock.move_to("2031-02-02T00:00")
+    books.api.charge("acme", "next", 1)
+    books.api.refund("acme", "back", 5)
+    books.export("03-01T00:05")
+    assert books.statement("--id", "back")["rows"][0]["detail"]["paid_lapsed"] == "-4"
+    assert books.costs_by_sql(2) == {"acme": (-4, 0)}
+
+
+def test_an_expiry_that_a_restore_has_changed_is_no_cost_without_meters(books):
+    books.api.topup("acme", "pack", 10, ttl_ms=DAY)
+    books.back_up()
+    books.api.charge("acme", "lost", 3, **tokens(30))
+    books.export("02-02T00:00")
+    books.restore()
+    books.export()
+    run = run_quipu("ledger", "statement", books.database.location, "acme", "--by", "meter")
+    assert (run.stdout, run.stderr) == ("tokens\t0\n", "") and books.statement()["closing"] == "0"
+
+
 @pytest.mark.parametrize("words, message", [
     ("statement x.db a --by topup", "meter"), ("balances x.db --by meter", "topup"),
     ("statement x.db a --by meter --id r", "either"), ("balances x.db --id r", "does not apply"),

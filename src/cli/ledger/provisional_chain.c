@@ -77,6 +77,19 @@ static bool list_topups(const struct provisional_chain *c, size_t count, json_t 
     return is_ok;
 }
 
+/* Whether the first `count` due rows are only renewals and expiries, apart from rows without a change. */
+static bool are_events(const struct provisional_chain *c, size_t count)
+{
+    bool has_event = false;
+    for (size_t i = 0; i < count; i++) {
+        const json_t *row = json_array_get(c->due, i);
+        const bool is_unlisted = strcmp(export_row_text(row, EXPORT_TYPE), "unlisted") == 0;
+        if (is_unlisted && strcmp(export_row_text(row, EXPORT_CHANGE), "0") != 0) return false;
+        has_event |= !is_unlisted;
+    }
+    return has_event;
+}
+
 /* Rule (2). The row has the state after the first `count` due rows. */
 static bool append_difference(struct extension *x, size_t count, decimal balance, int64_t at_ms)
 {
@@ -88,11 +101,11 @@ static bool append_difference(struct extension *x, size_t count, decimal balance
         state ? json_array_get(state, EXPORT_PURCHASED) : json_object_get(c->item, "purchased");
     if (purchased_text && !read_amount(purchased_text, &purchased)) return false;
     const int64_t earliest_ms = x->at_ms > c->complete_ms ? x->at_ms : c->complete_ms;
-    json_t *row =
-        json_pack("[O,O,s,i,s,s,n,n,n,n,o,o,o,{s:s*},n,n]", json_array_get(c->budget, EXPORT_BUDGET),
-                  json_array_get(c->budget, EXPORT_DB), PROVISIONAL_CHAIN, 0,
-                  database_time(at_ms > earliest_ms ? at_ms : earliest_ms).text, "unlisted",
-                  new_amount(balance - x->balance), new_amount(balance), new_amount(purchased), "expiring", expiring);
+    json_t *row = json_pack("[O,O,s,i,s,s,n,n,n,n,o,o,o,{s:s*,s:s*},n,n]", json_array_get(c->budget, EXPORT_BUDGET),
+                            json_array_get(c->budget, EXPORT_DB), PROVISIONAL_CHAIN, 0,
+                            database_time(at_ms > earliest_ms ? at_ms : earliest_ms).text, "unlisted",
+                            new_amount(balance - x->balance), new_amount(balance), new_amount(purchased), "expiring",
+                            expiring, "of", balance != x->balance && are_events(c, count) ? "late_events" : NULL);
     if (row && list_topups(c, count, json_array_get(row, EXPORT_DETAIL))) return append(x, row);
     json_decref(row);
     return false;

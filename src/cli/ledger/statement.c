@@ -89,7 +89,7 @@ static void add_entry(void *context, const struct lineage_row *row)
     if (s->view == SHOW_REQUEST && (!row->id || strcmp(row->id, s->id) != 0)) return;
     s->totals[summary->type].rows += lineage_row_is_counted(row);
     rows_add(&s->rows.source, &s->totals[summary->type].change, row->booking.change);
-    if (summary->type == ENTRY_UNLISTED && summary->name.seq > 1)
+    if (summary->type == ENTRY_UNLISTED && summary->name.seq > 1 && !json_object_get(row->detail, "of"))
         rows_add(&s->rows.source, &s->unmetered, row->booking.change);
     json_t *meters = row->meters ? json_tree_read(bytes_of_text(row->meters)) : NULL;
     if ((row->meters && !json_is_array(meters)) ||
