@@ -157,7 +157,7 @@ def test_a_month_that_is_closed_after_a_restore_keeps_its_marks(books):
     books.export("02-10T00:00")
     assert brief(books.statement(*JANUARY, "--check")) == ["topup pay 100", "charge lost 0 rolled_back"]
     assert books.balances("--at", "2031-02-01") == {"acme": ("100", "100", "0")}
-    assert books.costs_by_sql(1) == {"acme": (0, 0)}
+    assert books.costs_by_sql(1) == {}
 
 
 def test_a_resend_after_an_import_counts_once_across_a_closing(books):
@@ -173,7 +173,7 @@ def test_a_resend_after_an_import_counts_once_across_a_closing(books):
     books.export("03-01T00:05")
     assert books.statement(*JANUARY) == january and books.meters() == {"tokens": "20"}
     assert brief(books.statement(*FEBRUARY)) == ["correction again -2", "charge again 0 resent"]
-    assert (books.costs_by_sql(1), books.costs_by_sql(2)) == ({"acme": (3, 3)}, {"acme": (0, 0)})
+    assert (books.costs_by_sql(1), books.costs_by_sql(2)) == ({"acme": (3, 3)}, {})
 
 
 @pytest.mark.parametrize("options", [(), ("--discard",)])
