@@ -175,7 +175,10 @@ void period_walk(struct period *p)
     const struct row_filter earlier = { ROWS_ALL, .to_ms = from_ms, .is_newest_first = true };
     rows_read(p->source, earlier, keep_opening_balance, &p->opening);
     if (p->opening.last.name.seq == 0) rows_read(p->source, earlier, keep_last_on_line, &p->opening.last);
-    rows_read(p->source, (struct row_filter){ ROWS_ALL, from_ms, .to_ms = p->closed_ms }, visit_row, &r);
+    const int64_t to_ms = p->to_ms < p->closed_ms ? p->to_ms : p->closed_ms;
+    rows_read(p->source, (struct row_filter){ ROWS_ALL, from_ms, .to_ms = to_ms }, visit_row, &r);
+    /* A read of its own begins with a small page, and one row is usually enough. */
+    rows_read(p->source, (struct row_filter){ ROWS_ALL, to_ms, .to_ms = p->closed_ms }, visit_row, &r);
     if (r.stage != ENDED) posting_run(p->source, p->closed_ms, LINEAGE_END_MS, visit_row, &r);
     if (r.stage == BEFORE_PERIOD) begin(&r);
     lineage_table_release(&r.chains);
