@@ -589,6 +589,26 @@ def test_a_survey_outlasts_a_restart_and_a_lost_cursor(node, sqlite, is_lost):
     assert sqlite.rows("provisional") == []
 
 
+def test_a_survey_stores_again_what_a_failover_has_lost(cluster, clock, postgres):
+    postgres.start()
+    database = postgres.create()
+    node, = start_enabled(cluster, environment=clock.environment)
+    Resending(RespBudgets(node)).set("acme", 100, "month")
+    clock.move_to("2031-02-01T00:05")
+    lost = []
+
+    def respond(method, path, body):
+        if path.startswith("/v1/ledger/due?db=1&") and not lost:
+            lost.extend(database.rows("provisional"))
+            database.execute("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid <> pg_backend_pid() "
+                             "AND datname = current_database(); DELETE FROM quipu_ledger WHERE provisional")
+        return forward(node, method, path, body)
+    with balancer(respond) as proxy:
+        assert eventually(lambda: export(proxy, database)["complete_until"] > "2031-02-01")
+    assert brief(lost, "type") == [("expiry",), ("renewal",)]
+    assert database.rows("provisional") == lost
+
+
 # --- Shards, regions and load balancers
 
 

@@ -65,6 +65,7 @@ static void close_database(struct run *run)
     retry_fail(&run->database_retry, e->out, 1, TASK_DATABASE, database_error(e->database));
     database_close(e->database);
     e->database = NULL;
+    for (struct source *s = e->sources.first; s; s = s->next) survey_rewind(s);
 }
 
 /* The location may now lead to another database, whose claim must be checked and which --take-over did not mean. */

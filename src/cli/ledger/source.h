@@ -51,8 +51,10 @@ struct survey {
     enum survey_phase phase;
     int64_t start_ms, end_ms; /* by the nodes' clocks */
     uint32_t db;
-    json_t *cursor;            /* NULL: the first page of `db` */
-    uint64_t pages, pages_max; /* of `db`: in this attempt, and in the longest */
+    json_t *cursor;       /* NULL: the first page of `db` */
+    uint64_t pages;       /* of `db` */
+    uint32_t furthest_db; /* these two are the furthest page that any attempt has reached */
+    uint64_t furthest_pages;
 };
 
 struct source {

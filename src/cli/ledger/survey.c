@@ -39,6 +39,14 @@ void survey_restart(struct source *s)
     s->survey = (struct survey){ .retry = s->survey.retry, .address = s->survey.address };
 }
 
+void survey_rewind(struct source *s)
+{
+    if (s->survey.phase != SURVEY_PAGES && s->survey.phase != SURVEY_DRAIN_AFTER) return;
+    set_cursor(&s->survey, NULL);
+    s->survey.db = 0;
+    s->survey.phase = SURVEY_PAGES;
+}
+
 static enum turn fail_unexpected(const struct source *s, struct request *r)
 {
     request_fail_unexpected(r, &source_address_at(s, s->survey.address)->endpoint);
@@ -125,16 +133,18 @@ static void warn_of_damage(const struct exporter *e, const struct due_page *page
     }
 }
 
-/* Pages that are read again after a lost cursor are no progress. */
+/* Pages that are read again are no progress. */
 static void advance(struct exporter *e, struct survey *survey, json_t *cursor, int64_t time_ms)
 {
     set_cursor(survey, cursor);
-    if (!cursor || survey->pages > survey->pages_max) {
-        survey->pages_max = survey->pages;
+    if (!cursor && ++survey->db == DATABASES) survey->phase = SURVEY_DRAIN_AFTER;
+    if (survey->db > survey->furthest_db ||
+        (survey->db == survey->furthest_db && survey->pages > survey->furthest_pages)) {
+        survey->furthest_db = survey->db;
+        survey->furthest_pages = survey->pages;
         e->progress_ms = clock_ms();
     }
     if (time_ms > survey->end_ms) survey->end_ms = time_ms;
-    if (!cursor && ++survey->db == DATABASES) survey->phase = SURVEY_DRAIN_AFTER;
 }
 
 static enum turn store_page(struct exporter *e, struct source *s, const json_t *response,
