@@ -410,7 +410,9 @@ def test_meters_are_summed_to_the_second_and_a_shared_step_counts_once(books):
     assert (run.stdout.splitlines(), run.stderr) == (["meter,amount", '"calls",1', '"tokens",1.375'], "")
     books.api.charge("acme", "local", 3, consistency="local")
     books.export()
-    assert "add up to -3" in run_quipu("ledger", "statement", books.database.location, "acme", "--by", "meter").stderr
+    run = run_quipu("ledger", "statement", books.database.location, "acme", "--by", "meter")
+    assert run.returncode == 1 and "add up to -3" in run.stderr and "tokens\t1.375" in run.stdout
+    assert books.meters(*period, "--check") == {"calls": "1", "tokens": "0.375"}
     run = run_quipu("ledger", "statement", books.database.location, "acme", "--id", "early", *FEBRUARY)
     assert (run.returncode, run.stdout) == (1, "") and 'no row with the id "early" in this period' in run.stderr
 

@@ -15,7 +15,7 @@ from sharding import all_nodes, start_shards
 from support.budgets import DAY, FLAGS, HOUR, MINUTE, Clock, HttpBudgets, Resending, meter, start, take_by_force
 from support.cli import output_at, run_quipu
 from support.ledger import SqliteDatabase, postgres  # noqa: F401 (fixture)
-from support.ledger_books import FinalAnswers, print_rows, report
+from support.ledger_books import FinalAnswers, meter_counts, print_rows, report
 from support.ledger_consumer import enable
 from support.levels import wait_strict
 from support.voters import EAST, WEST, forget, list_each_other, start_together, wait_probes, wait_voters
@@ -248,8 +248,7 @@ class History:
                 self.check_counts(name)
 
     def check_counts(self, name):
-        meters = report(self.database, "statement", name, "--by", "meter")["meters"]
-        counted = {row["meter"]: int(row["amount"]) for row in meters}
+        counted = meter_counts(self.database, name)
         for (budget, id), count in self.counts.items():
             if budget == name:
                 assert counted.get(f"{name}:{id}", 0) in ((0, 1) if count is None else (count,)), (name, id)

@@ -16,7 +16,7 @@ from cluster import ROOT
 from support.balancer import balancer
 from support.cli import output_at
 from support.ledger import SqliteDatabase, postgres  # noqa: F401 (fixture)
-from support.ledger_books import FinalAnswers, print_rows, report
+from support.ledger_books import FinalAnswers, meter_counts, print_rows, report
 
 MODEL = runpy.run_path(str(ROOT / "test" / "model" / "ledger.py"))
 FIRST_SEED, LAST_SEED = map(int, os.environ.get("QUIPU_LEDGER_HISTORIES", "0..11").split(".."))
@@ -95,8 +95,7 @@ def check_books(world, database):
     statement = report(database, "statement", "acme")
     balances = {row["budget"]: int(row["balance"]) for row in report(database, "balances")["budgets"]}
     assert int(statement["closing"]) == balances.get("acme", 0) == world.true_balance()
-    meters = report(database, "statement", "acme", "--by", "meter")["meters"]
-    counted = {row["meter"]: int(row["amount"]) for row in meters}
+    counted = meter_counts(database, "acme")
     assert {id: count for id, count in counted.items() if count} == Counter(step.id for step in world.steps_in_effect())
 
 

@@ -224,10 +224,11 @@ static int print_end(struct statement *s)
         warn_of_uncertainty(r, "opening", &s->period.opening.uncertainty);
         warn_of_uncertainty(r, "closing", &s->period.closing.uncertainty);
     }
-    if (s->view == SHOW_METERS && s->unmetered != 0)
-        (void)output_error(r->out, "warning: the sums lack the meters of unlisted changes, which add up to %s",
+    const bool is_incomplete = s->view == SHOW_METERS && s->unmetered != 0;
+    if (is_incomplete)
+        (void)output_error(r->out, "the sums are incomplete: unlisted changes, which add up to %s, have no meters",
                            ledger_amount_text(s->unmetered).text);
-    return breaks_report(&s->breaks, status);
+    return breaks_report(&s->breaks, is_incomplete && status == EXIT_OK ? EXIT_FAILED : status);
 }
 
 static int print_statement(struct statement *s, const char *stored_budget)
