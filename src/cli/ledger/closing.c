@@ -53,11 +53,6 @@ static void require_memory(struct closing *c, bool is_allocated)
     if (!is_allocated && !c->has_failed) c->has_failed = !driver_fail(c->database, "%s", err_text(ERR_NOMEM));
 }
 
-static json_t *new_amount(decimal amount)
-{
-    return json_string(ledger_amount_text(amount).text);
-}
-
 static json_t *convert_row(const struct closing *c, const struct lineage_row *row)
 {
     const struct row_summary *s = &row->summary;
@@ -67,12 +62,12 @@ static json_t *convert_row(const struct closing *c, const struct lineage_row *ro
         detail = json_null();
     }
     const bool is_added = row_is_of_chain(s, LINEAGE_CORRECTIONS);
-    return json_pack("[O,O,s,I,s,s,s?,o,o,s?,o,o,o,o,n,n]", json_array_get(c->budget, EXPORT_BUDGET),
-                     json_array_get(c->budget, EXPORT_DB), s->name.chain, (json_int_t)s->name.seq,
-                     database_time(s->at_ms).text, entry_type_name(s->type), row->id,
-                     row->has_amount ? new_amount(row->amount) : json_null(),
-                     is_added && row->meters ? json_loads(row->meters, 0, NULL) : json_null(), row->user_name,
-                     new_amount(s->change), new_amount(s->balance), new_amount(s->purchased), detail);
+    return json_pack(
+        "[O,O,s,I,s,s,s?,o,o,s?,o,o,o,o,n,n]", json_array_get(c->budget, EXPORT_BUDGET),
+        json_array_get(c->budget, EXPORT_DB), s->name.chain, (json_int_t)s->name.seq, database_time(s->at_ms).text,
+        entry_type_name(s->type), row->id, row->has_amount ? ledger_amount_json(row->amount) : json_null(),
+        is_added && row->meters ? json_loads(row->meters, 0, NULL) : json_null(), row->user_name,
+        ledger_amount_json(s->change), ledger_amount_json(s->balance), ledger_amount_json(s->purchased), detail);
 }
 
 static void flush(struct closing *c)

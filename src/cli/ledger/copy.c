@@ -46,12 +46,6 @@ static bool copy_state(void *context, const char *const *columns)
     return !c->has_failed;
 }
 
-static bool note_row(void *context, const char *const *columns)
-{
-    (void)columns;
-    return *(bool *)context = true;
-}
-
 static int report_failure(const struct output *out, const struct database *d)
 {
     output_error(out, "%s; nothing was copied", database_error(d));
@@ -68,7 +62,7 @@ static int copy_all(struct copy *c, const struct output *out)
     bool is_used = false;
     const struct query check = { "SELECT 1 WHERE EXISTS (SELECT 1 FROM quipu_ledger) OR EXISTS (SELECT 1" LEDGER_STATE
                                  ")",
-                                 .row = note_row, .context = &is_used };
+                                 .row = database_note_row, .context = &is_used };
     if (!database_begin(c->target) || !database_query(c->target, &check)) return report_failure(out, c->target);
     if (is_used)
         return output_usage_error(out, "%s has a ledger already; copy into an empty database",

@@ -18,7 +18,7 @@ static bool set_signed(json_t *object, const char *name, json_t *value, int sign
     decimal amount;
     if (!json_is_string(value) || !ledger_amount_parse(bytes_of_text(json_string_value(value)), &amount))
         return !value || json_object_set(object, name, value) == 0;
-    return json_object_set_new(object, name, json_string(ledger_amount_text(sign * amount).text)) == 0;
+    return json_object_set_new(object, name, ledger_amount_json(sign * amount)) == 0;
 }
 
 static bool copy_meters(struct correction *c, const struct lineage_row *corrected, int sign)

@@ -72,6 +72,8 @@ struct query {
 MUST_USE bool database_query(struct database *d, const struct query *query);
 /* For a statement without parameters or results. */
 MUST_USE bool database_run(struct database *d, const char *sql);
+/* A callback for rows that sets the bool in `context`. */
+bool database_note_row(void *context, const char *const *columns);
 
 /* With DATABASE_READ, all queries of a transaction see one snapshot. With DATABASE_WRITE, a transaction excludes those
  * of other exporters, and begins only in the database that was opened. Its commit always writes, so all that it has

@@ -34,6 +34,12 @@ uint64_t driver_wait_ms(const struct database *d, uint64_t max_ms)
     return lesser(greater(d->attempt.timeout_ms - spent_ms, WAIT_MS_MIN), max_ms);
 }
 
+bool database_note_row(void *context, const char *const *columns)
+{
+    (void)columns;
+    return *(bool *)context = true;
+}
+
 /* --- The functions of database.h that only call the driver --- */
 
 enum database_kind database_kind(const struct database *d)

@@ -21,7 +21,7 @@ struct intake {
     struct database *database;
     json_t *rows;
     int64_t complete_ms;
-    struct database_time closed;
+    struct database_time complete;
     struct page_row *states;
     int64_t cutover_ms;
     struct lineage_table budgets;
@@ -68,7 +68,7 @@ static bool read_provisional(struct intake *in)
 
 static bool is_backdated(const struct intake *in, const json_t *row)
 {
-    return strcmp(export_row_text(row, EXPORT_AT), in->closed.text) < 0;
+    return strcmp(export_row_text(row, EXPORT_AT), in->complete.text) < 0;
 }
 
 /* A change that no step has made. A node dates it when it finds it, which a survey may have done earlier. */

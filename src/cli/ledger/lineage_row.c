@@ -89,6 +89,11 @@ struct amount_text ledger_amount_text(decimal amount)
     return result;
 }
 
+json_t *ledger_amount_json(decimal amount)
+{
+    return json_string(ledger_amount_text(amount).text);
+}
+
 static struct bytes text_or_empty(const char *text)
 {
     return bytes_of_text(text ? text : "");

@@ -117,5 +117,7 @@ struct amount_text {
     char text[INT128_TEXT_BYTES + 2];
 };
 struct amount_text ledger_amount_text(decimal amount);
+/* A new string; NULL without memory. */
+json_t *ledger_amount_json(decimal amount);
 
 #endif

@@ -37,11 +37,6 @@ static bool read_amount(const json_t *text, decimal *ret_amount)
     return json_is_string(text) && ledger_amount_parse(bytes_of_text(json_string_value(text)), ret_amount);
 }
 
-static json_t *new_amount(decimal amount)
-{
-    return json_string(ledger_amount_text(amount).text);
-}
-
 /* Rule (3). It takes the reference to the row, which may be NULL. */
 static bool append(struct extension *x, json_t *row)
 {
@@ -101,11 +96,12 @@ static bool append_difference(struct extension *x, size_t count, decimal balance
         state ? json_array_get(state, EXPORT_PURCHASED) : json_object_get(c->item, "purchased");
     if (purchased_text && !read_amount(purchased_text, &purchased)) return false;
     const int64_t earliest_ms = x->at_ms > c->complete_ms ? x->at_ms : c->complete_ms;
-    json_t *row = json_pack("[O,O,s,i,s,s,n,n,n,n,o,o,o,{s:s*,s:s*},n,n]", json_array_get(c->budget, EXPORT_BUDGET),
-                            json_array_get(c->budget, EXPORT_DB), PROVISIONAL_CHAIN, 0,
-                            database_time(at_ms > earliest_ms ? at_ms : earliest_ms).text, "unlisted",
-                            new_amount(balance - x->balance), new_amount(balance), new_amount(purchased), "expiring",
-                            expiring, "of", balance != x->balance && are_events(c, count) ? "late_events" : NULL);
+    json_t *row =
+        json_pack("[O,O,s,i,s,s,n,n,n,n,o,o,o,{s:s*,s:s*},n,n]", json_array_get(c->budget, EXPORT_BUDGET),
+                  json_array_get(c->budget, EXPORT_DB), PROVISIONAL_CHAIN, 0,
+                  database_time(at_ms > earliest_ms ? at_ms : earliest_ms).text, "unlisted",
+                  ledger_amount_json(balance - x->balance), ledger_amount_json(balance), ledger_amount_json(purchased),
+                  "expiring", expiring, "of", balance != x->balance && are_events(c, count) ? "late_events" : NULL);
     if (row && list_topups(c, count, json_array_get(row, EXPORT_DETAIL))) return append(x, row);
     json_decref(row);
     return false;

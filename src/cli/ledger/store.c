@@ -293,12 +293,6 @@ json_t *store_read_late_seqs(struct database *d, const json_t *row)
     return finish_collection(d, &c, !c.has_failed && database_query(d, &query));
 }
 
-static bool note_row(void *context, const char *const *columns)
-{
-    (void)columns;
-    return *(bool *)context = true;
-}
-
 bool store_has_row(struct database *d, const json_t *budget, const char *chain, int64_t seq, bool *ret_has)
 {
     char db_text[24], seq_text[24];
@@ -308,7 +302,7 @@ bool store_has_row(struct database *d, const json_t *budget, const char *chain, 
     *ret_has = false;
     return database_query(d, &(struct query){ "SELECT 1 FROM quipu_ledger WHERE budget = $1 AND db = $2 AND "
                                               "chain = $3 AND seq = $4 ORDER BY at DESC LIMIT 1",
-                                              parameters, 4, .row = note_row, .context = ret_has });
+                                              parameters, 4, .row = database_note_row, .context = ret_has });
 }
 
 static bool collect_budget(void *context, const char *const *columns)
