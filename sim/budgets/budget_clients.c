@@ -431,6 +431,7 @@ static bool run_copy(void *context, struct bytes copy, uint64_t until_ms, struct
     const int64_t now_ms = (int64_t)sim_expiry_clock_ms(c->sim, node);
     if (attempt->copy > 0) oracle_fail(c->sim, node, "FORWARDED", "the copy of attempt %u runs twice", number);
     if (sim_node_ms(c->sim, node) > until_ms || occurs(c->sim, c->habits.return_one_in)) return false;
+    if (wrong_clocks_is_cut_off(c->clocks, node, true)) return false;
     const bool has_time = wrong_clocks_has_time(c->clocks, node);
     if (has_time && (now_ms < c->latest_ms || !is_defined(c, &attempt->sent, now_ms))) return false;
     struct sim_session session = { 0 };

@@ -86,12 +86,27 @@ static void correct_without_majority(struct wrong_clocks *w)
     if (healed < 3 || s->is_bridged) sim_machine(s, w->node)->clock.error.until_ms = w->due_ms = 0;
 }
 
+static bool is_precise(const struct peer_clock *c)
+{
+    return c->uncertainty_ms <= MEASURED_ERROR_MS_MAX;
+}
+
 static bool has_met_confirmed_time(const struct node *n)
 {
     FOR_EACH_PEER (n, l) {
-        if (l->clock.is_confirmed) return true;
+        if (l->clock.is_confirmed && is_precise(&l->clock)) return true;
     }
     return false;
+}
+
+static bool has_only_slow_reports(const struct node *n)
+{
+    bool has_reports = false;
+    FOR_EACH_PEER (n, l) {
+        if (l->clock.is_known && is_precise(&l->clock)) return false;
+        has_reports |= l->clock.is_known;
+    }
+    return has_reports;
 }
 
 void wrong_clocks_step(struct wrong_clocks *w, bool has_faults)
@@ -118,7 +133,7 @@ bool wrong_clocks_is_cut_off(const struct wrong_clocks *w, uint32_t node, bool i
     if (w->kind != JUMPS_LASTING || node != w->node) return false;
     const struct machine *m = sim_machine(w->run->sim, node);
     if (w->informed_incarnation == m->incarnation || keyspace_ttls_refused(node_keyspace(m->node))) return false;
-    return !is_strict || electorate_configuration(m->node, 0)->count == 1;
+    return !is_strict || electorate_configuration(m->node, 0)->count == 1 || has_only_slow_reports(m->node);
 }
 
 bool wrong_clocks_has_time(const struct wrong_clocks *w, uint32_t node)

@@ -12,7 +12,9 @@
  *  (3) Clients do not know which clock is wrong. A node that lacks the time must delay or refuse their commands.
  *  (4) A node also serves while it is cut off, and then has nothing but its own clock if it has just started, or if the
  *      hold time has passed. No guarantee covers that second fault. So, whether its clock is wrong or right, such a
- *      node gets only the commands that need other voters. */
+ *      node gets only the commands that need other voters. A node whose reports have all been too slow for the error
+ *      of rule (2) cannot know the time either, and gets no commands once it serves. SIM-14f checks its wait and its
+ *      error. */
 #ifndef QUIPU_SIM_WORLD_WRONG_CLOCKS_H
 #define QUIPU_SIM_WORLD_WRONG_CLOCKS_H
 
