@@ -15,7 +15,7 @@ from support.budgets import DAY, FLAGS, MINUTE, Clock, HttpBudgets, Resending, m
 from support.cli import output_at, run_at, run_quipu
 from support.guides import BLOCK, PAID_API
 from support.ledger import SqliteDatabase
-from support.ledger_books import brief, report
+from support.ledger_books import brief, meter_counts, report
 from support.ledger_consumer import enable
 from support.levels import wait_strict
 from support.voters import EAST, WEST, forget, list_each_other, start_together, wait_voters
@@ -171,7 +171,7 @@ def test_a_resend_after_an_import_counts_once_across_a_closing(books):
     january = books.statement(*JANUARY, "--check")
     books.api.charge("acme", "again", 2, **tokens(20))
     books.export("03-01T00:05")
-    assert books.statement(*JANUARY) == january and books.meters() == {"tokens": "20"}
+    assert books.statement(*JANUARY) == january and meter_counts(books.database, "acme") == {"tokens": 20}
     assert brief(books.statement(*FEBRUARY)) == ["correction again -2", "charge again 0 resent"]
     assert (books.costs_by_sql(1), books.costs_by_sql(2)) == ({"acme": (3, 3)}, {})
 
@@ -411,7 +411,7 @@ def test_meters_are_summed_to_the_second_and_a_shared_step_counts_once(books):
     books.api.charge("acme", "local", 3, consistency="local")
     books.export()
     run = run_quipu("ledger", "statement", books.database.location, "acme", "--by", "meter")
-    assert run.returncode == 1 and "add up to -3" in run.stderr and "tokens\t1.375" in run.stdout
+    assert run.returncode == 1 and "changes of -3" in run.stderr and "tokens\t1.375" in run.stdout
     assert books.meters(*period, "--check") == {"calls": "1", "tokens": "0.375"}
     run = run_quipu("ledger", "statement", books.database.location, "acme", "--id", "early", *FEBRUARY)
     assert (run.returncode, run.stdout) == (1, "") and 'no row with the id "early" in this period' in run.stderr

@@ -226,7 +226,7 @@ static int print_end(struct statement *s)
     }
     const bool is_incomplete = s->view == SHOW_METERS && s->unmetered != 0;
     if (is_incomplete)
-        (void)output_error(r->out, "the sums are incomplete: unlisted changes, which add up to %s, have no meters",
+        (void)output_error(r->out, "the sums may be incomplete: unlisted changes of %s in all have no meters",
                            ledger_amount_text(s->unmetered).text);
     return breaks_report(&s->breaks, is_incomplete && status == EXIT_OK ? EXIT_FAILED : status);
 }

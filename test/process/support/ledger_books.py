@@ -21,7 +21,7 @@ def meter_counts(database, budget):
     """The sums of the whole history, which fail only if its statement has unlisted changes."""
     run = run_quipu("ledger", "statement", database.location, budget, "--by", "meter", "--json")
     if run.returncode != 0:
-        assert run.returncode == 1 and "the sums are incomplete" in run.stderr, run.stderr
+        assert run.returncode == 1 and "the sums may be incomplete" in run.stderr, run.stderr
         assert any(row["type"] == "unlisted" for row in report(database, "statement", budget)["rows"])
     return {row["meter"]: int(row["amount"]) for row in json.loads(run.stdout)["meters"]}
 
