@@ -243,7 +243,7 @@ def test_refusals_reach_the_caller(app, node):
     assert app.summarize("ada", "paid").json == RESULT
 
 
-def test_erasing_a_customer_leaves_no_key_and_no_ledger_row(app, node):
+def test_erasing_a_customer_leaves_no_key_and_no_name_in_the_ledger(app, node):
     shell("quipu ledger enable", node)
     app.start(node.id)
     for customer in "ada", "bob":
@@ -259,15 +259,20 @@ def test_erasing_a_customer_leaves_no_key_and_no_ledger_row(app, node):
     shell("quipu ledger export ledger.db", node)
     with contextlib.closing(sqlite3.connect(node.cluster.folder / "ledger.db")) as ledger:
         assert any("bob" in line for line in ledger.iterdump())
-        ledger.executescript(re.search(r"^DELETE FROM quipu_ledger .*", PAID_API.read_text(), re.MULTILINE)[0])
+        shell(erasure_commands()[2].replace("acme", "bob"), node)
         assert [line for line in ledger.iterdump() if "bob" in line] == []
         assert any("'ada'" in line for line in ledger.iterdump())
 
 
-def test_the_guide_shows_what_the_application_prints(app, node):
+def test_the_guide_shows_what_the_application_prints(app, node, clock):
     needs("curl")
     shell(re.search(r"Run `(.*?)`", PAID_API.read_text())[1], node)
     app.start(node.id)
     text = re.sub(r"localhost:800\d\b", node.id, PAID_API.read_text())
     text = text.replace("localhost:3000/", f"127.0.0.1:{app.port}/").replace("date -u", f"date -u -d {NOW}")
-    assert run_examples(PAID_API, text, lambda line: shell(line, node)) > 0
+    during_month, after_month = text.split("## Close a month")
+    assert run_examples(PAID_API, during_month, lambda line: shell(line, node)) > 0
+    clock.move_to(NEXT_MONTH)
+    shell("quipu ledger export ledger.db", node)
+    after_month = after_month.replace("2027-01", MONTH).replace("2027-02", NEXT_MONTH[:7])
+    assert run_examples(PAID_API, after_month, lambda line: shell(line, node)) > 0
