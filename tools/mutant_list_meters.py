@@ -85,7 +85,7 @@ METER_MUTANTS = tuple(Mutant(*fields, scenario="SIM-25f") for fields in (
     Mutant("meter_exists_by_metadata", "only buckets make a meter exist", "src/keyspace/store/collection.c",
            ".len != BUCKET_NAME_BYTES ? GROUP_METADATA", ".len == 0 ? GROUP_METADATA", scenario="SIM-25i"),
     Mutant("full_poll_never_backs_off", "a poll that cannot end is repeated with a backoff",
-           "src/node/meters/full_poll.c", "RETRY_MS_MAX 1000u", "RETRY_MS_MAX 100u"),
+           "src/node/meters/full_poll.c", "RETRY_MS_MAX 1000u", "RETRY_MS_MAX 100u", scenario="SIM-40b"),
     Mutant("event_acked_without_peer", "the reply to an event waits until a peer has it", EVENT_ACKS,
            "ack_peers_link_has(n, l, mark)) return true;", "mark.replica == n->own) return true;"),
     Mutant("unreplicated_events_unannounced", "a node announces the events that it has acknowledged without a peer",

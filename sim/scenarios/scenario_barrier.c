@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Scenarios of the read barrier and the poll (node/replication/barrier.h), and of the syncs that they wait for. */
 #include "node/context.h"
+#include "node/meters/full_poll.h"
 #include "sim/scenarios/scenario_common.h"
 #include "sim/world/world.h"
 
@@ -135,6 +136,33 @@ static enum poll_state await_poll(struct sim *s, struct barrier_poll poll)
     return barrier_poll_state(sim_node(s, 0), poll);
 }
 
+/* Keeps a full poll of node 0 from ending, by making each attempt look as if the members had changed meanwhile. */
+static uint64_t count_attempts(struct sim *s, struct full_poll *p, uint32_t seconds)
+{
+    struct node *n = sim_node(s, 0);
+    uint64_t attempts = 0;
+    for (uint32_t ms = 0; ms < seconds * 1000; ms += FULL_POLL_RETRY_MS) {
+        const uint64_t started_ms = p->started_ms;
+        sim_run_ms(s, FULL_POLL_RETRY_MS);
+        p->poll.members_version = n->members.gossip_seq - 1;
+        n->actions = &s->actions;
+        scenario_expect(s, !full_poll_has_ended(n, p), "a void attempt does not end a full poll");
+        n->actions = NULL;
+        sim_execute_actions(s, 0);
+        attempts += p->started_ms != started_ms;
+    }
+    return attempts;
+}
+
+static void expect_backoff(struct sim *s)
+{
+    struct full_poll p = full_poll_join(sim_node(s, 0));
+    scenario_expect(s, count_attempts(s, &p, 2) >= 4, "a full poll is repeated quickly at first");
+    (void)count_attempts(s, &p, 40);
+    const uint64_t attempts = count_attempts(s, &p, 10);
+    scenario_expect(s, attempts >= 5 && attempts <= 11, "a poll that cannot end backs off");
+}
+
 /* SIM-40b */
 void scenario_poll(uint64_t seed, struct tally *tally)
 {
@@ -160,6 +188,7 @@ void scenario_poll(uint64_t seed, struct tally *tally)
     sim_forget(s, 0, "n2:1");
     scenario_expect(s, await_poll(s, poll) == POLL_VOID, "a change of members voids it");
     scenario_expect(s, await_poll(s, start_poll(s, 0)) == POLL_COMPLETE, "the remaining members complete the next");
+    expect_backoff(s);
     scenario_end(s);
 }
 
