@@ -413,6 +413,12 @@ def test_meters_are_summed_to_the_second_and_a_shared_step_counts_once(books):
     run = run_quipu("ledger", "statement", books.database.location, "acme", "--by", "meter")
     assert run.returncode == 1 and "changes of -3" in run.stderr and "tokens\t1.375" in run.stdout
     assert books.meters(*period, "--check") == {"calls": "1", "tokens": "0.375"}
+    books.api.charge("acme", "between", 1)
+    books.api.topup("acme", "offset", 3, consistency="local")
+    books.api.charge("acme", "after", 1)
+    books.export()
+    run = run_quipu("ledger", "statement", books.database.location, "acme", "--by", "meter")
+    assert run.returncode == 1 and "changes of 0" in run.stderr
     run = run_quipu("ledger", "statement", books.database.location, "acme", "--id", "early", *FEBRUARY)
     assert (run.returncode, run.stdout) == (1, "") and 'no row with the id "early" in this period' in run.stderr
 

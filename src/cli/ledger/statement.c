@@ -29,7 +29,8 @@ struct statement {
     bool is_for_terminal;
     struct total totals[ENTRY_TYPES];
     struct statement_meters meters;
-    decimal unmetered; /* the changes that may be costs with meters, but have no rows */
+    decimal unmetered;  /* the changes that may be costs with meters, but have no rows */
+    bool has_unmetered; /* also if they cancel out */
     struct breaks breaks;
 };
 
@@ -89,8 +90,10 @@ static void add_entry(void *context, const struct lineage_row *row)
     if (s->view == SHOW_REQUEST && (!row->id || strcmp(row->id, s->id) != 0)) return;
     s->totals[summary->type].rows += lineage_row_is_counted(row);
     rows_add(&s->rows.source, &s->totals[summary->type].change, row->booking.change);
-    if (summary->type == ENTRY_UNLISTED && summary->name.seq > 1 && !json_object_get(row->detail, "of"))
+    if (summary->type == ENTRY_UNLISTED && summary->name.seq > 1 && !json_object_get(row->detail, "of")) {
         rows_add(&s->rows.source, &s->unmetered, row->booking.change);
+        s->has_unmetered |= row->booking.change != 0;
+    }
     json_t *meters = row->meters ? json_tree_read(bytes_of_text(row->meters)) : NULL;
     if ((row->meters && !json_is_array(meters)) ||
         (s->view == SHOW_METERS && !statement_meters_add(&s->meters, &s->rows.source, row, meters)))
@@ -224,7 +227,7 @@ static int print_end(struct statement *s)
         warn_of_uncertainty(r, "opening", &s->period.opening.uncertainty);
         warn_of_uncertainty(r, "closing", &s->period.closing.uncertainty);
     }
-    const bool is_incomplete = s->view == SHOW_METERS && s->unmetered != 0;
+    const bool is_incomplete = s->view == SHOW_METERS && s->has_unmetered;
     if (is_incomplete)
         (void)output_error(r->out, "the sums may be incomplete: unlisted changes of %s in all have no meters",
                            ledger_amount_text(s->unmetered).text);

@@ -16,8 +16,7 @@ MUST_USE enum turn survey_take_turn(struct exporter *e, struct source *s, struct
 /* Whether it is done, and a new one would complete another hour. */
 bool survey_is_outdated(const struct source *s);
 void survey_restart(struct source *s);
-/* After a failure of the database, which may have lost the latest commits: a survey in progress reads its pages again.
- */
+/* A survey in progress reads its pages again, since a database that has failed may have lost its latest commits. */
 void survey_rewind(struct source *s);
 
 #endif
