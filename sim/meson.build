@@ -5,7 +5,7 @@
 core_forced = static_library('core_forced',
   base_sources, force_sources, crdt_sources, keyspace_sources, journal_sources, cluster_sources, node_sources,
   access_sources, command_sources,
-  include_directories: root, dependencies: [xxhash, lz4, libm, crypt, gnutls],
+  include_directories: root, dependencies: [xxhash, lz4, libm, crypt, gnutls, unistring],
   c_args: '-DQUIPU_FORCE', build_by_default: false)
 
 sim_sources = files(
@@ -31,7 +31,7 @@ subdir('world')
 
 # The health checks need the objects of src/http. Its library would bring a second copy of the core.
 sim = static_library('sim', sim_sources, objects: http.extract_all_objects(recursive: false),
-  include_directories: root, dependencies: [xxhash, jansson, llhttp], c_args: '-DQUIPU_FORCE',
+  include_directories: root, dependencies: [xxhash, jansson, llhttp, nettle], c_args: '-DQUIPU_FORCE',
   link_with: core_forced, build_by_default: false)
 
 executable('quipu-sim', 'main.c', 'options.c', include_directories: root,

@@ -27,6 +27,9 @@ libuv = dependency('libuv')
 gnutls = dependency('gnutls')
 hiredis = dependency('hiredis', include_type: 'system')
 libcsv = meson.get_compiler('c').find_library('csv', has_headers: 'csv.h') # it has no pkg-config file
+unistring = meson.get_compiler('c').find_library('unistring', has_headers: 'unistr.h') # nor has this
+nettle = dependency('nettle')
+glib = dependency('glib-2.0', include_type: 'system')
 zlib = dependency('zlib', include_type: 'system')
 sqlite = dependency('sqlite3', include_type: 'system')
 libdl = meson.get_compiler('c').find_library('dl', required: false) # for libpq; part of libc since glibc 2.34
@@ -64,7 +67,7 @@ if not llhttp.found()
 endif
 
 # The order is the layering: a folder sees those above it in this list. The core (base to node) has no I/O.
-base = static_library('base', base_sources, include_directories: root, dependencies: xxhash)
+base = static_library('base', base_sources, include_directories: root, dependencies: [xxhash, unistring])
 crdt = static_library('crdt', crdt_sources, include_directories: root, dependencies: xxhash, link_with: base)
 libm = meson.get_compiler('c').find_library('m')
 keyspace = static_library('keyspace', keyspace_sources, include_directories: root, dependencies: [xxhash, libm],
@@ -87,7 +90,7 @@ dashboard = custom_target('dashboard', input: ['../tools/embed_page.py', 'http/r
   command: [find_program('python3'), '-B', '@INPUT0@', 'http/routes/pages.h', 'page_dashboard', '@INPUT1@',
     '@OUTPUT@'], depend_files: '../tools/embed.py')
 http = static_library('http', http_sources, openapi, dashboard, include_directories: root,
-  dependencies: [jansson, llhttp], link_with: command)
+  dependencies: [jansson, llhttp, nettle, unistring], link_with: command)
 resp = static_library('resp', resp_sources, include_directories: root, c_args: allocator_args,
   dependencies: [lua, gnutls], link_with: command)
 shell_args = ['-D_GNU_SOURCE', '-DQUIPU_VERSION="@0@"'.format(meson.project_version())]
@@ -100,7 +103,7 @@ net = static_library('net', net_sources, include_directories: root, c_args: shel
 server = static_library('server', server_sources, include_directories: root, c_args: shell_args,
   dependencies: [libuv, llhttp, xxhash, gnutls], link_with: net)
 cli = static_library('cli', cli_sources, include_directories: root, c_args: shell_args,
-  dependencies: [libuv, jansson, llhttp, hiredis, libcsv, zlib, sqlite, libdl, xxhash, gnutls], link_with: server)
+  dependencies: [libuv, jansson, llhttp, hiredis, libcsv, zlib, sqlite, libdl, xxhash, gnutls, glib], link_with: server)
 
 # Symbols are bound at the start: to bind one later puts registers on the stack, perhaps with a part of a password.
 quipu = executable('quipu', main_source, include_directories: root, c_args: '-D_GNU_SOURCE', link_with: cli,

@@ -17,7 +17,7 @@ GLIBC = (2, 34)  # the oldest that the manual promises
 STATIC_LIBRARIES = ("libcrypt.a", "libjemalloc.a")
 # The licenses of these ask only for a notice. Any other library's source goes into the source archive.
 PERMISSIVE = {"hiredis", "jansson", "jemalloc", "libffi", "libuv1", "lua-bitop", "lua-cjson", "lua5.1", "lz4",
-              "p11-kit", "sqlite3", "xxhash", "zlib"}
+              "p11-kit", "pcre2", "sqlite3", "xxhash", "zlib"}
 NOTICE = """Quipu {version} for Linux on {cpu}
 
 Run bin/quipu. You can move this folder, or link to the program from anywhere. It needs glibc {glibc} or newer.

@@ -6,6 +6,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <unistr.h>
 
 #define BUFFER_BYTES_MIN 256
 #define WIDE_BYTES_MAX 19 /* 128 bits in groups of 7 */
@@ -336,20 +337,11 @@ size_t bytes_find(struct bytes text, const char *part)
 
 size_t utf8_decode(struct bytes text, uint32_t *ret_point)
 {
-    static const uint32_t smallest[] = { 0, 0, 0x80, 0x800, 0x10000 };
-    if (text.len == 0) return 0;
-    uint8_t first = text.ptr[0];
-    size_t len = first < 0x80 ? 1 : first < 0xc0 ? 0 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : first < 0xf8 ? 4 : 0;
-    if (len == 0 || len > text.len) return 0;
-    uint32_t point = len == 1 ? first : first & (0x7fU >> len);
-    for (size_t i = 1; i < len; i++) {
-        if ((text.ptr[i] & 0xc0) != 0x80) return 0;
-        point = point << 6 | (text.ptr[i] & 0x3f);
-    }
-    if (point < smallest[len] || point > 0x10ffff) return 0;
-    if (point >= 0xd800 && point < 0xe000) return 0;
+    ucs4_t point;
+    const int len = text.len > 0 ? u8_mbtoucr(&point, text.ptr, text.len) : 0;
+    if (len <= 0) return 0;
     *ret_point = point;
-    return len;
+    return (size_t)len;
 }
 
 int hex_value(const uint8_t *digits, size_t count)

@@ -4,8 +4,10 @@
 #include "base/alloc.h"
 
 #include <inttypes.h>
+#include <nettle/base64.h>
 #include <pthread.h>
 #include <stdio.h>
+#include <unistr.h>
 
 /* The fast path */
 
@@ -325,20 +327,9 @@ void json_rewrite_integers(struct bytes json, struct buffer *out)
 /* Strings */
 
 /* The length of the first character, or 0 if it is invalid. ASCII needs no call. */
-static size_t utf8_step(struct bytes text)
-{
-    uint32_t point;
-    return text.ptr[0] < 0x80 ? 1 : utf8_decode(text, &point);
-}
-
 bool utf8_is_valid(struct bytes text)
 {
-    while (text.len > 0) {
-        size_t step = utf8_step(text);
-        if (step == 0) return false;
-        text = bytes_of(text.ptr + step, text.len - step);
-    }
-    return true;
+    return text.len == 0 || !u8_check(text.ptr, text.len);
 }
 
 static const char hex_digits[] = "0123456789abcdef";
@@ -350,7 +341,7 @@ size_t json_escape(struct buffer *out, struct bytes utf8, size_t len)
         uint8_t piece[1024], *to = piece;
         while (at < len && to + 6 <= piece + sizeof piece) {
             const uint8_t byte = utf8.ptr[at];
-            size_t step = byte < 0x80 ? 1 : utf8_step(bytes_after(utf8, at));
+            size_t step = byte < 0x80 ? 1 : utf8_decode(bytes_after(utf8, at), &(uint32_t){ 0 });
             if (step == 0 || byte < 0x20) {
                 const uint8_t code[] = { '\\', 'u', '0', '0', '0' + (byte >> 4), (uint8_t)hex_digits[byte & 15] };
                 memcpy(to, step == 0 ? (const uint8_t *)"\\ufffd" : code, sizeof code);
@@ -373,20 +364,13 @@ void json_write_text(struct buffer *out, struct bytes utf8)
     buffer_u8(out, '"');
 }
 
-static const char base64_digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/=";
-
 void base64_write(struct buffer *out, struct bytes bytes)
 {
-    for (size_t i = 0; i < bytes.len; i += 3) {
-        size_t left = bytes.len - i;
-        uint32_t group = (uint32_t)bytes.ptr[i] << 16;
-        if (left > 1) group |= (uint32_t)bytes.ptr[i + 1] << 8;
-        if (left > 2) group |= bytes.ptr[i + 2];
-        const char four[] = { base64_digits[group >> 18], base64_digits[group >> 12 & 63],
-                              base64_digits[left > 1 ? group >> 6 & 63 : 64],
-                              base64_digits[left > 2 ? group & 63 : 64] };
-        buffer_bytes(out, bytes_of(four, sizeof four));
-    }
+    const size_t len = BASE64_ENCODE_RAW_LENGTH(bytes.len);
+    uint8_t *text = len > 0 ? buffer_reserve(out, len) : NULL;
+    if (!text) return;
+    base64_encode_raw((char *)text, bytes.len, bytes.ptr);
+    out->len += len;
 }
 
 void json_write_member(struct buffer *out, const char *key, struct bytes bytes)
@@ -408,30 +392,20 @@ void json_write_name(struct buffer *out, struct bytes name)
     json_write_member(out, "name", name);
 }
 
-/* The value of a digit, 64 for anything else. */
-static uint32_t base64_digit(uint8_t byte)
-{
-    const char *at = byte ? strchr(base64_digits, byte) : NULL;
-    return at ? (uint32_t)(at - base64_digits) : 64;
-}
-
 enum err base64_read(struct bytes text, uint8_t *out, size_t cap, size_t *ret_len)
 {
-    if (text.len % 4 != 0) return ERR_INVALID;
+    struct base64_decode_ctx decoder;
     size_t len = 0;
-    for (size_t i = 0; i < text.len; i += 4) {
-        const uint8_t *four = text.ptr + i;
-        size_t padding = i + 4 < text.len || four[3] != '=' ? 0 : four[2] != '=' ? 1 : 2;
-        uint32_t group = 0;
-        for (size_t k = 0; k < 4; k++) {
-            uint32_t digit = k >= 4 - padding ? 0 : base64_digit(four[k]);
-            if (digit == 64) return ERR_INVALID;
-            group = group << 6 | digit;
-        }
-        if ((group & ((1u << (8 * padding)) - 1)) != 0) return ERR_INVALID; /* nonzero padding bits */
-        if (len + 3 - padding > cap) return ERR_TOO_LONG;
-        for (size_t k = 0; k < 3 - padding; k++) out[len++] = (uint8_t)(group >> (16 - 8 * k));
+    base64_decode_init(&decoder);
+    for (size_t i = 0; i < text.len; i++) {
+        uint8_t byte;
+        const int decoded = base64_decode_single(&decoder, &byte, (char)text.ptr[i]);
+        if (decoded < 0) return ERR_INVALID;
+        if (decoded > 0 && len == cap) return ERR_TOO_LONG;
+        if (decoded > 0) out[len++] = byte;
     }
+    /* Nettle skips white space, which would give a name several spellings. */
+    if (!base64_decode_final(&decoder) || text.len != BASE64_ENCODE_RAW_LENGTH(len)) return ERR_INVALID;
     *ret_len = len;
     return ERR_OK;
 }

@@ -22,7 +22,7 @@ from system import LOADERS, NOBODY, System
 from test_readme import shell  # noqa: F401 (fixture)
 
 AT = (int(time.time()) - 86400) * 1000
-LGPL = {"gmp", "gnutls28", "libcsv", "libidn2", "libtasn1-6", "libunistring", "libxcrypt", "nettle"}
+LGPL = {"glib2.0", "gmp", "gnutls28", "libcsv", "libidn2", "libtasn1-6", "libunistring", "libxcrypt", "nettle"}
 SCRIPT = """redis.call('SET', KEYS[1], cjson.encode({bit.bor(cjson.decode(ARGV[1]).a, 4)}), 'EX', 60)
 return redis.call('GET', KEYS[1])"""
 
