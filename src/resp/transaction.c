@@ -423,7 +423,8 @@ static bool spans_slots(const struct resp_session *s)
         const struct request q = queued_request(t, i);
         request_route_keys(&route, s, &q, t->queued[i].run);
     }
-    return key_route_verdict(route, s->service->shard_table, SPREAD_ONE_SLOT) == ROUTE_TOO_WIDE;
+    const enum key_spread widest = s->redirect.client == REDIRECT_LOCAL ? SPREAD_ONE_SHARD : SPREAD_ONE_SLOT;
+    return key_route_verdict(route, s->service->shard_table, widest) == ROUTE_TOO_WIDE;
 }
 
 /* --- Executing --- */

@@ -124,6 +124,13 @@ def test_transaction_has_one_slot(shards):
     assert client.ask_all(tagged)[-1] == b"*3\r\n:1\r\n+PONG\r\n:1\r\n"
 
 
+def test_transaction_of_a_local_connection_has_one_shard(shards):
+    client, names = raw(shards[0].nodes[0]), shards[0].keys("local")
+    start = [["QUIPU.LOCAL"], ["MULTI"], ["INCR", next(names)]]
+    assert client.ask_all([*start, ["INCR", next(names)], ["EXEC"]])[-1] == b"*2\r\n:1\r\n:1\r\n"
+    assert client.ask_all([*start, ["INCR", shards[1].key("local")], ["EXEC"]])[-1].startswith(b"-EXECABORT")
+
+
 def test_commands_without_keys_cover_one_shard(shards):
     clients, keys = [shard.nodes[0].redis(db=5) for shard in shards], [shard.key("db").encode() for shard in shards]
     for client, key in zip(clients, keys):
