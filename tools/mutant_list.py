@@ -25,6 +25,7 @@ class Mutant(NamedTuple):
     scenario: str = ""  # runs in place of the random seeds
     often: tuple[str, ...] = ()  # faults that occur once or twice a second
     includer: str = ""  # if `file` is a header: the one source file that is compiled with the mistake
+    test: str = ""  # for code outside the simulator: the process test that catches it, as FILE::TEST
 
 
 MUTANTS = (
