@@ -365,10 +365,12 @@ static enum budget_state create_budget(struct model_budget *b, const struct budg
     if (step->is_dry_run) return BUDGET_IS_CREATED;
     (void)plan_model_update(&b->plans, &b->credit, plan_call_of(step), false);
     credit_model_import_cost(&b->credit, step->period_spent);
-    credit_model_purchase(&b->credit, 0, step->amount);
+    if (step->expires_ms > 0) credit_model_grant(&b->credit, MODEL_IMPORT, step->amount, step->expires_ms);
+    if (step->expires_ms == 0) credit_model_purchase(&b->credit, MODEL_IMPORT, step->amount);
     b->unmetered += step->period_spent;
     b->imported = step->amount;
     b->imported_ms = b->credit.now_ms;
+    b->imported_end_ms = step->expires_ms;
     b->exists = true;
     return BUDGET_IS_CREATED;
 }
@@ -484,10 +486,9 @@ static void report_history(const struct budget_model *m, uint32_t budget, struct
     for (uint32_t i = 0; i < m->requests_cap; i++) report_request(m, budget, i, reply);
     if (m->budgets[budget].imported != 0) {
         buffer_text(reply, "type=topup id=import ");
-        report_amount(
-            &(struct model_amount){ true, m->budgets[budget].imported, .at_ms = m->budgets[budget].imported_ms },
-            reply);
-        end_topup(credit, 0, reply);
+        const struct model_budget *b = &m->budgets[budget];
+        report_amount(&(struct model_amount){ true, b->imported, b->imported_ms, .end_ms = b->imported_end_ms }, reply);
+        end_topup(credit, MODEL_IMPORT, reply);
     }
     for (uint32_t i = 0; i < lesser(credit->past_count, MODEL_PERIODS_MAX); i++) {
         buffer_text(reply, "type=period ");

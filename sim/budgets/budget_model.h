@@ -20,7 +20,7 @@ struct budget_model {
         struct credit_model credit;
         struct plan_model plans;
         decimal imported; /* its balance */
-        int64_t imported_ms;
+        int64_t imported_ms, imported_end_ms;
     } budgets[MODEL_BUDGETS];
     struct usage_model usage;
     struct model_request *requests; /* by number */

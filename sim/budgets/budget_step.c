@@ -189,7 +189,8 @@ static void write_plan_options(const struct budget_step_sent *step, char argumen
     if (step->updates) snprintf(arguments[ARGUMENT_UPDATE], WORD_BYTES, "true");
     if (step->is_dry_run) snprintf(arguments[ARGUMENT_DRY_RUN], WORD_BYTES, "true");
     snprintf(arguments[ARGUMENT_PERIOD_SPENT], WORD_BYTES, "%.40s", word_of_amount(step->period_spent).text);
-    snprintf(arguments[ARGUMENT_BALANCE], WORD_BYTES, "%.40s", word_of_amount(step->amount).text);
+    snprintf(arguments[step->expires_ms > 0 ? ARGUMENT_EXPIRING : ARGUMENT_BALANCE], WORD_BYTES, "%.40s",
+             word_of_amount(step->amount).text);
 }
 
 static void write_words(const struct budget_step_sent *step, struct words *w)

@@ -36,7 +36,7 @@ struct budget_step_sent {
     decimal amount;
     bool has_amount;          /* of `renew` and `revoke` */
     uint32_t revoke_id;       /* 0: none */
-    int64_t expires_ms;       /* of a top-up, which sends it in place of its ttl_ms; 0: none */
+    int64_t expires_ms;       /* of a top-up, in place of its ttl_ms, or of the balance of `import`; 0: none */
     struct model_cap cap;     /* of each budget */
     uint32_t max_holds;       /* of each budget; 0: none */
     int64_t ttl_ms;           /* 0: none */

@@ -26,6 +26,7 @@
 #define MODEL_RAISES_MAX 1024u
 #define MODEL_PURCHASES_MAX 1024u
 #define MODEL_EVERYTHING DECIMAL_MAX /* as the amount of a revocation */
+#define MODEL_IMPORT UINT32_MAX      /* as the id of a purchase or grant */
 #define MODEL_ALLOWANCE 0u           /* as the id of a grant */
 
 /* The current period's allowance, or a top-up with a TTL. */

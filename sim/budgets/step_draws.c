@@ -134,6 +134,8 @@ static struct budget_step_sent draw_import(struct budget_clients *c)
     step.is_dry_run = sim_random(s, 3) == 0;
     step.period_spent = DECIMAL_ONE * 10 * sim_random(s, 3);
     step.amount = DECIMAL_ONE * 5 * sim_random(s, 3) - 5 * DECIMAL_ONE;
+    if (step.amount == 10 * DECIMAL_ONE && !step.updates)
+        step.expires_ms = (int64_t)sim_true_ms(s) + GRANT_TTL_MS_MAX / 2;
     return step;
 }
 

@@ -14,11 +14,10 @@ static uint64_t digest_of(uint64_t id, decimal left)
 
 /* --- The model --- */
 
-/* A purchase without a number is the balance of an import. */
 static uint64_t digest_of_model(const struct credit_model *m, uint32_t number)
 {
     char id[STORED_ID_BYTES] = "import";
-    if (number > 0) snprintf(id, sizeof id, REQUEST_ID_FORMAT, number);
+    if (number != MODEL_IMPORT) snprintf(id, sizeof id, REQUEST_ID_FORMAT, number);
     return digest_of(named_topup_id(bytes_of_text(id)), credit_model_topup_left(m, number));
 }
 

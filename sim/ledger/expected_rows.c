@@ -131,10 +131,11 @@ static void add_creation(struct expected_budget *b, const struct credit_model *c
                          const struct budget_step_sent *step)
 {
     const int64_t at_ms = credit->now_ms;
-    add_row(b, STORED_PLAN, at_ms, credit_model_balance(credit) - step->amount)->is_of_import = true;
+    const decimal granted = step->expires_ms > 0 && step->expires_ms <= at_ms ? 0 : step->amount;
+    add_row(b, STORED_PLAN, at_ms, credit_model_balance(credit) - granted)->is_of_import = true;
     if (step->period_spent > 0) add_row(b, STORED_UNLISTED, at_ms, 0)->is_of_import = true;
     if (step->amount == 0) return;
-    struct expected_row *x = add_row(b, STORED_TOPUP, at_ms, step->amount);
+    struct expected_row *x = add_row(b, STORED_TOPUP, at_ms, granted);
     struct stored_row *topup = &x->row;
     snprintf(topup->id, sizeof topup->id, "import");
     topup->amount = step->amount;

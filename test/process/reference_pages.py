@@ -124,7 +124,7 @@ ARGUMENTS = {
     "quipu.budget get": "name [CAP cap] [CONSISTENCY level]",
     "quipu.budget history": "name [LIMIT count] [CURSOR cursor] [CONSISTENCY level]",
     "quipu.budget import": "name [ALLOWANCE amount] [PERIOD period] [TZ zone] [START time] [PERIOD_SPENT amount] "
-                           "[BALANCE amount] [UPDATE] [DRY_RUN]",
+                           "[BALANCE amount] [EXPIRING amount EXPIRES_AT time] [UPDATE] [DRY_RUN]",
     "quipu.budget info": "name [CAP cap] [CONSISTENCY level]",
     "quipu.budget list": "[MATCH pattern] [PREFIX prefix] [BELOW amount] [LIMIT count] [CURSOR cursor] "
                          "[CONSISTENCY level]",

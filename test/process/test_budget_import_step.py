@@ -119,3 +119,18 @@ def test_update_and_dry_run_are_booleans_or_flags(node):
     assert http.call("import", "a", **ROW, update=False, dry_run=False) == "created"
     assert http.call("import", "a", **PLAN | {"allowance": 1}, update=False) == "unchanged"
     assert http.available("a") == 350
+
+
+def test_imported_credit_can_expire(api, send, clock):  # noqa: F811
+    pack, longest = {"expiring": 30, "expires_at": "2031-01-20T00:00:00Z"}, "n" * 245
+    assert [send("pack", **pack), send(longest, balance=5, **pack), send("pack", **pack)] == [
+        "created", "created", "unchanged"]
+    assert send("over", expiring=30, expires_at="2020-01-01") == "created"
+    assert [api.available(name) for name in ("pack", longest, "over")] == [30, 35, 0]
+    assert sorted(row["id"] for row in api.history(longest)) == ["import", "import:expiring"]
+    assert [send("bare"), send("bare", **pack)] == ["created", "uncredited"]
+    clock.move_to("2031-01-20T00:01")
+    assert [send("pack", **pack), api.available("pack"), api.available(longest)] == ["unchanged", 0, 5]
+    for half in pack:
+        with fails("need each other"):
+            api.call("import", "other", **{half: pack[half]})

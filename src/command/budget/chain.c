@@ -327,7 +327,8 @@ void chain_add_credit(struct chain *chain, enum ledger_type type, const struct c
     if (!is_writable(chain)) return;
     const struct budget_call *call = run_of(chain)->call;
     struct ledger_row row = begin_step_row(chain, type);
-    if (row.id.len == 0) row.id = bytes_of_text(call->step->name); /* that of an imported balance */
+    if (row.id.len == 0) /* an import names its top-ups itself */
+        row.id = bytes_after(credit->request, chain->balance->name.len + strlen(REQUEST_INFIX));
     row.has_amount = type != LEDGER_REVOKE || call->arguments[ARGUMENT_AMOUNT].ptr;
     row.amount = type == LEDGER_REVOKE ? call->amount : credit->amount;
     add_detail(chain, "revoke_id", call->arguments[ARGUMENT_REVOKE_ID]);

@@ -6,7 +6,8 @@
 #include "command/meter/calendar.h"
 #include "command/meter/usage_range.h"
 
-#define IMPORTED_TOPUP REQUEST_INFIX "import"
+/* The names of an import's top-ups. The first shows that the budget has got its imported credit. */
+static const char *const imported_topups[] = { REQUEST_INFIX "import", REQUEST_INFIX "import:expiring" };
 
 /* --- Arguments. One that is missing leaves the result as it is. --- */
 
@@ -98,9 +99,31 @@ struct imported_row {
     bool has_plan, updates, is_dry_run;
     struct plan_change request, plan; /* before and after it was resolved */
     decimal period_spent;
-    struct credit balance;
-    struct key_room room; /* for balance.request */
+    struct credit topups[2]; /* those that are not 0: the balance, and the credit that expires */
+    struct key_room rooms[2];
+    uint32_t topups_count;
 };
+
+static void add_topup(struct balance *b, struct imported_row *row, decimal amount, int64_t end_ms)
+{
+    if (amount == 0) return;
+    const uint32_t i = row->topups_count++;
+    row->topups[i] =
+        (struct credit){ "topup", name_join(b->name, imported_topups[i], &row->rooms[i]), amount, .end_ms = end_ms };
+}
+
+static void read_topups(struct balance *b, struct imported_row *row)
+{
+    struct budget_run *r = b->run;
+    const struct bytes *arguments = r->call->arguments;
+    decimal balance = 0, expiring = 0;
+    run_read_amount(r, arguments[ARGUMENT_BALANCE], "balance", true, &balance);
+    run_read_amount(r, arguments[ARGUMENT_EXPIRING], "value of expiring", false, &expiring);
+    if (!arguments[ARGUMENT_EXPIRING].ptr != !arguments[ARGUMENT_EXPIRES_AT].ptr)
+        (void)run_refuse(r, REFUSAL_INVALID, "expiring and expires_at need each other");
+    add_topup(b, row, balance, 0);
+    add_topup(b, row, expiring, r->call->end_ms);
+}
 
 static void read_row(struct balance *b, struct imported_row *row)
 {
@@ -109,9 +132,8 @@ static void read_row(struct balance *b, struct imported_row *row)
     const bool has_stored_plan = credits_current_period(&b->terms.credits) != NULL;
     row->updates = arguments[ARGUMENT_UPDATE].ptr != NULL;
     row->is_dry_run = arguments[ARGUMENT_DRY_RUN].ptr != NULL;
-    row->balance = (struct credit){ "topup", .request = name_join(b->name, IMPORTED_TOPUP, &row->room) };
     run_read_amount(r, arguments[ARGUMENT_PERIOD_SPENT], "value of period_spent", false, &row->period_spent);
-    run_read_amount(r, arguments[ARGUMENT_BALANCE], "balance", true, &row->balance.amount);
+    read_topups(b, row);
     for (enum budget_argument i = ARGUMENT_ALLOWANCE; i <= ARGUMENT_START; i++)
         row->has_plan |= arguments[i].ptr != NULL;
     if (!row->has_plan) return;
@@ -139,9 +161,10 @@ static enum budget_state create(struct balance *b, struct imported_row *row)
     chain_add_plan(row->chain);
     if (row->period_spent > 0) balance_add_imported_cost(b, row->period_spent);
     chain_add_unlisted(row->chain);
-    if (row->balance.amount == 0) return BUDGET_IS_CREATED;
-    balance_add_credit(b, &row->balance);
-    chain_add_credit(row->chain, LEDGER_TOPUP, &row->balance);
+    for (const struct credit *topup = row->topups; topup < row->topups + row->topups_count; topup++) {
+        balance_add_credit(b, topup);
+        chain_add_credit(row->chain, LEDGER_TOPUP, topup);
+    }
     return BUDGET_IS_CREATED;
 }
 
@@ -160,7 +183,7 @@ static enum budget_state import_row(struct balance *b, struct imported_row *row)
     if (!balance_has_contents(b)) return create(b, row);
     if (row->updates) return update(b, row);
     const bool lacks_balance =
-        row->balance.amount != 0 && !balance_knows_credit(b->run, b->name, "topup", row->balance.request);
+        row->topups_count > 0 && !balance_knows_credit(b->run, b->name, "topup", row->topups[0].request);
     return lacks_balance ? BUDGET_IS_UNCREDITED : BUDGET_IS_UNCHANGED;
 }
 

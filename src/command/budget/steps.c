@@ -27,7 +27,7 @@ const struct budget_step budget_steps[BUDGET_ACTIONS] = {
     [BUDGET_HISTORY] = { "history", NAMES_ONE, RESULT_PAGE, .optional = PAGING },
     [BUDGET_IMPORT] = { "import", NAMES_ONE, RESULT_STATE, .writes = true,
                         .optional = BIT(ALLOWANCE) | BIT(PERIOD) | BIT(ZONE) | BIT(START) | BIT(PERIOD_SPENT) |
-                                    BIT(BALANCE) | BIT(UPDATE) | BIT(DRY_RUN) },
+                                    BIT(BALANCE) | BIT(EXPIRING) | BIT(EXPIRES_AT) | BIT(UPDATE) | BIT(DRY_RUN) },
     [BUDGET_TAKE_OVER] = { "take-over", NAMES_NONE, RESULT_STATE, BIT(FROM) | BIT(TO),
                            BIT(FORCE) | BIT(CHECKPOINT) | BIT(MATCH) | BIT(CURSOR), .writes = true },
 };

@@ -26,6 +26,7 @@
     X(TO, "to")                                                                                                        \
     X(PERIOD_SPENT, "period_spent")                                                                                    \
     X(BALANCE, "balance")                                                                                              \
+    X(EXPIRING, "expiring")                                                                                            \
     X(UPDATE, "update")                                                                                                \
     X(DRY_RUN, "dry_run")                                                                                              \
     X(FORCE, "force")                                                                                                  \
