@@ -77,7 +77,7 @@ static bool import_budget(void *context, const struct whole_budget *budget)
     struct budget_tagger tagger = { .parts = 1 };
     if (budget_tagger_rename(&tagger, &t->file, budget) == ERR_OK) REQUIRE(tagger.budget.count == budget->count);
     budget_tagger_release(&tagger);
-    budget_writer_add(&t->writer, budget);
+    budget_writer_add(&t->writer, budget, false);
     return budget_writer_flush(&t->writer);
 }
 

@@ -3,8 +3,8 @@
  * must have distinct names and canonical amounts. The input is also a name, which must survive `budget list`. */
 #include "cli/budgets/budget_reader.h"
 #include "cli/commands/budget_rows.h"
-#include "cli/transfer/row_reader.h"
 #include "fuzz/harness.h"
+#include "fuzz/table_feed.h"
 #include "http/json.h"
 
 static void check_amount(struct bytes text)
@@ -28,6 +28,8 @@ static void check_rows(const struct budget_table *t)
         check_amount(values.items[BUDGET_COLUMN_ALLOWANCE]);
         check_amount(values.items[BUDGET_COLUMN_PERIOD_SPENT]);
         check_amount(values.items[BUDGET_COLUMN_BALANCE]);
+        check_amount(values.items[BUDGET_COLUMN_EXPIRING]);
+        REQUIRE(!values.items[BUDGET_COLUMN_EXPIRING].len == !values.items[BUDGET_COLUMN_EXPIRES_AT].len);
         for (const struct import_row *earlier = t->rows; earlier < row; earlier++)
             REQUIRE(earlier->outcome == IMPORT_REFUSED ||
                     !bytes_equal(name, budget_table_values(t, earlier).items[BUDGET_COLUMN_NAME]));
@@ -36,16 +38,9 @@ static void check_rows(const struct budget_table *t)
 
 static bool parse(struct budget_reader *r, struct bytes text, size_t step)
 {
-    struct row_reader reader;
-    bool ok = true;
-    budget_reader_start(r);
-    row_reader_init(&reader, &r->input, NULL);
-    for (size_t at = 0; ok && at < text.len; at += step)
-        ok = row_reader_feed(&reader, bytes_of(text.ptr + at, lesser(text.len - at, step)));
-    ok = ok && row_reader_feed(&reader, bytes_of_text(""));
-    REQUIRE(ok == (r->input.error[0] == '\0' && r->failure[0] == '\0'));
-    row_reader_release(&reader);
-    return ok;
+    r->times.now_ms = INT64_C(1900000000000);
+    budget_reader_init(r);
+    return table_feed(&r->table, text, step);
 }
 
 static void check_file(struct budget_reader whole, struct bytes input)
@@ -53,8 +48,8 @@ static void check_file(struct budget_reader whole, struct bytes input)
     struct budget_reader chunked = whole;
     const bool ok = parse(&whole, input, input.len);
     REQUIRE(ok == parse(&chunked, input, 1 + input.len % 7));
-    REQUIRE(!ok || bytes_equal(buffer_view(&whole.table.text), buffer_view(&chunked.table.text)));
-    check_rows(&whole.table);
+    REQUIRE(!ok || bytes_equal(buffer_view(&whole.budgets.text), buffer_view(&chunked.budgets.text)));
+    check_rows(&whole.budgets);
     budget_reader_release(&whole);
     budget_reader_release(&chunked);
 }
@@ -73,9 +68,9 @@ static void check_listed_name(struct bytes name)
     budget_rows_add(&rows, budget);
     REQUIRE(!rows.failed && budget_rows_print(&budget_steps[BUDGET_LIST], buffer_view(&rows), REPORT_CSV, &out));
     buffer_release(&rows);
-    REQUIRE(parse(&r, buffer_view(&out.text), out.text.len) && r.table.count == 1);
-    REQUIRE(r.table.rows->outcome != IMPORT_REFUSED);
-    REQUIRE(bytes_equal(name, budget_table_values(&r.table, r.table.rows).items[BUDGET_COLUMN_NAME]));
+    REQUIRE(parse(&r, buffer_view(&out.text), out.text.len) && r.budgets.count == 1);
+    REQUIRE(r.budgets.rows->outcome != IMPORT_REFUSED);
+    REQUIRE(bytes_equal(name, budget_table_values(&r.budgets, r.budgets.rows).items[BUDGET_COLUMN_NAME]));
     budget_reader_release(&r);
     buffer_release(&out.text);
     buffer_release(&coded);
@@ -86,9 +81,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct bytes input = bytes_of(data, size);
     check_file((struct budget_reader){ 0 }, input);
-    check_file((struct budget_reader){ .input.skip = size % 3,
-                                       .amounts.decimal_mark = size % 2 ? '.' : ',',
-                                       .date_order = (enum date_order)(size % 4) },
+    check_file((struct budget_reader){ .table.options = { .skip = size % 3,
+                                                          .decimal_mark = size % 2 ? '.' : ',',
+                                                          .times.order = (enum date_order)(size % 4) } },
                input);
     check_listed_name(input);
     return 0;

@@ -3,10 +3,10 @@
  * a name template for the rest. Parsing must not depend on chunk boundaries or on gzip, a node must accept the form of
  * every event, and jansson must agree on what is a JSON object. */
 #include "cli/meters/event_reader.h"
-#include "cli/transfer/cell.h"
-#include "cli/transfer/row_reader.h"
+#include "cli/table/amount.h"
 #include "command/meter/calendar.h"
 #include "fuzz/harness.h"
+#include "fuzz/table_feed.h"
 #include "http/json.h"
 #include "node/meters.h"
 
@@ -41,27 +41,19 @@ static bool collect(void *context, const struct event_row *row)
     return true;
 }
 
-static void inform(void *context, const char *label, struct bytes text)
+static struct event_reader reader_of_amounts(const char *column)
 {
-    buffer_text(context, label);
-    buffer_string(context, text);
+    struct event_reader r = { .consume = collect };
+    event_columns_init(&r.columns, column, NULL, NULL);
+    return r;
 }
 
-static bool parse(struct event_reader events, struct bytes text, size_t step, struct buffer *rows)
+static bool parse(struct event_reader r, struct bytes text, size_t step, struct buffer *rows)
 {
-    struct row_reader reader;
-    bool ok = true;
-    events.consume = collect;
-    events.inform = inform;
-    events.input.context = rows;
-    event_reader_start(&events);
-    row_reader_init(&reader, &events.input, NULL);
-    for (size_t at = 0; ok && at < text.len; at += step)
-        ok = row_reader_feed(&reader, bytes_of(text.ptr + at, text.len - at < step ? text.len - at : step));
-    ok = ok && row_reader_feed(&reader, bytes_of_text(""));
-    REQUIRE(ok == (events.input.error[0] == '\0'));
-    row_reader_release(&reader);
-    event_reader_release(&events);
+    r.context = rows;
+    event_reader_init(&r);
+    const bool ok = table_feed(&r.table, text, step);
+    event_reader_release(&r);
     return ok;
 }
 
@@ -77,9 +69,12 @@ static void check_file(struct event_reader options, struct bytes input)
 static void check_template(struct bytes input)
 {
     const uint8_t *end = input.len > 0 ? memchr(input.ptr, '\n', input.len) : NULL;
-    struct event_reader r = { .times.zone = &berlin, .input = { .is_growing = input.len % 2, .skip = input.len % 3 } };
-    if (!end || name_template_parse(bytes_of(input.ptr, (size_t)(end - input.ptr)), &r.options)) return;
-    if (memchr(input.ptr, '.', (size_t)(end - input.ptr))) r.options.titles[ROLE_AMOUNT] = bytes_of_text("data.n.0");
+    if (!end) return;
+    const struct bytes name_template = bytes_of(input.ptr, (size_t)(end - input.ptr));
+    struct event_reader r = reader_of_amounts(bytes_find(name_template, ".") < name_template.len ? "data.n.0" : NULL);
+    r.table.options = (struct table_options){ .skip = input.len % 3, .times.zone = &berlin };
+    r.table.end = input.len % 2 ? END_OF_OPEN_FILE : END_OF_PIPE;
+    if (name_template_parse(name_template, &r.columns)) return;
     check_file(r, bytes_after(input, (size_t)(end - input.ptr) + 1));
 }
 
@@ -92,8 +87,8 @@ static void check_gzip(struct bytes input)
     z.avail_out = (uInt)(2 * input.len + 64);
     z.next_out = buffer_reserve(&packed, z.avail_out);
     REQUIRE(z.next_out && deflate(&z, Z_FINISH) == Z_STREAM_END && deflateEnd(&z) == Z_OK);
-    REQUIRE(parse((struct event_reader){ 0 }, input, input.len, &plain_rows) ==
-            parse((struct event_reader){ 0 }, bytes_of(packed.ptr, z.total_out), 1 + input.len % 7, &packed_rows));
+    REQUIRE(parse(reader_of_amounts(NULL), input, input.len, &plain_rows) ==
+            parse(reader_of_amounts(NULL), bytes_of(packed.ptr, z.total_out), 1 + input.len % 7, &packed_rows));
     REQUIRE(bytes_equal(buffer_view(&plain_rows), buffer_view(&packed_rows)));
     buffer_release(&packed);
     buffer_release(&plain_rows);
@@ -104,7 +99,7 @@ static void check_gzip(struct bytes input)
 static void check_json(struct bytes input)
 {
     struct json_cells cells = { 0 };
-    struct row_cells row;
+    struct cells row;
     json_error_t error;
     if (input.len == 0 || memchr(input.ptr, 0, input.len)) return;
     json_t *root = json_loadb((const char *)input.ptr, input.len, JSON_ALLOW_NUL, &error);
@@ -119,34 +114,46 @@ static void check_json(struct bytes input)
 /* A time that needs no option keeps its meaning with --tz, and means the same in RFC 3339 and to a node. */
 static void check_time(struct bytes input)
 {
-    struct event_time plain, zoned, again;
+    struct cell_time plain, zoned, again;
     struct parsed_time by_node;
-    const char *zoned_reason = event_time_read(input, &(struct time_rules){ .zone = &berlin }, &zoned);
-    if (event_time_read(input, &(struct time_rules){ 0 }, &plain)) return;
+    const char *zoned_reason = cell_time_parse(input, &(struct time_rules){ .zone = &berlin }, &zoned);
+    if (cell_time_parse(input, &(struct time_rules){ 0 }, &plain)) return;
     REQUIRE(!zoned_reason && zoned.ms == plain.ms);
+    if (plain.ms >= YEAR_10000_MS) return;
     const struct time_text text = calendar_format(plain.ms, 0);
-    REQUIRE(!event_time_read(bytes_of_text(text.text), &(struct time_rules){ 0 }, &again) && again.ms == plain.ms);
+    REQUIRE(!cell_time_parse(bytes_of_text(text.text), &(struct time_rules){ 0 }, &again) && again.ms == plain.ms);
     if (!cell_is_numeric(input) && calendar_parse(input, &by_node) && !by_node.is_local)
         REQUIRE(by_node.ms == plain.ms);
+}
+
+/* An amount that needs no option has the same value in every style that accepts it without one. */
+static void check_styles(struct bytes input)
+{
+    struct cell_amount first = { 0 }, amount;
+    bool has_first = false;
+    for (unsigned bits = 0; bits < 8; bits++) {
+        if (amount_parse(input, (struct number_style){ 0, bits & 1, bits & 2, bits & 4 }, &amount)) continue;
+        REQUIRE(!has_first || amount.value == first.value);
+        first = amount;
+        has_first = true;
+    }
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct bytes input = bytes_of(data, size);
-    const uint8_t mark = size % 2 ? '.' : ',';
-    struct cell_number room;
-    struct bytes amount;
-    check_file((struct event_reader){ 0 }, input);
-    check_file((struct event_reader){ .times = { .zone = &berlin, .order = (enum date_order)(size % 4) },
-                                      .amounts.decimal_mark = mark,
-                                      .default_amount = bytes_of_text("1"),
-                                      .default_time = bytes_of_text("2030-01-31"),
-                                      .source = bytes_of_text("web") },
-               input);
+    struct event_reader r = reader_of_amounts(NULL);
+    check_file(r, input);
+    r.table.options = (struct table_options){ .decimal_mark = size % 2 ? '.' : ',',
+                                              .times = { &berlin, .order = (enum date_order)(size % 4) } };
+    r.default_amount = bytes_of_text("1");
+    r.default_time = bytes_of_text("2030-01-31");
+    r.source = bytes_of_text("web");
+    check_file(r, input);
     check_template(input);
     check_gzip(input);
     check_json(input);
     check_time(input);
-    if (!cell_read_grouped(input, mark, &room, &amount)) check_amount(amount);
+    check_styles(input);
     return 0;
 }

@@ -1,15 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The input is read as a file, as a Redis URL, as a cluster's reply, and as a name and field to export. Parsing must
  * not depend on chunk boundaries, and every row must survive export and import in each format. */
-#include "cli/transfer/cell.h"
+#include "cli/transfer/key_reader.h"
 #include "cli/transfer/redis_url.h"
-#include "cli/transfer/row_reader.h"
 #include "cli/transfer/row_writer.h"
 #include "cli/transfer/shard_map.h"
 #include "fuzz/harness.h"
+#include "fuzz/table_feed.h"
 #include "os/text.h"
-
-static bool reads_all_types;
 
 static bool record(void *context, const struct row *row)
 {
@@ -26,26 +24,13 @@ static bool record(void *context, const struct row *row)
     return true;
 }
 
-static void check_warning(void *context, uint64_t line, const char *message)
+static bool parse(struct key_reader r, struct bytes text, size_t step, row_consumer *consume, struct buffer *rows)
 {
-    (void)context;
-    REQUIRE(line > 0 && message[0] != '\0');
-    for (const char *at = message; *at; at++) REQUIRE((uint8_t)*at >= ' ');
-}
-
-static bool parse(struct bytes text, size_t step, row_consumer *consume, struct buffer *rows)
-{
-    struct input in = {
-        .consume = consume, .warn = check_warning, .context = rows, .reads_all_types = reads_all_types
-    };
-    struct row_reader reader;
-    bool ok = true;
-    row_reader_init(&reader, &in, NULL);
-    for (size_t at = 0; ok && at < text.len; at += step)
-        ok = row_reader_feed(&reader, bytes_of(text.ptr + at, text.len - at < step ? text.len - at : step));
-    ok = ok && row_reader_feed(&reader, bytes_of_text(""));
-    REQUIRE(ok == (in.error[0] == '\0'));
-    row_reader_release(&reader);
+    r.consume = consume;
+    r.context = rows;
+    key_reader_init(&r);
+    const bool ok = table_feed(&r.table, text, step);
+    key_reader_release(&r);
     return ok;
 }
 
@@ -62,11 +47,11 @@ static bool round_trip(void *context, const struct row *row)
 {
     for (enum file_format format = FILE_JSONL; format <= FILE_TSV; format++) {
         struct buffer text = { 0 }, expected = { 0 }, found = { 0 };
-        const struct row_layout layout = { format, reads_all_types };
-        row_write_header(&text, layout);
-        row_write(&text, layout, row);
+        row_write_header(&text, format);
+        row_write(&text, format, row);
         check_printable(buffer_view(&text));
-        REQUIRE(record(&expected, row) && parse(buffer_view(&text), text.len, record, &found));
+        REQUIRE(record(&expected, row) &&
+                parse((struct key_reader){ 0 }, buffer_view(&text), text.len, record, &found));
         REQUIRE(bytes_equal(buffer_view(&expected), buffer_view(&found)));
         buffer_release(&text);
         buffer_release(&expected);
@@ -104,14 +89,15 @@ static void read_shard_map(struct bytes input)
     shard_map_release(&map);
 }
 
-static void check_rows(struct bytes input)
+static void check_rows(struct key_reader options, struct bytes input)
 {
     struct buffer whole = { 0 }, chunked = { 0 };
-    REQUIRE(parse(input, input.len, round_trip, &whole) == parse(input, 1 + input.len % 7, record, &chunked));
+    REQUIRE(parse(options, input, input.len, round_trip, &whole) ==
+            parse(options, input, 1 + input.len % 7, record, &chunked));
     REQUIRE(bytes_equal(buffer_view(&whole), buffer_view(&chunked)));
     if (input.len > 0 && input.len <= NAME_BYTES_MAX) {
         struct row row = { .type = DATA_HASH, .name = input, .field = bytes_of(input.ptr, input.len / 2) };
-        if (reads_all_types) row_set_value(&row, bytes_of(input.ptr + input.len / 2, input.len - input.len / 2));
+        if (options.has_types) row_set_value(&row, bytes_of(input.ptr + input.len / 2, input.len - input.len / 2));
         round_trip(&whole, &row);
     }
     buffer_release(&whole);
@@ -123,10 +109,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const struct bytes input = bytes_of(data, size);
     struct buffer text = { 0 };
     struct redis_url url;
-    reads_all_types = false;
-    check_rows(input);
-    reads_all_types = true;
-    check_rows(input);
+    check_rows((struct key_reader){ 0 }, input);
+    check_rows((struct key_reader){ .table = { .options = { .skip = size % 3, .decimal_mark = size % 2 ? '.' : ',' },
+                                               .end = (enum table_end)(size / 2 % 3) },
+                                    .has_types = true },
+               input);
     read_shard_map(input);
     buffer_bytes(&text, input);
     buffer_u8(&text, '\0');

@@ -167,12 +167,11 @@ static bool call_node(const struct options *o, const struct output *out, const s
 bool ask_shards(const struct options *o, const struct output *out, uint32_t timeout_ms)
 {
     if (o->shards->is_known) return true;
-    bool is_old_node = false; /* releases before 0.5.0 have no shards */
-    const struct question q = { &o->node, .path = "/v1/shards", .timeout_ms = timeout_ms, .missing = &is_old_node };
+    const struct question q = { &o->node, .path = "/v1/shards", .timeout_ms = timeout_ms };
     struct answer answer = { 0 };
     if (!call_node(o, out, &q, &answer)) return false;
     json_t *map = has_status(out, &q, &answer, 200) ? read_body(out, &q, &answer) : NULL;
-    const enum err err = map || is_old_node ? shard_set_read(o->shards, map, &o->node) : ERR_IO;
+    const enum err err = map ? shard_set_read(o->shards, map, &o->node) : ERR_IO;
     if (err == ERR_INVALID) (void)ask_report_unexpected(out, &o->node);
     if (err == ERR_NOMEM) output_error(out, "%s", err_text(err));
     json_decref(map);

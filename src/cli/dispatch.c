@@ -76,11 +76,11 @@ static const struct subcommand subcommands[] = {
       "  quipu record --file corrected.csv --replace --month 2026-11\n"
       "  quipu record --file a.jsonl.gz --name 'ai:{subject}' --amount-column data.n\n" },
     { "usage", "[GLOB]", subcommand_usage, 0, INT_MAX, ON_KEYS, "print the sums of meters over a range of time",
-      "TIME is a date, RFC 3339 or Unix milliseconds, and a whole minute unless --round is given. With --complete, "
-      "--last ends with the last "
-      "whole hour, or day under --by day.",
+      "TIME is a date, RFC 3339 or Unix milliseconds, and a whole minute unless --round is given. For a range that has "
+      "ended, the command waits until the sums are final. With --complete, --last ends with the last whole hour, or "
+      "day under --by day.",
       "  quipu usage usage:acme --last 24h --by hour\n"
-      "  quipu usage 'usage:*' --month 2026-12 --complete --format csv\n" },
+      "  quipu usage 'usage:*' --month 2026-12 --format csv\n" },
     { "accept-usage", "", subcommand_accept_usage, 0, 0, ON_NODE, "accept sums that may lack or repeat events",
       "A member that is lost while it is cut off may take events with it. After a long partition, a resent step or "
       "event may have counted on both sides. Status then shows the range of time, and usage is not complete. Resend "
@@ -96,8 +96,9 @@ static const struct subcommand subcommands[] = {
       "held; so does charge unless it is spent. A top-up with --ttl expires, and revoke takes back what is left of the "
       "top-up with that id. Set gives a budget an allowance per hour, day, week, month, quarter or year; the current "
       "plan runs until a future --start. List takes a prefix or pattern. Import creates budgets from a CSV, TSV or "
-      "JSON Lines file, or - for standard input, with the columns name, allowance, period, tz, start, period_spent and "
-      "balance. It writes nothing if a row is invalid, and is safe to repeat. Take-over makes the region of --node the "
+      "JSON Lines file, or - for standard input, with the columns name, allowance, period, tz, start, period_start, "
+      "period_end, period_spent, balance and expires_at. It writes nothing if a row is invalid, and is safe to repeat. "
+      "Take-over makes the region of --node the "
       "home of the budgets of another region, and needs the admin role.",
       "  quipu budget topup acme 100 --id payment-1\n"
       "  quipu budget reserve acme acme:2026-12 3.50 --cap 0,50 --id job-1 --ttl 60s\n"
@@ -160,17 +161,19 @@ static const struct subcommand subcommands[] = {
       "  quipu top 'limit:*' --sort rejections\n" },
     { "import", "[FILE|URL]", subcommand_import, 0, 1, ON_KEYS | TAKES_TYPES,
       "load a CSV, TSV or JSON Lines file, or copy from Redis",
-      "The rows of a file, or of standard input, are added to the counters. A URL has the form "
-      "redis://HOST:PORT/DB, or rediss:// for TLS.",
+      "The numbers in a file, or in standard input, are added to the counters. Budgets, meters and other types need "
+      "--set if their key exists. A URL has the form redis://HOST:PORT/DB, or rediss:// for TLS. All types are "
+      "imported, unless --types selects some. The exit status is 1 if anything that is selected is left out.",
       "  quipu import counters.csv\n"
       "  quipu import --merge lost.jsonl\n"
       "  quipu import redis://10.0.0.9:6379 --match 'usage:*' --dry-run\n" },
     { "export", "", subcommand_export, 0, 0, CONNECTS | TAKES_DB | TAKES_TYPES,
-      "write counters, hashes and budgets to standard output",
-      "Without --db, all databases are exported. With --from, no node is contacted and nothing is changed. Keys keep "
+      "write all keys and budgets to standard output",
+      "Without --db and --types, all databases and types are exported. With --from, no node is contacted and nothing "
+      "is changed. Keys keep "
       "their expiry times, so those that have expired since the backup are omitted.",
-      "  quipu export --from counters.tar --types all --match 'usage:*' > lost.jsonl\n"
-      "  quipu export --types all > keys.jsonl\n"
+      "  quipu export --from counters.tar --match 'usage:*' > lost.jsonl\n"
+      "  quipu export > keys.jsonl\n"
       "  quipu export --format csv --match '*:acme'\n" },
     { "peers", "", subcommand_peers, 0, 0, ON_NODE, "list the node's connected peers",
       "In a sharded cluster, these are the other nodes of its shard.", "  quipu peers --node 10.0.0.1\n" },

@@ -16,24 +16,21 @@
 
 #define LOGIN_TEXT_BYTES_MAX (64u << 10)
 
-bool login_find_password(struct bytes text, struct line *ret_line)
+struct line login_find_password(struct bytes text)
 {
-    for (struct bytes rest = text; lines_next(&rest, ret_line);) {
-        const struct bytes t = ret_line->text;
-        size_t at = 0;
-        while (at < t.len && t.ptr[at] == '#') at++;
-        if (at < t.len && t.ptr[at] != ' ' && t.ptr[at] != '\t') return true;
+    for (struct line line; lines_next(&text, &line);) {
+        struct bytes rest = line.text;
+        while (bytes_take_byte(&rest, '#')) continue;
+        if (rest.len > 0 && rest.ptr[0] != ' ' && rest.ptr[0] != '\t') return line;
     }
-    if (!lines_next(&text, ret_line)) *ret_line = (struct line){ 0 };
-    return false;
+    return (struct line){ 0 };
 }
 
-/* Whether the password's line is complete; a terminal has no comments. */
+/* Whether the password's line is complete. A terminal gives one line. */
 static bool has_password(struct bytes text, bool is_terminal)
 {
-    struct line line;
     while (text.len > 0 && text.ptr[text.len - 1] != '\n') text.len--;
-    return text.len > 0 && (is_terminal || login_find_password(text, &line));
+    return text.len > 0 && (is_terminal || login_find_password(text).text.len > 0);
 }
 
 /* Reads from standard input, with echo off on a terminal. */
@@ -94,28 +91,21 @@ static bool is_rejected(const struct options *o)
     return answer.status == 401;
 }
 
-/* Blanks may be part of a password, and release 0.2.0 hashes the first line verbatim. If the file can be read in
- * several ways, the node decides which one is right. ERR_NOT_FOUND: the file is empty and the node requires a login. */
-static enum err choose_password(struct options *o, struct bytes text, struct buffer *field)
+/* If the node rejects a password that the user may have meant otherwise, this explains how the file was read. */
+static enum err use_password(struct options *o, struct bytes text, struct buffer *field)
 {
-    struct line line, first = { 0 };
-    (void)login_find_password(text, &line);
-    (void)lines_next(&text, &first);
-    const struct bytes readings[] = { line.text, line.padded, first.verbatim };
-    enum err err = login_set_password(o, bytes_of_text(o->user), readings[0], field);
-    for (size_t i = 1; err == ERR_OK && i < sizeof readings / sizeof *readings; i++) {
-        if (bytes_equal(readings[i], readings[i - 1])) continue;
-        if (!is_rejected(o)) break;
-        err = login_set_password(o, bytes_of_text(o->user), readings[i], field);
-    }
-    return err == ERR_OK && line.padded.len == 0 && is_rejected(o) ? ERR_NOT_FOUND : err;
+    const struct line line = login_find_password(text);
+    const enum err err = login_set_password(o, bytes_of_text(o->user), line.text, field);
+    const bool is_doubtful = line.text.len == 0 || line.text.len != line.padded.len;
+    if (err != ERR_OK || !is_doubtful || !is_rejected(o)) return err;
+    return line.text.len == 0 ? ERR_NOT_FOUND : ERR_DENIED;
 }
 
 static enum err use_token(struct options *o, struct bytes text, struct buffer *field)
 {
-    struct line line;
     struct bytes user, password;
-    if (!login_find_password(text, &line) || !token_split(line.text, &user, &password)) return ERR_INVALID;
+    const struct bytes token = login_find_password(text).text;
+    if (token.len == 0 || !token_split(token, &user, &password)) return ERR_INVALID;
     return login_set_password(o, user, password, field);
 }
 
@@ -127,15 +117,19 @@ static bool read_password(const struct output *out, struct options *o, struct bu
     enum err err = path ? file_read_whole(path, LOGIN_TEXT_BYTES_MAX, &text) : read_without_echo(&text);
     const bool is_utf16 = lines_are_utf16(buffer_view(&text));
     if (err == ERR_OK)
-        err = is_utf16 ? ERR_INVALID : (o->token_file ? use_token : choose_password)(o, buffer_view(&text), ret_memory);
+        err = is_utf16 ? ERR_INVALID : (o->token_file ? use_token : use_password)(o, buffer_view(&text), ret_memory);
     if (err != ERR_OK) {
         const char *reason = err == ERR_IO ? strerror(errno) : err_text(err);
-        if (err == ERR_NOT_FOUND) reason = "the file is empty; put the password on its first line";
+        if (err == ERR_NOT_FOUND)
+            reason = "the file is empty, or has only comments; put the password on its first line";
+        if (err == ERR_DENIED)
+            reason = "the node has rejected the password without the blanks around it; if those are part of it, "
+                     "give the user a password that has none";
         if (err == ERR_INVALID) reason = is_utf16 ? LINES_UTF16_ERROR : "expected a token from quipu create-token";
         if (path)
             output_error(out, "%s file %s: %s", o->token_file ? "token" : "password", path, reason);
         else
-            output_error(out, "no password was entered");
+            output_error(out, "%s", err == ERR_DENIED ? reason : "no password was entered");
     }
     secret_release(&text);
     return err == ERR_OK;
@@ -163,18 +157,16 @@ int subcommand_hash_password(const struct options *o, struct output *out)
     char hash[PASSWORD_HASH_BYTES];
     const struct id128 salt = entropy_id();
     enum err err = read_without_echo(&text);
-    struct line line;
-    const bool is_found = login_find_password(buffer_view(&text), &line);
-    if (err == ERR_OK) err = password_hash(line.padded, salt.bytes, hash);
+    const struct line line = login_find_password(buffer_view(&text));
+    if (err == ERR_OK) err = password_hash(line.text, salt.bytes, hash);
     if (err == ERR_OK && line.padded.len != line.text.len)
-        output_error(out, "warning: the leading or trailing blanks are part of the password");
-    else if (err == ERR_OK && !is_found)
-        output_error(out, "warning: the password looks like a comment");
+        output_error(out, "warning: the leading or trailing blanks are not part of the password");
     secret_release(&text);
     if (err == ERR_OK)
         buffer_printf(&out->text, "%s\n", hash);
     else if (err == ERR_INVALID)
-        output_error(out, "a password must be 1 to %u bytes long and contain no NUL", PASSWORD_BYTES_MAX);
+        output_error(out, "a password must be 1 to %u bytes long, contain no NUL, and not look like a # comment",
+                     PASSWORD_BYTES_MAX);
     else
         output_error(out, "standard input: %s", err_text(err));
     return err == ERR_OK ? EXIT_OK : EXIT_FAILED;

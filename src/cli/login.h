@@ -17,7 +17,7 @@ MUST_USE enum err login_set_password(struct options *o, struct bytes user, struc
 void login_release(struct options *o, struct buffer *secret);
 
 /* Finds the first line that is neither blank nor a comment. Passwords may start with #, so here a comment needs a blank
- * or nothing after its # signs. False: there is no such line, and *ret_line is the first line. */
-bool login_find_password(struct bytes text, struct line *ret_line);
+ * or nothing after its # signs. The password is the line's text, which is empty if there is no such line. */
+struct line login_find_password(struct bytes text);
 
 #endif

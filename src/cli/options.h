@@ -28,10 +28,10 @@ struct option_flags {
     const char *at, *file, *zone, *date_order, *decimal, *amount, *source, *format, *encoding, *skip, *timeout;
     const char *from, *to, *month, *last, *by, *request_id, *round, *match, *source_password_file, *source_tls_ca;
     const char *saved_data; /* export --from */
-    const char *tag_budgets;
+    const char *tag_budgets, *resume;
     bool merge, allow_overlap;
     const char *name, *amount_column, *time_column, *id_column;
-    bool dry_run, growing, replace, complete, set, single_shard;
+    bool dry_run, growing, replace, complete, partial, set, single_shard;
     /* budget */
     const char *cap, *consistency, *start, *max_holds, *as_of, *below, *expires_at, *revoke_id;
     bool restart, update, force;
@@ -70,7 +70,7 @@ struct options {
     const char *id;                   /* --id: the idempotency key of incr; or NULL */
     const char *ttl;                  /* --ttl of incr and set; or NULL */
     const char *match;                /* --match, except of import and export; or NULL */
-    data_types types;                 /* --types; 0: only integers, as in release 0.3.0 */
+    data_types types;                 /* --types; 0: not given */
     const char *sort;                 /* --sort of top; or NULL */
     int words_count;                  /* words after the subcommand, without options (serve gets all) */
     int literal_count;                /* how many of the words follow "--" */

@@ -7,6 +7,8 @@ struct import_row *budget_table_add(struct budget_table *t, uint64_t line, const
 {
     const struct import_row row = { .line = line, .values_at = t->text.len };
     for (size_t i = 0; i < BUDGET_VALUES; i++) buffer_string(&t->text, values->items[i]);
+    buffer_string(&t->text, values->first_start);
+    buffer_string(&t->text, values->obstacle);
     if (t->text.failed) return NULL;
     buffer_bytes(&t->storage, bytes_of(&row, sizeof row));
     if (t->storage.failed) return NULL;
@@ -29,6 +31,8 @@ struct import_values budget_table_values(const struct budget_table *t, const str
     struct import_values values;
     struct reader text = reader_of(bytes_after(buffer_view(&t->text), row->values_at));
     for (size_t i = 0; i < BUDGET_VALUES; i++) values.items[i] = reader_string(&text, t->text.len);
+    values.first_start = reader_string(&text, t->text.len);
+    values.obstacle = reader_string(&text, t->text.len);
     return values;
 }
 

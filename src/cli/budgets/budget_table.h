@@ -18,11 +18,14 @@ enum import_outcome {
 };
 extern const char *const import_state_names[IMPORT_STATES];
 
-/* What a row of `budget list` shows, but a budget that is created from it lacks. */
-enum import_loss { LOSS_EXPIRING, LOSS_SCHEDULED, LOSS_SPENT, LOSS_AVAILABLE, LOSS_BALANCE, LOSSES };
+/* What a row shows, but a budget that is created from it lacks. */
+enum import_loss { LOSS_CAP, LOSS_SCHEDULED, LOSS_SPENT, LOSS_AVAILABLE, LOSS_BALANCE, LOSSES };
 
 struct import_values {
     struct bytes items[BUDGET_VALUES]; /* a missing one is empty */
+    /* Only for a row that creates its budget. Either may be empty. */
+    struct bytes first_start; /* replaces the start */
+    struct bytes obstacle;    /* why it must not */
 };
 
 struct import_row {
@@ -30,6 +33,7 @@ struct import_row {
     size_t values_at, refusal_at; /* in the table's text */
     enum import_outcome outcome;  /* of the last pass that has reached the row */
     uint8_t losses;               /* a bit for each */
+    bool exists;                  /* as the check has found, so the row is sent without its first_start */
     bool is_due;                  /* in the current pass */
     bool may_be_written;          /* by an attempt that was not confirmed */
 };

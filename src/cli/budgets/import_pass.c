@@ -7,7 +7,8 @@
 
 static void queue_row(struct budget_sender *s, const struct import_pass *pass, const struct import_row *row)
 {
-    const struct import_values values = budget_table_values(pass->table, row);
+    struct import_values values = budget_table_values(pass->table, row);
+    if (!row->exists && values.first_start.len > 0) values.items[BUDGET_COLUMN_START] = values.first_start;
     const struct bytes name = values.items[BUDGET_COLUMN_NAME];
     const bool updates = s->options->flags.update;
     size_t words = 2 + (size_t)updates + (size_t)!pass->writes;
@@ -17,7 +18,7 @@ static void queue_row(struct budget_sender *s, const struct import_pass *pass, c
     pipeline_bytes(&s->node, name);
     for (size_t i = BUDGET_COLUMN_NAME + 1; i < BUDGET_VALUES; i++) {
         if (values.items[i].len == 0) continue;
-        pipeline_text(&s->node, budget_column_names[i]);
+        pipeline_text(&s->node, budget_columns[i].name);
         pipeline_bytes(&s->node, values.items[i]);
     }
     if (updates) pipeline_text(&s->node, "UPDATE");

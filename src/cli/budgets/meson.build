@@ -7,5 +7,6 @@ cli_sources += files(
   'budget_sender.c',
   'budget_table.c',
   'budget_take_over.c',
+  'budget_times.c',
   'import_pass.c',
 )

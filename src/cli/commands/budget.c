@@ -11,7 +11,7 @@
 #include "cli/nodes.h"
 #include "cli/selection.h"
 #include "cli/subcommand.h"
-#include "cli/transfer/cell.h"
+#include "cli/table/cell.h"
 #include "config/spelling.h"
 
 #define STEP_NAMES                                                                                                     \

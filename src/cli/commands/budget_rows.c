@@ -3,7 +3,7 @@
 
 #include "cli/json_rows.h"
 #include "cli/options.h"
-#include "cli/transfer/cell.h"
+#include "cli/table/csv_text.h"
 #include "http/json.h"
 
 #include <ctype.h>
@@ -55,18 +55,9 @@ void budget_rows_add(struct buffer *rows, const json_t *row)
 /* A spreadsheet would evaluate an offset such as +02:00, and round Unix milliseconds. */
 static bool needs_guard(const char *member, struct bytes text)
 {
-    if (strcmp(member, "tz") == 0 || strcmp(member, "next_tz") == 0) return cell_is_formula(text);
+    if (strcmp(member, "tz") == 0 || strcmp(member, "next_tz") == 0) return csv_text_is_formula(text);
     return (strcmp(member, "start") == 0 || strcmp(member, "next_start") == 0) &&
            bytes_to_int64(text, &(int64_t){ 0 }) == ERR_OK;
-}
-
-/* A name such as '007 gets a guard too, because `budget import` removes one. */
-static void put_csv_name(struct output *out, struct bytes name)
-{
-    uint8_t room[1 + NAME_BYTES_MAX] = { '\'' };
-    const bool lacks_guard = cell_is_guarded(name) && !cell_is_formula(name);
-    if (lacks_guard) memcpy(room + 1, name.ptr, name.len);
-    report_put_csv_text(out, lacks_guard ? bytes_of(room, 1 + name.len) : name);
 }
 
 /* Without a sheet, as CSV. */
@@ -79,7 +70,8 @@ static void put_cell(struct output *out, struct sheet *sheet, const struct json_
                                          needs_guard(member, text));
     if (sheet && is_user_text) report_add_text_cell(sheet, out, text);
     if (sheet && !is_user_text) sheet_cell(sheet, exists ? text : bytes_of_text("-"), COLOUR_NONE);
-    if (!sheet && exists) (is_name ? put_csv_name : is_user_text ? report_put_csv_text : output_shown)(out, text);
+    if (!sheet && is_user_text) csv_text_write(&out->text, text);
+    if (!sheet && exists && !is_user_text) output_shown(out, text);
 }
 
 static void put_rows(struct output *out, struct listing *l, const char **members, bool is_csv)

@@ -3,7 +3,7 @@
 #include "cli/ask.h"
 #include "cli/dispatch.h"
 #include "cli/shard_set.h"
-#include "cli/transfer/cell.h"
+#include "cli/table/cell_time.h"
 #include "os/clock.h"
 
 #include <inttypes.h>
@@ -82,7 +82,7 @@ static void put_ttl(struct output *out, const json_t *key)
     if (ask_integer(key, "expires_at_ms", &at_ms)) {
         const int64_t now_ms = (int64_t)(clock_wall_us() / 1000);
         buffer_printf(&out->text, "%" PRId64 " s, until ", at_ms > now_ms ? (at_ms - now_ms + 500) / 1000 : 0);
-        cell_write_time(&out->text, at_ms);
+        cell_time_write(&out->text, at_ms);
     } else {
         buffer_text(&out->text, "none");
     }

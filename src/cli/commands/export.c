@@ -3,7 +3,7 @@
 #include "cli/ask.h"
 #include "cli/dispatch.h"
 #include "cli/shard_set.h"
-#include "cli/transfer/columns.h"
+#include "cli/table/table_file.h"
 #include "cli/transfer/redis_status.h"
 #include "cli/transfer/row_writer.h"
 #include "cli/transfer/saved_data.h"
@@ -16,7 +16,7 @@
 
 struct exporter {
     struct output *out;
-    struct row_layout layout;
+    enum file_format format;
     struct options shard; /* that the scanner is connected to */
     const struct options *options;
     struct scanner *scanner;
@@ -26,30 +26,18 @@ struct exporter {
 static bool write_row(void *context, const struct row *row)
 {
     struct exporter *e = context;
-    row_write(&e->out->text, e->layout, row);
+    row_write(&e->out->text, e->format, row);
     if (e->out->text.len < FLUSH_BYTES) return true;
     if (e->out->table) output_progress(NULL);
     return output_flush(e->out);
 }
 
-/* Without --types, a table has no column for text until its first budget. The first row of a budget makes import accept
- * that column, so the second header follows it. */
-static bool write_budget_row(void *context, const struct row *row)
-{
-    struct exporter *e = context;
-    if (!write_row(e, row)) return false;
-    if (e->layout.has_text_column) return true;
-    e->layout.has_text_column = true;
-    row_write_header(&e->out->text, e->layout);
-    return true;
-}
-
 static bool write_budget(void *context, const struct whole_budget *budget)
 {
-    return whole_budget_emit(budget, write_budget_row, context);
+    return whole_budget_emit(budget, write_row, context);
 }
 
-/* Finds the databases that have keys. Asking avoids SELECT, which nodes of release 0.2.0 refuse. */
+/* Finds the databases that have keys. */
 static bool find_databases(struct scanner *s, bool selected[DATABASES])
 {
     pipeline_command(&s->pages, "INFO", 1);
@@ -83,7 +71,7 @@ static bool open_shard(const struct options *o, struct exporter *e, struct scann
 
 static void write_header(struct exporter *e)
 {
-    if (!e->has_header) row_write_header(&e->out->text, e->layout);
+    if (!e->has_header) row_write_header(&e->out->text, e->format);
     e->has_header = true;
 }
 
@@ -124,14 +112,13 @@ static bool export_saved(void *context, const struct service *service)
 
 int subcommand_export(const struct options *o, struct output *out)
 {
-    struct input file = { .format = FILE_JSONL };
-    if (!input_read_layout(&o->flags, out, &file)) return EXIT_USAGE;
-    struct exporter e = { out, .layout = { file.format, o->types != 0 }, .options = o };
+    struct exporter e = { out, FILE_JSONL, .options = o };
+    if (!table_file_read_format(&o->flags, out, &e.format)) return EXIT_USAGE;
     struct scanner s = { .consume = write_row,
                          .consume_budget = write_budget,
                          .context = &e,
                          .match = o->flags.match,
-                         .types = o->types,
+                         .types = o->types ? o->types : DATA_TYPES_ALL,
                          .reads_absolute = true,
                          .is_quipu = true,
                          .progress = { .action = "scanned", .unit = "keys", .began_ms = clock_ms() } };
@@ -143,7 +130,6 @@ int subcommand_export(const struct options *o, struct output *out)
         if (strcmp(skipped->reason, SKIP_GONE) == 0) continue;
         output_error(out, "omitted %" PRIu64 ": %s, such as \"%s\"%s%s", skipped->keys, skipped->reason,
                      skipped->example, skipped->advice ? "; " : "", skipped->advice ? skipped->advice : "");
-        ok &= skipped->is_optional;
     }
-    return ok ? EXIT_OK : EXIT_FAILED;
+    return ok && !scanner_has_left_out(&s) ? EXIT_OK : EXIT_FAILED;
 }

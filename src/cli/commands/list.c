@@ -28,7 +28,7 @@ struct list {
 };
 
 /* Fetches the next page. NULL after a message; with ret_missing, a 404 sets that instead. */
-static json_t *ask_page(const struct list *l, bool *ret_missing)
+static json_t *ask_page(const struct list *l)
 {
     const struct options *o = l->options;
     struct buffer path = { 0 };
@@ -41,11 +41,9 @@ static json_t *ask_page(const struct list *l, bool *ret_missing)
         data_types_write(&path, o->types);
     }
     if (l->cursor[0] != '\0') ask_parameter(&path, "cursor", l->cursor);
-    const struct question q = { .db = o->db,
-                                .key = o->hash,
-                                .path = ask_path(&path),
-                                .type_hint = o->types ? NULL : TYPES_HINT,
-                                .missing = ret_missing };
+    const struct question q = {
+        .db = o->db, .key = o->hash, .path = ask_path(&path), .type_hint = o->types ? NULL : TYPES_HINT
+    };
     json_t *page = ask(o, l->out, &q);
     buffer_release(&path);
     return page;
@@ -133,8 +131,7 @@ static int warn_of_hashes(const struct options *o, struct output *out, void *con
     struct list *counters = context;
     struct list l = { .options = o, .out = out, .selector = counters->selector, .lists_hashes = true };
     for (bool has_more = !counters->has_hash; has_more;) {
-        bool is_old_node = false; /* 0.2.0 has neither hashes nor their route */
-        json_t *page = ask_page(&l, &is_old_node);
+        json_t *page = ask_page(&l);
         counters->has_hash = has_selected_hash(&l, page);
         if (counters->has_hash) output_error(out, SKIPPED_HASH_TEXT);
         has_more = page && !counters->has_hash && take_cursor(&l, page) && l.cursor[0] != '\0';
@@ -156,7 +153,7 @@ static int put_pages(const struct options *o, struct output *out, void *context)
     l->options = o;
     l->cursor[0] = '\0';
     do {
-        json_t *page = ask_page(l, NULL);
+        json_t *page = ask_page(l);
         if (!page)
             status = EXIT_FAILED;
         else if (o->hash && o->types && !json_object_get(page, "members"))

@@ -5,7 +5,8 @@
 #include "cli/ledger/losses.h"
 #include "cli/ledger/statement_rows.h"
 #include "cli/ledger/stored_text.h"
-#include "cli/transfer/cell.h"
+#include "cli/table/cell.h"
+#include "cli/table/csv_text.h"
 #include "cli/transfer/row_writer.h"
 #include "command/meter/usage_range.h"
 #include "os/clock.h"
@@ -176,8 +177,8 @@ static void put_scratch(struct ledger_report *r)
     const struct bytes text = bytes_after(guarded, 1);
     begin_cell(r);
     if (r->format == REPORT_TABLE)
-        sheet_cell(&r->sheet, !r->out->table && cell_is_formula(text) ? guarded : text, COLOUR_NONE);
-    if (r->format == REPORT_CSV) report_put_csv_text(r->out, text);
+        sheet_cell(&r->sheet, !r->out->table && csv_text_is_formula(text) ? guarded : text, COLOUR_NONE);
+    if (r->format == REPORT_CSV) csv_text_write(&r->out->text, text);
     if (r->format == REPORT_JSON) row_write_json_member(&r->out->text, "", text);
     end_cell(r);
 }
@@ -241,6 +242,9 @@ void ledger_report_pairs(struct ledger_report *r, const json_t *value)
         end_cell(r);
     } else if (r->format == REPORT_CSV) {
         r->out->text.failed |= json_dump_callback(value, append_json, begin_scratch(r), flags) != 0;
+        if (cell_is_binary(buffer_view(&r->scratch))) /* the escapes of CSV would not be JSON's */
+            r->out->text.failed |=
+                json_dump_callback(value, append_json, begin_scratch(r), flags | JSON_ENSURE_ASCII) != 0;
         put_scratch(r);
     } else {
         (void)begin_scratch(r);

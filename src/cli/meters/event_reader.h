@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* event_reader: turns the rows that transfer/row_reader.h finds in a file into events. It does no I/O.
+/* event_reader: turns the rows of a table (table/table.h) into events. It does no I/O.
  *
  *  (1) Every event has an id and a time, so a node counts it once however often it is sent.
  *  (2) A row without an id gets "row:TIME:AMOUNT:N", and ":SOURCE" if there is one. TIME is in Unix ms, AMOUNT is in
@@ -15,9 +15,6 @@
 #define QUIPU_CLI_METERS_EVENT_READER_H
 
 #include "cli/meters/event_columns.h"
-#include "cli/meters/event_time.h"
-#include "cli/transfer/cell_value.h"
-#include "cli/transfer/row_table.h"
 
 #define EVENT_SOURCE_BYTES_MAX 128
 #define LAYOUTS_REPORTED_MAX 4u
@@ -31,42 +28,32 @@ struct event_row {
     bool has_derived_id;
 };
 
-/* The caller sets the members up to `seed`, and the layout, warn and context of `input`. */
+/* The caller sets the first group, and the table's options. */
 struct event_reader {
-    struct input input;
+    struct table table;
+    struct event_columns columns;
     bool (*consume)(void *context, const struct event_row *row); /* the row is valid during the call; false stops */
-    void (*inform)(void *context, const char *label, struct bytes text); /* about the columns; may be NULL */
-    void (*omit)(void *context, const struct event_row *row);            /* a valid row that is left out; may be NULL */
-    struct column_options options;
-    struct time_rules times;
-    struct amount_rules amounts;
+    void (*omit)(void *context, const struct event_row *row);    /* a valid row that is left out; may be NULL */
+    void *context;
     int64_t from_ms;                           /* earlier events are left out */
     struct bytes default_amount, default_time; /* for rows without one; may be empty */
     struct bytes source;
-    uint64_t seed; /* random, so that a hash collision does not recur */
 
     bool has_two_times, has_contradiction; /* the last row with a valid time: it also has a date, which disagrees */
-    bool has_listed_columns;
-    struct row_table
-        earlier; /* by meter, id and minute, a hash of the amount; without an id, the number of identical rows */
-    struct row_table names; /* and their lower-case forms and currencies, and labels that are no totals */
-    double sum, subtotal;   /* of the rows so far, and of those since the last row of totals */
-    uint64_t summed_rows;
-    uint32_t filled_roles; /* a bit for each that had a value in an event */
+    struct seen
+        earlier;       /* by meter, id and minute, a hash of the amount; without an id, the number of identical rows */
+    struct seen names; /* and their lower-case forms */
+    uint32_t filled_columns; /* a bit for each that had a value in an event */
     struct buffer name;
 
     /* Of the header, or of the last JSON object. */
-    uint64_t titles_hash; /* 0: there is no valid layout */
-    struct column_layout layout;
-    struct time_rules column_times;
-    struct buffer titles;       /* as they are listed in a message */
-    struct buffer title_hashes; /* a uint64_t for each column; 0 if the event has its content anyway */
+    size_t currency;            /* its position, or NO_COLUMN */
+    struct buffer title_hashes; /* a uint64_t for each position; 0 if the event has its content anyway */
     uint64_t reported[LAYOUTS_REPORTED_MAX];
     uint32_t reported_count;
 };
 
-/* Afterwards, r->input is ready for a row_reader. */
-void event_reader_start(struct event_reader *r);
+void event_reader_init(struct event_reader *r);
 void event_reader_release(struct event_reader *r);
 
 #endif

@@ -35,7 +35,7 @@ static void extend(struct line_range *range, uint64_t line)
 void event_report_flush(struct event_report *r)
 {
     const struct line_range range = r->refused;
-    const char *unit = row_unit(r->input->has_items);
+    const char *unit = table_unit(r->table->has_items);
     if (range.rows == 1) output_error(r->out, "%s, %s %" PRIu64 ": %s", r->file, unit, range.first, r->refusal);
     if (range.rows > 1)
         output_error(r->out, "%s, %ss %" PRIu64 " to %" PRIu64 ": %s (and %" PRIu64 " more like it)", r->file, unit,
@@ -65,7 +65,7 @@ void event_report_add(struct event_report *r, uint64_t line, enum event_outcome 
 
 static void put_duplicates(const struct event_report *r, struct buffer *text)
 {
-    buffer_printf(text, "duplicate: %s%s", row_unit(r->input->has_items), output_plural(r->counts[EVENT_DUPLICATE]));
+    buffer_printf(text, "duplicate: %s%s", table_unit(r->table->has_items), output_plural(r->counts[EVENT_DUPLICATE]));
     for (size_t i = 0; i < r->duplicate_ranges && i < REPORT_RANGES_MAX; i++) {
         const struct line_range *range = &r->duplicates[i];
         buffer_printf(text, "%s %" PRIu64, i > 0 ? "," : "", range->first);

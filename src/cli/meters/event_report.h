@@ -5,7 +5,7 @@
 #define QUIPU_CLI_METERS_EVENT_REPORT_H
 
 #include "cli/output.h"
-#include "cli/transfer/columns.h"
+#include "cli/table/table.h"
 
 #define REPORT_RANGES_MAX 10u
 
@@ -18,7 +18,7 @@ struct line_range {
 /* The caller sets the first group. */
 struct event_report {
     struct output *out;
-    const struct input *input; /* which counts lines or items */
+    const struct table *table; /* which counts lines or items */
     const char *file;
     bool is_dry_run;
 
@@ -29,7 +29,7 @@ struct event_report {
     struct line_range duplicates[REPORT_RANGES_MAX]; /* the first ones */
     uint64_t duplicate_ranges;
     struct line_range refused; /* not reported yet */
-    char refusal[INPUT_ERROR_BYTES];
+    char refusal[TABLE_ERROR_BYTES];
 };
 
 /* Rows are added in the order of the file. `refusal` is for EVENT_REFUSED, and `at_ms` for EVENT_RECORDED. */

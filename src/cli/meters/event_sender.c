@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "cli/transfer/meter_commands.h"
+#include "cli/transfer/row.h"
 #include "os/clock.h"
 
 #include <inttypes.h>

@@ -5,7 +5,6 @@ cli_sources += files(
   'event_reader.c',
   'event_report.c',
   'event_sender.c',
-  'event_time.c',
   'meter_sums.c',
   'overlap_warning.c',
   'record.c',

@@ -17,17 +17,16 @@
 
 struct summed_meter *meter_sums_find(struct meter_sums *s, struct bytes name)
 {
-    s->lacks_memory = s->lacks_memory || !row_table_reserve(&s->by_name, 1) ||
-                      mem_reserve(&s->items, &s->capacity, s->count + 1, sizeof *s->items) != ERR_OK;
+    s->lacks_memory = s->lacks_memory || mem_reserve(&s->items, &s->capacity, s->count + 1, sizeof *s->items) != ERR_OK;
     if (s->lacks_memory) return NULL;
-    struct row_entry *entry = row_table_add(&s->by_name, row_table_hash(name, s->seed));
-    if (entry->line == 0) {
-        row_entry_set(entry, 1, s->count);
+    struct seen_entry entry = seen_add(&s->by_name, seen_hash(name, s->seed), 1, s->count);
+    if (entry.line == 0) {
+        entry.value = s->count;
         s->items[s->count] = (struct summed_meter){ 0 };
         buffer_bytes(&s->items[s->count].name, name);
         s->lacks_memory = s->items[s->count++].name.failed;
     }
-    return s->lacks_memory ? NULL : &s->items[entry->value];
+    return s->lacks_memory ? NULL : &s->items[entry.value];
 }
 
 struct summed_meter *meter_sums_add(struct meter_sums *s, const struct event_row *row, enum sum_kind kind,
@@ -66,7 +65,7 @@ void meter_sums_release(struct meter_sums *s)
         buffer_release(&s->items[i].minutes);
     }
     mem_free(s->items);
-    row_table_release(&s->by_name);
+    seen_release(&s->by_name);
     buffer_release(&s->merged);
     buffer_release(&s->periods);
 }

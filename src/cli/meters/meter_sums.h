@@ -48,7 +48,7 @@ struct meter_sums {
 
     struct summed_meter *items;
     uint32_t count, capacity;
-    struct row_table by_name;
+    struct seen by_name;
     struct buffer merged, periods; /* the latter has a struct period_sum for each period that was last compared */
     bool lacks_memory;
     bool is_refused; /* the pipeline has failed because of a meter or the user, so another node would fail too */

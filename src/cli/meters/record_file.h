@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* record_file: `quipu record --file`. It reads the input once, and may be repeated after any failure.
  *
- *   file --> row_reader --> event_reader --> event_sender --> event_report */
+ *   table_file --> event_reader --> event_sender --> event_report */
 #ifndef QUIPU_CLI_METERS_RECORD_FILE_H
 #define QUIPU_CLI_METERS_RECORD_FILE_H
 

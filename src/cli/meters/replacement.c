@@ -260,9 +260,10 @@ static bool record_differences(struct replacement *r)
         const struct bytes old_sum = sum_format(d->old_sum, &room);
         size_t len = (size_t)snprintf(id, sizeof id, "replace:%" PRIu64 ":%.*s:", d->start_ms, (int)old_sum.len,
                                       (const char *)old_sum.ptr);
-        if (!row_table_reserve(&r->attempts, 1)) return output_error(r->out, "%s", err_text(ERR_NOMEM));
-        struct row_entry *attempts = row_table_add(&r->attempts, row_table_hash(bytes_of(id, len), d->meter));
-        len += (size_t)snprintf(id + len, sizeof id - len, "%" PRIu32, ++attempts->value);
+        const uint64_t hash = seen_hash(bytes_of(id, len), d->meter);
+        const uint32_t attempt = seen_get(&r->attempts, hash).value + 1;
+        seen_put(&r->attempts, hash, 0, attempt);
+        len += (size_t)snprintf(id + len, sizeof id - len, "%" PRIu32, attempt);
         const struct event_row row = { .name = buffer_view(&r->sums->items[d->meter].name),
                                        .amount = sum_format(d->new_sum - d->old_sum, &room),
                                        .id = bytes_of(id, len),
@@ -379,7 +380,7 @@ static bool check_rows(const struct replacement *r)
         output_error(r->out, "the file has no row from %s to %s; check the range and --tz", from.text, to.text);
     else if (r->rows_outside > 0)
         output_error(r->out, "warning: rows outside the range are not recorded: %" PRIu64 ", first in %s %" PRIu64,
-                     r->rows_outside, row_unit(r->sums->sender->report->input->has_items), r->first_line_outside);
+                     r->rows_outside, table_unit(r->sums->sender->report->table->has_items), r->first_line_outside);
     return has_ended && r->rows > 0;
 }
 
@@ -399,5 +400,5 @@ void replacement_release(struct replacement *r)
 {
     buffer_release(&r->differences);
     buffer_release(&r->template_glob);
-    row_table_release(&r->attempts);
+    seen_release(&r->attempts);
 }

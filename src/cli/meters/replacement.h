@@ -16,14 +16,14 @@
 /* The caller sets the first group. */
 struct replacement {
     const struct option_flags *flags;
-    const struct column_options *columns;
+    const struct event_columns *columns;
     struct output *out;
     struct meter_sums *sums;
 
     uint64_t from_ms, to_ms;
     uint64_t rows, rows_outside, first_line_outside;
     struct buffer differences; /* of the current round */
-    struct row_table attempts; /* N of (2) */
+    struct seen attempts;      /* N of (2) */
     struct buffer template_glob;
     uint32_t round;
     uint32_t remembered; /* how many meters have finished (4) */

@@ -2,12 +2,11 @@
 #include "cli/meters/report.h"
 
 #include "cli/ask.h"
-#include "cli/transfer/cell.h"
+#include "cli/table/csv_text.h"
 #include "cli/transfer/row_writer.h"
 #include "command/meter/calendar.h"
 #include "command/meter/meters.h"
 #include "config/spelling.h"
-#include "os/text.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -91,23 +90,9 @@ struct report_row {
     const char *amount;
 };
 
-void report_put_csv_text(struct output *out, struct bytes text)
-{
-    const bool is_verbatim = !out->table && !cell_is_binary(text);
-    buffer_text(&out->text, cell_looks_like_number(text) || cell_is_formula(text) ? "\"'" : "\"");
-    while (text.len > 0) {
-        char shown[TEXT_CHARACTER_BYTES_MAX];
-        const uint8_t *first = text.ptr;
-        const size_t len = text_show_next(&text, shown);
-        if (*first == '"') buffer_u8(&out->text, '"');
-        buffer_bytes(&out->text, is_verbatim ? bytes_of(first, (size_t)(text.ptr - first)) : bytes_of(shown, len));
-    }
-    buffer_u8(&out->text, '"');
-}
-
 static void write_csv_row(struct output *out, const struct report_row *row)
 {
-    report_put_csv_text(out, row->name);
+    csv_text_write(&out->text, row->name);
     buffer_printf(&out->text, ",%s%s%s\r\n", row->start ? row->start : "", row->start ? "," : "", row->amount);
 }
 
@@ -126,7 +111,7 @@ void report_add_text_cell(struct sheet *sheet, const struct output *out, struct 
     uint8_t room[1 + NAME_BYTES_MAX];
     room[0] = '\'';
     memcpy(room + 1, text.ptr, text.len);
-    sheet_cell(sheet, !out->table && cell_is_formula(text) ? bytes_of(room, 1 + text.len) : text, COLOUR_NONE);
+    sheet_cell(sheet, !out->table && csv_text_is_formula(text) ? bytes_of(room, 1 + text.len) : text, COLOUR_NONE);
 }
 
 static void add_table_row(struct sheet *sheet, const struct output *out, const struct report_row *row)

@@ -28,7 +28,6 @@ void report_release(struct report *r);
 /* From --json and the value of --format, which may be NULL. False after a message. */
 MUST_USE bool report_read_format(const struct output *out, const char *name, enum report_format *ret_format);
 /* For a name or id of up to NAME_BYTES_MAX bytes. An apostrophe keeps a spreadsheet from evaluating it. */
-void report_put_csv_text(struct output *out, struct bytes text);
 void report_add_text_cell(struct sheet *sheet, const struct output *out, struct bytes text);
 
 #endif

@@ -26,7 +26,8 @@ struct usage_command {
     struct output *out;
     const char *pattern, *from, *to; /* the last two as given or derived, or NULL */
     char from_text[32], to_text[32];
-    int64_t timeout_ms;
+    int64_t timeout_ms, began_ms;
+    bool has_fixed_end;   /* by --to or --month, and not at the present */
     int64_t last_days_ms; /* the length of --last, if it is in days of the time zone; otherwise 0 */
     struct report report;
     int64_t from_ms, to_ms;                   /* as the node has read them */
@@ -114,6 +115,9 @@ static bool read_arguments(struct usage_command *u)
     if (u->o->words_count == 1) u->pattern = u->o->words[0];
     u->from = u->flags->from;
     u->to = u->flags->to;
+    u->has_fixed_end = u->flags->to || u->flags->month;
+    u->began_ms = (int64_t)(clock_wall_us() / 1000);
+    if (u->flags->complete && u->flags->partial) return output_error(u->out, "give either --complete or --partial");
     if (!read_range(u) || !read_layout(u)) return false;
     if (u->pattern[0] == '\0') return output_refuse(u->out, "GLOB", "", "a name or a pattern such as 'usage:*'");
     if (u->flags->round && strcmp(u->flags->round, "hour") != 0 && strcmp(u->flags->round, "minute") != 0)
@@ -170,7 +174,19 @@ static bool take_page(struct usage_command *u, const struct options *o, const js
     return err == ERR_OK;
 }
 
-/* With --complete, it stops at the first incomplete page. False after a message. */
+/* Whether only final sums will do. Requires the range as the node has read it. */
+static bool must_be_complete(const struct usage_command *u)
+{
+    const bool has_ended = u->has_fixed_end && u->to_ms <= u->began_ms;
+    return u->flags->complete || (has_ended && !u->flags->partial);
+}
+
+static bool is_hopeless(const struct usage_command *u)
+{
+    return u->incomplete[0] && must_be_complete(u);
+}
+
+/* It stops at the first incomplete page of sums that must be final. False after a message. */
 static bool read_pages(struct usage_command *u, const struct options *o)
 {
     json_t *page = NULL;
@@ -180,7 +196,7 @@ static bool read_pages(struct usage_command *u, const struct options *o)
         is_read = next && take_page(u, o, next, ask_text(page, "cursor"));
         json_decref(page);
         page = next;
-    } while (is_read && ask_text(page, "cursor") && !(u->flags->complete && u->incomplete[0]));
+    } while (is_read && ask_text(page, "cursor") && !is_hopeless(u));
     json_decref(page);
     return is_read;
 }
@@ -191,7 +207,7 @@ static bool read_report(struct usage_command *u)
     report_release(&u->report);
     buffer_clear(&u->unreachable);
     u->incomplete[0] = '\0';
-    for (size_t i = 0; i < shard_count(u->o) && !(u->flags->complete && u->incomplete[0]); i++) {
+    for (size_t i = 0; i < shard_count(u->o) && !is_hopeless(u); i++) {
         struct options shard;
         struct failure failure;
         if (!shard_select(u->o, i, &shard, &failure)) {
@@ -218,17 +234,19 @@ static bool await_report(struct usage_command *u)
                       ends_in_ms = u->to_ms - (int64_t)(clock_wall_us() / 1000);
         output_progress(NULL);
         if (!u->incomplete[0]) return true;
-        if (!u->flags->complete && ends_in_ms > 0 && u->unreachable.len == 0) {
+        if (!must_be_complete(u) && ends_in_ms > 0 && u->unreachable.len == 0) {
             if (!u->flags->last) /* --last includes the present on purpose */
                 output_error(u->out, "warning: the range has not ended, so its sums can grow until %s",
                              local_time(u, u->to_ms).text);
             return true;
         }
-        if (!u->flags->complete || left_ms <= 0 || ends_in_ms > left_ms) {
+        if (!must_be_complete(u) || left_ms <= 0 || ends_in_ms > left_ms) {
             const struct bytes why =
                 u->unreachable.len > 0 ? buffer_view(&u->unreachable) : bytes_of_text(u->incomplete);
-            output_error(u->out, "not complete: %.*s", (int)why.len, (const char *)why.ptr);
-            return !u->flags->complete;
+            output_error(u->out, "not complete: %.*s%s", (int)why.len, (const char *)why.ptr,
+                         must_be_complete(u) && !u->flags->complete ? "; to print the sums anyway, pass --partial"
+                                                                    : "");
+            return !must_be_complete(u);
         }
         output_progress("waiting until the usage is complete");
         (void)poll(NULL, 0, RETRY_MS);

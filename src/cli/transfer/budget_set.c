@@ -25,16 +25,13 @@ struct held_row {
 
 static uint32_t number_of(const struct budget_set *set, uint32_t seed, struct bytes name)
 {
-    return row_table_find(&set->names, row_table_hash(name, seed))->value;
+    return seen_get(&set->names, seen_hash(name, seed)).value;
 }
 
 /* Returns whether the name is new. */
 static bool add_name(struct budget_set *set, uint32_t seed, struct bytes name, uint32_t number)
 {
-    set->rows.failed |= !row_table_reserve(&set->names, 1);
-    if (set->rows.failed || number_of(set, seed, name) > 0) return false;
-    row_table_add(&set->names, row_table_hash(name, seed))->value = number;
-    return true;
+    return seen_add(&set->names, seen_hash(name, seed), 1, number).line == 0;
 }
 
 void budget_set_declare(struct budget_set *set, uint32_t db, struct bytes name)
@@ -73,11 +70,6 @@ struct bytes budget_set_owner(const struct budget_set *set, const struct row *ro
 
 /* --- Holding rows --- */
 
-static struct bytes value_of(const struct row *row, char digits[INT128_TEXT_BYTES])
-{
-    return row->has_text ? row->text : bytes_of_text(int128_text(row->value, digits));
-}
-
 static void hold(struct budget_set *set, const struct row *row, enum row_choice choice)
 {
     char digits[INT128_TEXT_BYTES];
@@ -92,7 +84,7 @@ static void hold(struct budget_set *set, const struct row *row, enum row_choice 
     buffer_varint(&set->rows, (uint64_t)row->ttl_ms);
     buffer_string(&set->rows, row->name);
     buffer_string(&set->rows, row->field);
-    buffer_string(&set->rows, value_of(row, digits));
+    buffer_string(&set->rows, row_value(row, digits));
     if (set->first_line == 0 && choice != ROW_SKIPPED) set->first_line = row->line;
 }
 
@@ -164,13 +156,13 @@ static void assemble_row(struct assembly *a, const struct row *row)
         a->row_count = row->value;
         return;
     }
-    const struct dump_row part = { bytes_after(row->name, a->budget.name.len), row->field, value_of(row, digits),
+    const struct dump_row part = { bytes_after(row->name, a->budget.name.len), row->field, row_value(row, digits),
                                    row->ttl_ms > 0 ? (int64_t)(clock_wall_us() / 1000) + row->ttl_ms
                                                    : row->expires_at_ms };
     const char *reason = lacks_text(&part) ? "the text is missing" : dump_row_check(&part, a->budget.name);
     if (reason && row->line == 0) snprintf(a->reason, sizeof a->reason, "%s", reason);
     if (reason && row->line > 0)
-        snprintf(a->reason, sizeof a->reason, "in %s %" PRIu64 ", %s", row_unit(row->is_item), row->line, reason);
+        snprintf(a->reason, sizeof a->reason, "in %s %" PRIu64 ", %s", table_unit(row->is_item), row->line, reason);
     count_credits(a, &part);
     whole_budget_add(&a->budget, &part);
 }
@@ -182,7 +174,8 @@ static bool is_complete(struct assembly *a)
                  "the input has %" PRIu64 " of its rows, but the export wrote %" PRId64 "; import one unchanged export",
                  a->budget.count, a->row_count);
     else if (a->entries < a->credits)
-        snprintf(a->reason, sizeof a->reason, "the input lacks its top-ups or refunds; export it with --types all");
+        snprintf(a->reason, sizeof a->reason,
+                 "the input lacks its top-ups or refunds; export it again, with hash and zset among any --types");
     return a->reason[0] == '\0';
 }
 
@@ -260,7 +253,7 @@ enum err budget_set_visit(struct budget_set *set, const struct budget_visitor *v
 
 void budget_set_release(struct budget_set *set)
 {
-    row_table_release(&set->names);
+    seen_release(&set->names);
     buffer_release(&set->rows);
     buffer_release(&set->index);
     *set = (struct budget_set){ .match = set->match, .types = set->types };

@@ -4,7 +4,7 @@
 #ifndef QUIPU_CLI_TRANSFER_BUDGET_SET_H
 #define QUIPU_CLI_TRANSFER_BUDGET_SET_H
 
-#include "cli/transfer/row_table.h"
+#include "cli/table/seen.h"
 #include "cli/transfer/whole_budget.h"
 
 /* What the options say of a row on its own. */
@@ -15,9 +15,9 @@ struct budget_set {
     const char *match;
     data_types types;
 
-    uint64_t first_line;    /* of the rows that are held; after a visit, of those of budgets. 0: none */
-    struct row_table names; /* a number for each budget, and the keys that have a request's fields */
-    uint32_t count;         /* of the budgets */
+    uint64_t first_line; /* of the rows that are held; after a visit, of those of budgets. 0: none */
+    struct seen names;   /* a number for each budget, and the keys that have a request's fields */
+    uint32_t count;      /* of the budgets */
     struct buffer rows, index;
 };
 

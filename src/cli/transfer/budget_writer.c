@@ -2,7 +2,7 @@
 #include "cli/transfer/budget_writer.h"
 
 #include "cli/shard_set.h"
-#include "cli/transfer/columns.h"
+#include "cli/table/table.h"
 #include "os/clock.h"
 #include "os/text.h"
 
@@ -20,7 +20,7 @@
 struct queued_budget {
     size_t name, rows, end; /* offsets */
     size_t next, sent;      /* the first row of the current call, and that of the next */
-    bool replaces, is_done, existed;
+    bool replaces, may_be_written, is_done, existed;
     char cursor[CURSOR_BYTES];
 };
 
@@ -31,7 +31,7 @@ static struct bytes bytes_at(const struct budget_writer *w, size_t begin, size_t
 
 void budget_writer_refuse(struct budget_writer *w, struct bytes name, const char *reason)
 {
-    char shown[INPUT_SHOWN_BYTES];
+    char shown[TABLE_SHOWN_BYTES];
     text_show(name, shown, sizeof shown);
     if (w->refused++ < REFUSALS_SHOWN_MAX)
         output_error(w->out, "the budget \"%s\" cannot be imported: %s", shown, reason);
@@ -47,7 +47,7 @@ static void copy_first_rows(struct budget_writer *w, const struct whole_budget *
     }
 }
 
-void budget_writer_add(struct budget_writer *w, const struct whole_budget *b)
+void budget_writer_add(struct budget_writer *w, const struct whole_budget *b, bool may_be_written)
 {
     REQUIRE(w->batch.len == 0 || w->db == b->db);
     if (w->node->shards && !budget_has_tag(b->name)) {
@@ -55,7 +55,9 @@ void budget_writer_add(struct budget_writer *w, const struct whole_budget *b)
             w, b->name, "with shards, its name needs a {hash tag}; to rename it, import a file with --tag-budgets");
         return;
     }
-    struct queued_budget q = { .name = w->bytes.len, .replaces = w->replaces && b->is_marked };
+    struct queued_budget q = { .name = w->bytes.len,
+                               .replaces = w->replaces && b->is_marked,
+                               .may_be_written = may_be_written };
     buffer_bytes(&w->bytes, b->name);
     q.rows = q.next = w->bytes.len;
     if (w->is_dry_run) copy_first_rows(w, b);
@@ -128,10 +130,12 @@ static bool read_result(struct budget_writer *w, struct queued_budget *q, bool m
                       w->node->server);
     } else if (!redis_reply_is_strings(reply) || reply->elements != 2 || reply->element[1]->len >= CURSOR_BYTES) {
         pipeline_reject(w->node, RESTORE, reply);
+    } else if (strcmp(reply->element[0]->str, "skipped") == 0 && q->may_be_written) {
+        w->written++;
     } else if (strcmp(reply->element[0]->str, "skipped") == 0) {
         budget_writer_refuse(w, name,
                              w->replaces ? "it exists, and the input has only its costs; to replace it, delete it first"
-                                         : "it exists; to replace it, pass --set or --types");
+                                         : "it exists; " ROW_SET_ADVICE);
     } else {
         if (q->next == q->rows) q->existed = strcmp(reply->element[0]->str, "updated") == 0;
         snprintf(q->cursor, sizeof q->cursor, "%s", reply->element[1]->str);

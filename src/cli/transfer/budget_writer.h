@@ -20,8 +20,9 @@ struct budget_writer {
     struct buffer batch, bytes;
 };
 
-/* Copies the budget to the batch, which must be empty or of its database. */
-void budget_writer_add(struct budget_writer *w, const struct whole_budget *b);
+/* Copies the budget to the batch, which must be empty or of its database. If an interrupted run may have written it,
+ * then one that exists counts as written. */
+void budget_writer_add(struct budget_writer *w, const struct whole_budget *b, bool may_be_written);
 bool budget_writer_is_full(const struct budget_writer *w);
 /* Writes the batch to the selected database, and reports the budgets that are refused. No reply may be outstanding.
  * False if the pipeline has failed. */

@@ -113,8 +113,8 @@ static void measure_values(const struct collection_reader *r, struct group *g)
         const size_t asked = key->state == COLLECTION_READING ? key->reply->elements : 0;
         for (size_t i = 0; i < asked; i++) {
             const int64_t length = read_length(p);
-            if (length > (r->takes_text ? TEXT_BYTES_MAX : REDIS_INTEGER_BYTES_MAX))
-                skip(key, r->takes_text ? SKIP_LONG_VALUE : SKIP_TEXT_VALUE);
+            if (length > TEXT_BYTES_MAX)
+                skip(key, SKIP_LONG_VALUE);
             else if (length < 0 || length > REPLY_BYTES_WANTED / GROUP_FIELDS)
                 g->has_short_values = false;
         }
@@ -145,7 +145,7 @@ static uint64_t page_members(const struct group *g, const struct scanned_collect
 
 static bool asks_ids(const struct collection_reader *r)
 {
-    return r->type == DATA_METER && !r->lacks_ids;
+    return r->type == DATA_METER;
 }
 
 static void request_page(const struct collection_reader *r, const struct group *g, const struct scanned_collection *key)
@@ -158,26 +158,10 @@ static void request_page(const struct collection_reader *r, const struct group *
     if (asks_ids(r)) pipeline_text(p, "WITHIDS");
 }
 
-/* NULL if the value can be copied. */
-static const char *value_skip_reason(const struct collection_reader *r, struct bytes value)
-{
-    int64_t integer;
-    if (r->takes_text) return value.len > TEXT_BYTES_MAX ? SKIP_LONG_VALUE : NULL;
-    return bytes_to_int64(value, &integer) == ERR_OK ? NULL : SKIP_TEXT_VALUE;
-}
-
-static bool read_page(struct collection_reader *r, const struct group *g, struct scanned_collection *key)
+static bool read_page(struct collection_reader *r, struct scanned_collection *key)
 {
     const size_t step = items_per_member(r);
     read_reply(r->server, key);
-    if (asks_ids(r) && redis_reply_is_error(key->reply, "ERR syntax")) {
-        REQUIRE(g->end == g->begin + 1); /* a meter has no length, so no other reply is outstanding */
-        r->lacks_ids = true;
-        freeReplyObject(key->reply);
-        key->reply = NULL;
-        request_page(r, g, key);
-        read_reply(r->server, key);
-    }
     if (redis_reply_is_error(key->reply, "WRONGTYPE")) {
         skip(key, SKIP_GONE);
         return true;
@@ -186,7 +170,7 @@ static bool read_page(struct collection_reader *r, const struct group *g, struct
         return pipeline_reject(r->server, commands[r->type].scan, key->reply);
     const redisReply *items = items_of(key);
     for (size_t i = 0; i < items->elements && key->state == COLLECTION_READING; i += step) {
-        const char *reason = step > 1 ? value_skip_reason(r, redis_reply_bytes(items->element[i + 1])) : NULL;
+        const char *reason = step > 1 && items->element[i + 1]->len > TEXT_BYTES_MAX ? SKIP_LONG_VALUE : NULL;
         if (items->element[i]->len > NAME_BYTES_MAX) reason = r->type == DATA_HASH ? SKIP_LONG_FIELD : SKIP_LONG_MEMBER;
         if (reason) skip(key, reason);
     }
@@ -260,7 +244,7 @@ static bool read_pages(struct collection_reader *r, const struct group *g)
     for (key = g->begin; key < g->end; key++)
         if (key->state == COLLECTION_READING) request_page(r, g, key);
     for (key = g->begin; key < g->end; key++)
-        if (key->state == COLLECTION_READING && !read_page(r, g, key)) return false;
+        if (key->state == COLLECTION_READING && !read_page(r, key)) return false;
     for (key = g->begin; key < g->end; key++)
         if (asks_ttls && has_fields_to_store(key)) request_ttls(r->server, key);
     for (key = g->begin; key < g->end; key++) {

@@ -13,7 +13,6 @@
 #include "command/data_type.h"
 
 #define SKIP_GONE "expired or changed type during the scan"
-#define SKIP_TEXT_VALUE "hash with a value that is not a 64-bit integer"
 #define REPLY_BYTES_WANTED (1u << 20) /* of values that are requested at once */
 
 enum collection_state { COLLECTION_READING, COLLECTION_COMPLETE, COLLECTION_SKIPPED };
@@ -43,10 +42,8 @@ struct collection_reader {
     bool (*consume)(void *context, const struct scanned_collection *key);
     void *context;
     enum data_type type; /* of all the collections */
-    bool takes_text;     /* otherwise a hash is skipped unless all its values are integers */
     bool is_quipu;       /* it evicts nothing, and no field has a TTL */
     bool may_evict;
-    bool lacks_ids; /* the server is of release 0.4.0, whose meters have none */
     enum field_ttls field_ttls;
 };
 

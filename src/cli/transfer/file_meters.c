@@ -10,11 +10,6 @@
 
 #define EVENT_ID_BYTES 96
 
-uint64_t file_meter_key(const struct row *row)
-{
-    return row_table_hash(row->name, row->db);
-}
-
 bool file_ids_parse(struct bytes field, struct bytes text, struct buffer *ids)
 {
     struct id_import import;
@@ -27,16 +22,14 @@ bool file_ids_parse(struct bytes field, struct bytes text, struct buffer *ids)
 
 static struct file_meter *find_or_add(struct file_meters *all, const struct row *row)
 {
-    if (!row_table_reserve(&all->by_name, 1) ||
-        mem_reserve(&all->items, &all->capacity, all->count + 1, sizeof *all->items) != ERR_OK)
-        return NULL;
-    struct row_entry *entry = row_table_add(&all->by_name, file_meter_key(row));
-    if (entry->line == 0) {
-        row_entry_set(entry, row->line, all->count);
+    if (mem_reserve(&all->items, &all->capacity, all->count + 1, sizeof *all->items) != ERR_OK) return NULL;
+    struct seen_entry entry = seen_add(&all->by_name, row_key_hash(row), 1, all->count);
+    if (entry.line == 0) {
+        entry.value = all->count;
         all->items[all->count] = (struct file_meter){ .first = *row };
         buffer_bytes(&all->items[all->count++].name, row->name);
     }
-    return &all->items[entry->value];
+    return &all->items[entry.value];
 }
 
 bool file_meters_add(struct file_meters *all, const struct row *row)
@@ -51,7 +44,7 @@ bool file_meters_add(struct file_meters *all, const struct row *row)
     } else {
         REQUIRE(bucket_text_parse(row->field, &b.bucket));
         REQUIRE(!row->has_text || decimal_parse(row->text, &b.amount) == ERR_OK);
-        m->digest += row_table_hash(sum_format(b.amount, &room), bucket_start_ms(b.bucket) + b.bucket.resolution);
+        m->digest += seen_hash(sum_format(b.amount, &room), bucket_start_ms(b.bucket) + b.bucket.resolution);
         if (!row->is_omitted) buffer_bytes(&m->buckets, bytes_of(&b, sizeof b));
     }
     return !m->name.failed && !m->ids.failed && !m->buckets.failed;
@@ -107,6 +100,6 @@ void file_meters_release(struct file_meters *all)
         buffer_release(&all->items[i].ids);
     }
     mem_free(all->items);
-    row_table_release(&all->by_name);
+    seen_release(&all->by_name);
     *all = (struct file_meters){ 0 };
 }

@@ -6,8 +6,8 @@
 #ifndef QUIPU_CLI_TRANSFER_FILE_METERS_H
 #define QUIPU_CLI_TRANSFER_FILE_METERS_H
 
+#include "cli/table/seen.h"
 #include "cli/transfer/row.h"
-#include "cli/transfer/row_table.h"
 
 struct file_meter {
     struct buffer name;
@@ -21,11 +21,9 @@ struct file_meter {
 struct file_meters {
     struct file_meter *items;
     uint32_t count, capacity;
-    struct row_table by_name;
+    struct seen by_name;
 };
 
-/* For the rows of one meter in one database. */
-uint64_t file_meter_key(const struct row *row);
 /* Takes a valid row of a meter. One that is omitted only changes the digest. False without memory. */
 MUST_USE bool file_meters_add(struct file_meters *all, const struct row *row);
 /* Appends a struct stored_id for each id in a field and value of QUIPU.BUCKETS. False if they hold no ids. */

@@ -69,7 +69,6 @@ static bool read_password(struct migration *m)
 {
     const char *path = m->flags->source_password_file, *variable = getenv("REDISCLI_AUTH");
     struct buffer text = { 0 };
-    struct line line;
     if (!path && variable && m->url.password.len == 0) buffer_text(&m->url.password, variable);
     if (!path) return true;
     const enum err err = file_read_whole(path, PASSWORD_FILE_BYTES_MAX, &text);
@@ -77,9 +76,8 @@ static bool read_password(struct migration *m)
         return output_error(m->out, "password file %s: %s", path, err == ERR_IO ? strerror(errno) : err_text(err));
     const bool is_utf16 = lines_are_utf16(buffer_view(&text));
     if (is_utf16) output_error(m->out, "password file %s: %s", path, LINES_UTF16_ERROR);
-    (void)login_find_password(buffer_view(&text), &line); /* a lone comment is taken as the password */
     secret_release(&m->url.password);
-    buffer_bytes(&m->url.password, line.text);
+    buffer_bytes(&m->url.password, login_find_password(buffer_view(&text)).text);
     secret_release(&text);
     return !is_utf16;
 }
@@ -101,8 +99,9 @@ static bool read_credentials(struct migration *m)
 
 static struct pipeline_target target_of(const struct migration *m, const struct endpoint *server)
 {
-    const char *hint = m->flags->source_password_file ? "the file in --source-password-file is empty"
-                                                      : "pass --source-password-file FILE or set REDISCLI_AUTH";
+    const char *hint = m->flags->source_password_file
+                           ? "the file in --source-password-file is empty, or has only comments"
+                           : "pass --source-password-file FILE or set REDISCLI_AUTH";
     return (struct pipeline_target){ .server = server, .caller = &m->caller, .login_hint = hint };
 }
 
@@ -270,9 +269,6 @@ static bool copy_servers(struct migration *m)
     for (size_t at = 0; ok && at < server_count(m); at++)
         ok = open_server_at(m, at) && check_server(m, at) && scanner_run(&m->scanner, m->url.db) &&
              check_server(m, at) && loader_flush(&m->loader);
-    if (m->scanner.lacks_receipts)
-        warn(m, "the source runs a release before 0.5.0, which cannot list its recent ids, so a retry counts again in "
-                "the copy; upgrade the source first, or let the clients finish their retries there");
     if (ok && m->drainable > 0 && m->scanner.is_quipu && (m->shards.count > 0 || m->loader.node.shards))
         warn(m,
              "%" PRIu64 " counter%s without a TTL may hold undrained counts, which no drain of the copy returns or "
@@ -316,7 +312,7 @@ static void report_json(const struct migration *m, struct buffer *text)
         buffer_u8(text, '}');
     }
     buffer_u8(text, ']');
-    for (enum data_type type = 0; s->types && type < DATA_TYPES_COUNT; type++)
+    for (enum data_type type = 0; type < DATA_TYPES_COUNT; type++)
         if (is_other_type(type)) buffer_printf(text, ",\"%ss\":%" PRIu64, data_type_name(type), s->keys[type]);
     if (m->cluster.map.count > 0) buffer_printf(text, ",\"primaries\":%zu", m->cluster.map.count);
     if (m->shards.count > 0) buffer_printf(text, ",\"shards\":%zu", m->shards.count);
@@ -379,10 +375,14 @@ static bool migrate(struct migration *m)
     secret_release(&m->authorization);
     buffer_release(&m->warnings);
     if (!ok && starts && !is_dry_run) output_error(m->out, "the copy is incomplete; it is safe to run it again");
-    if (ok && m->scanner.has_left_out_budget)
-        output_error(m->out, "budgets were left out, as listed among the skipped keys");
+    const bool is_whole = !scanner_has_left_out(&m->scanner);
+    if (ok && !is_whole)
+        output_error(m->out,
+                     "the rest %s copied, but the skipped keys are missing; to leave them out on purpose, narrow "
+                     "the copy with --types or --match",
+                     is_dry_run ? "would be" : "was");
     if (!ok) interruptions_raise();
-    return ok && !m->scanner.has_left_out_budget;
+    return ok && is_whole;
 }
 
 int import_redis(const struct options *o, struct output *out)
@@ -396,8 +396,8 @@ int import_redis(const struct options *o, struct output *out)
                      .consume_budget = copy_budget,
                      .context = &m,
                      .match = o->flags.match,
-                     .types = o->types,
-                     .rounds_floats = !data_types_have(o->types, DATA_STRING),
+                     .types = o->types ? o->types : DATA_TYPES_ALL,
+                     .rounds_floats = o->types && !data_types_have(o->types, DATA_STRING),
                      .progress = { .action = "scanned", .unit = "keys", .began_ms = clock_ms() } },
         .loader = { .options = o, .out = out, .mode = o->flags.dry_run ? LOADER_DRY_RUN : LOADER_WRITE, .sets = true },
     };

@@ -2,14 +2,15 @@
 /* loader: writes rows to a node, or to one in each shard, in batches. The node applies one batch while the
  * caller fills the next.
  *
- * No batch is sent before the previous one is acknowledged, and none is retried, so after a failure the loader can say
- * which lines were applied. If the address turns out to be an HTTP proxy, plain increments go through /v1/increments.
+ * No batch is sent before the previous one is acknowledged, and none is retried. Unless the loader sets values, numbers
+ * add, and other rows need a key that does not exist. A batch then cannot be repeated, so it is a transaction with a
+ * checkpoint (checkpoint.h). If the address turns out to be an HTTP proxy, only plain increments work (http_batch.h).
  *
- * Before a batch replaces values, it is checked against the node (type_check.h, meter_check.h). A dry run does only
- * that, and also for increments, which the node would refuse by itself. A file's meters are also compared as a whole
+ * A batch is first checked against the node (type_check.h, meter_check.h), unless it has only increments, which the
+ * node would refuse by itself. A dry run does only that. A file's meters are also compared as a whole
  * (meter_overlap.h): at the end of a dry run, or else with the rows of each batch.
  *
- * A meter's ids are written after its buckets have been acknowledged, and not at all if one was refused.
+ * A meter's ids are written with or after its buckets, and not at all if one was refused.
  *
  * Whole budgets have batches of their own (budget_writer.h). A row for a key of an existing budget is refused. */
 #ifndef QUIPU_CLI_TRANSFER_LOADER_H
@@ -18,6 +19,7 @@
 #include "cli/options.h"
 #include "cli/output.h"
 #include "cli/transfer/budget_writer.h"
+#include "cli/transfer/http_batch.h"
 #include "cli/transfer/meter_check.h"
 #include "cli/transfer/meter_overlap.h"
 #include "cli/transfer/pipeline.h"
@@ -45,8 +47,11 @@ struct loader {
     size_t batch_rows;               /* 0: the default */
     struct file_meters *file_meters; /* collects the meters to compare; NULL: they are not compared */
     const uint64_t *held_line;       /* the first whose row is written after those of later lines; NULL or 0: none */
+    uint64_t skipped_lines;
+    struct checkpoint checkpoint; /* the caller sets its run */
 
     struct pipeline node;
+    struct http_batches http;
     bool uses_http, failed;
     bool is_offline; /* a dry run without a node; node.failure says why */
     bool has_items;  /* copied from the rows' is_item */
@@ -58,7 +63,10 @@ struct loader {
     uint64_t replays;     /* buckets that an earlier merge has added */
     struct meter_check meters;
     struct meter_overlap overlap;
-    struct row_table refused_meters;
+    struct seen refused_meters;
+    struct seen own_keys;  /* collections that this import has begun to load */
+    uint64_t resumed_rows; /* that an interrupted run has applied */
+    uint64_t offered_budgets;
     bool has_meters;
     struct budget_writer budgets;
     struct {
@@ -73,6 +81,8 @@ struct loader {
 /* False after a message. */
 MUST_USE bool loader_open(struct loader *l);
 MUST_USE bool loader_add(struct loader *l, const struct row *row);
+/* For a row that --skip omits. An earlier run has loaded it, so the other rows of its key may follow. */
+void loader_note_skipped(struct loader *l, const struct row *row);
 MUST_USE bool loader_add_budget(struct loader *l, const struct whole_budget *budget);
 MUST_USE bool loader_flush(struct loader *l); /* waits until all rows are acknowledged */
 /* Whether the row can be written through an HTTP proxy. */

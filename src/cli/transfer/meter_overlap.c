@@ -16,21 +16,19 @@ struct comparison {
     const struct file_meter *meter;
     struct row key;
     struct buffer leaves, ids; /* of the node's meter */
-    struct row_table id_places, period_places;
+    struct seen id_places, period_places;
     uint64_t shared_ids;
     char *reason;
 };
 
-static bool mark(struct comparison *c, struct row_table *table, uint64_t hash, uint32_t places)
+static void mark(struct seen *table, uint64_t hash, uint32_t places)
 {
-    if (!row_table_reserve(table, 1)) return pipeline_fail(c->overlap->node, "%s", err_text(ERR_NOMEM));
-    row_table_add(table, hash)->value |= places;
-    return true;
+    seen_put(table, hash, 0, seen_get(table, hash).value | places);
 }
 
-static uint32_t places_of(const struct row_table *table, uint64_t hash)
+static uint32_t places_of(const struct seen *table, uint64_t hash)
 {
-    return row_table_find(table, hash)->value;
+    return seen_get(table, hash).value;
 }
 
 /* Ids */
@@ -38,7 +36,7 @@ static uint32_t places_of(const struct row_table *table, uint64_t hash)
 static uint64_t period_key(uint64_t meter, enum resolution r, struct bucket within)
 {
     struct bucket_name room;
-    return row_table_hash(bucket_encode(bucket_at(r, bucket_start_ms(within)), &room), meter);
+    return seen_hash(bucket_encode(bucket_at(r, bucket_start_ms(within)), &room), meter);
 }
 
 /* An id's hash covers only the time of day. */
@@ -53,17 +51,15 @@ static struct bucket id_period(struct stored_id id)
     return id.is_untimed ? bucket_at(RESOLUTION_DAY, bucket_start_ms(id.period)) : id.period;
 }
 
-static bool mark_period(struct comparison *c, struct row_table *table, uint64_t meter, struct bucket period,
-                        uint32_t places)
+static void mark_period(struct seen *table, uint64_t meter, struct bucket period, uint32_t places)
 {
-    bool ok = mark(c, table, period_key(meter, period.resolution, period), places);
-    for (enum resolution r = period.resolution + 1; ok && r < RESOLUTIONS; r++)
-        ok = mark(c, table, period_key(meter, r, period), places << ENCLOSING_SHIFT);
-    return ok;
+    mark(table, period_key(meter, period.resolution, period), places);
+    for (enum resolution r = period.resolution + 1; r < RESOLUTIONS; r++)
+        mark(table, period_key(meter, r, period), places << ENCLOSING_SHIFT);
 }
 
 /* The places of all ids whose events may be in the period. */
-static uint32_t period_places(const struct row_table *table, uint64_t meter, struct bucket period)
+static uint32_t period_places(const struct seen *table, uint64_t meter, struct bucket period)
 {
     uint32_t places = places_of(table, period_key(meter, period.resolution, period)) >> ENCLOSING_SHIFT;
     for (enum resolution r = period.resolution; r < RESOLUTIONS; r++)
@@ -71,33 +67,30 @@ static uint32_t period_places(const struct row_table *table, uint64_t meter, str
     return places;
 }
 
-static bool compare_ids(struct comparison *c)
+static void compare_ids(struct comparison *c)
 {
     const struct stored_id *file = (const void *)c->meter->ids.ptr, *node = (const void *)c->ids.ptr;
     const size_t file_count = c->meter->ids.len / sizeof *file, node_count = c->ids.len / sizeof *node;
-    bool ok = true;
-    for (size_t i = 0; ok && i < node_count; i++) ok = mark(c, &c->id_places, id_key(node[i]), ID_ON_NODE);
-    for (size_t i = 0; ok && i < file_count; i++) {
+    for (size_t i = 0; i < node_count; i++) mark(&c->id_places, id_key(node[i]), ID_ON_NODE);
+    for (size_t i = 0; i < file_count; i++) {
         const uint32_t places = places_of(&c->id_places, id_key(file[i]));
         c->shared_ids += places == ID_ON_NODE;
-        ok = (!places || mark(c, &c->id_places, id_key(file[i]), ID_IN_FILE)) &&
-             mark_period(c, &c->period_places, 0, id_period(file[i]), ID_IN_FILE | (places ? 0 : ID_ONLY_IN_FILE));
+        if (places) mark(&c->id_places, id_key(file[i]), ID_IN_FILE);
+        mark_period(&c->period_places, 0, id_period(file[i]), ID_IN_FILE | (places ? 0 : ID_ONLY_IN_FILE));
     }
-    for (size_t i = 0; ok && i < node_count; i++) {
+    for (size_t i = 0; i < node_count; i++) {
         const bool is_shared = places_of(&c->id_places, id_key(node[i])) & ID_IN_FILE;
-        ok = mark_period(c, &c->period_places, 0, id_period(node[i]), ID_ON_NODE | (is_shared ? 0 : ID_ONLY_ON_NODE));
+        mark_period(&c->period_places, 0, id_period(node[i]), ID_ON_NODE | (is_shared ? 0 : ID_ONLY_ON_NODE));
     }
-    return ok;
 }
 
 /* The items are a key, a receipt and an amount. An event's receipt has its bucket after the id. */
-static bool mark_receipt(struct comparison *c, redisReply *const *items)
+static void mark_receipt(struct comparison *c, redisReply *const *items)
 {
     const struct row key = { .name = redis_reply_bytes(items[0]), .db = c->key.db };
     struct bucket b;
-    if (items[1]->len <= REQUEST_ID_BYTES || !bucket_text_parse(bytes_of_text(items[1]->str + REQUEST_ID_BYTES), &b))
-        return true;
-    return mark_period(c, &c->overlap->receipts, file_meter_key(&key), b, ID_ON_NODE);
+    if (items[1]->len > REQUEST_ID_BYTES && bucket_text_parse(bytes_of_text(items[1]->str + REQUEST_ID_BYTES), &b))
+        mark_period(&c->overlap->receipts, row_key_hash(&key), b, ID_ON_NODE);
 }
 
 /* A meter does not list the ids of budget steps, nor those that it had no room for. */
@@ -107,8 +100,7 @@ static bool read_receipts(struct comparison *c)
     if (c->overlap->receipts_read >> c->key.db & 1) return true;
     c->overlap->receipts_read |= 1U << c->key.db;
     for (const redisReply *items; (items = pipeline_scan_next(&scan));) {
-        for (size_t i = 0; i + 3 <= items->elements; i += 3)
-            (void)mark_receipt(c, items->element + i); /* it fails the connection */
+        for (size_t i = 0; i + 3 <= items->elements; i += 3) mark_receipt(c, items->element + i);
     }
     return pipeline_scan_end(&scan);
 }
@@ -140,7 +132,7 @@ static void check_set(struct comparison *c, const struct period_sums *p)
     const uint32_t places = period_places(&c->period_places, 0, p->period);
     if (p->node == p->file && !(places & ID_ONLY_IN_FILE)) return;
     if (places & ID_ONLY_ON_NODE || (p->node != p->file && read_receipts(c) &&
-                                     period_places(&c->overlap->receipts, file_meter_key(&c->key), p->period)))
+                                     period_places(&c->overlap->receipts, row_key_hash(&c->key), p->period)))
         refuse_period(c, p,
                       "the meter's events would be lost, and their ids would stay; to add the file to them, pass "
                       "--merge; to replace the meter, delete it first");
@@ -235,13 +227,14 @@ bool meter_overlap_check(struct meter_overlap *o, struct file_meter *m, char ret
     ret_reason[0] = '\0';
     if (m->buckets.len == 0) return true;
     qsort(m->buckets.ptr, m->buckets.len / sizeof(struct bucket_amount), sizeof(struct bucket_amount), by_start);
-    if (meter_check_read(o->node, c.key.name, &c.leaves, &c.ids) && compare_ids(&c)) {
+    if (meter_check_read(o->node, c.key.name, &c.leaves, &c.ids)) {
+        compare_ids(&c);
         if (o->merges) check_unmerged(&c);
         check_periods(&c);
     }
     buffer_release(&c.leaves);
     buffer_release(&c.ids);
-    row_table_release(&c.id_places);
-    row_table_release(&c.period_places);
+    seen_release(&c.id_places);
+    seen_release(&c.period_places);
     return !o->node->failed;
 }

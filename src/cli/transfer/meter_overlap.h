@@ -20,9 +20,9 @@
 struct meter_overlap {
     struct pipeline *node;
     bool merges, allows_overlap;
-    uint64_t replaced;         /* periods that get another amount */
-    struct row_table receipts; /* the periods in which the node has recent ids, which a meter may not list */
-    uint32_t receipts_read;    /* a bit for each database */
+    uint64_t replaced;      /* periods that get another amount */
+    struct seen receipts;   /* the periods in which the node has recent ids, which a meter may not list */
+    uint32_t receipts_read; /* a bit for each database */
 };
 
 /* The meter's database must be selected, and no reply outstanding. Sorts m->buckets. The reason is empty unless the

@@ -1,17 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* row: one key, or one member of a key, the unit of import and export.
  *
- *   file --> row_reader --+          +--> loader --> node
+ *   file --> key_reader --+          +--> loader --> node
  *                         +-- rows --+
  *   server --> scanner ---+          +--> row_writer --> file */
 #ifndef QUIPU_CLI_TRANSFER_ROW_H
 #define QUIPU_CLI_TRANSFER_ROW_H
 
-#include "base/bytes.h"
+#include "cli/table/table.h"
 #include "command/bucket_text.h"
 #include "command/data_type.h"
 
-enum file_format { FILE_DETECT, FILE_JSONL, FILE_CSV, FILE_TSV };
+/* As a row's encoding in CSV: also a number or a date may start with a guard (table/csv_text.h). In other rows, only a
+ * formula does, since exports of release 0.9.0 have a key such as '007 as it is. */
+#define ROW_GUARDED "apostrophe"
+#define ROW_SET_ADVICE "to replace it, pass --set"
 
 struct row {
     enum data_type type;
@@ -26,7 +29,9 @@ struct row {
     bool is_item;    /* from a file that is counted in JSON objects, not lines */
     bool starts_key; /* the first row of a complete collection */
     bool is_receipt; /* no value, but a recent id of the key: `field` and `text` are as in QUIPU.ADDRECEIPT */
+    bool is_held;    /* it is sent after the rows of later lines */
     bool is_omitted; /* by the loader: it is refused, or would change nothing */
+    bool sends_ttl;  /* likewise: a command for its collection's TTL follows it */
 };
 
 static inline void row_set_value(struct row *row, struct bytes value)
@@ -43,9 +48,22 @@ static inline bool row_has_ids(const struct row *row)
     return row->type == DATA_METER && ids_field_parse(row->field, &import);
 }
 
-static inline const char *row_unit(bool is_item)
+/* The result may be a view of `digits`. */
+static inline struct bytes row_value(const struct row *row, char digits[INT128_TEXT_BYTES])
 {
-    return is_item ? "item" : "line";
+    return row->has_text ? row->text : bytes_of_text(int128_text(row->value, digits));
+}
+
+static inline uint64_t row_key_hash(const struct row *row)
+{
+    return seen_hash(row->name, row->db);
+}
+
+/* Whether its value can be added to that of a counter or a hash field. */
+static inline bool row_is_number(const struct row *row)
+{
+    if (row->type == DATA_HASH) return !row->has_text || value_of_bytes(row->text).form != VALUE_TEXT;
+    return row->type == DATA_COUNTER || row->type == DATA_DECIMAL;
 }
 
 /* Copies a row's text to the buffer of a batch. That must have room, because earlier rows point into it. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/transfer/row_writer.h"
 
-#include "cli/transfer/cell.h"
+#include "cli/table/csv_text.h"
 #include "http/json.h"
 #include "os/text.h"
 
@@ -68,16 +68,16 @@ static void write_json(struct buffer *out, const struct row *row)
     buffer_u8(out, '}');
 }
 
-/* As `quipu list`, but also escapes what a spreadsheet would evaluate, unquote or trim. */
+/* As `quipu list`, but also escapes what a spreadsheet would evaluate, convert, unquote or trim. */
 static void write_tsv_text(struct buffer *out, struct bytes text)
 {
     for (struct bytes rest = text; rest.len > 0;) {
         char shown[TEXT_CHARACTER_BYTES_MAX];
-        const uint8_t byte = rest.ptr[0];
+        const uint8_t *at = rest.ptr, byte = *at;
         const bool is_first = rest.len == text.len;
         const size_t len = text_show_next(&rest, shown);
-        if (byte == '"' || (byte == ' ' && (is_first || rest.len == 0)) || (is_first && cell_is_formula(text)))
-            buffer_printf(out, "\\x%02x", byte);
+        if (byte == '"' || (byte == ' ' && (is_first || rest.len == 0)) || (is_first && csv_text_needs_guard(text)))
+            for (; at < rest.ptr; at++) buffer_printf(out, "\\x%02x", *at);
         else
             buffer_bytes(out, bytes_of(shown, len));
     }
@@ -85,13 +85,7 @@ static void write_tsv_text(struct buffer *out, struct bytes text)
 
 static void write_csv_text(struct buffer *out, struct bytes text)
 {
-    if (text.len == 0) return;
-    buffer_text(out, cell_is_formula(text) ? "\"'" : "\"");
-    for (size_t i = 0; i < text.len; i++) {
-        if (text.ptr[i] == '"') buffer_u8(out, '"');
-        buffer_u8(out, text.ptr[i]);
-    }
-    buffer_u8(out, '"');
+    if (text.len > 0) csv_text_write(out, text);
 }
 
 static void write_csv_base64(struct buffer *out, struct bytes bytes)
@@ -117,32 +111,32 @@ static void write_cells(struct buffer *out, const struct row *row, uint8_t delim
     buffer_u8(out, delimiter);
     write_text(out, row->field);
     buffer_u8(out, delimiter);
-    if (row->expires_at_ms > 0) cell_write_time(out, row->expires_at_ms);
+    if (row->expires_at_ms > 0) cell_time_write(out, row->expires_at_ms);
 }
 
-void row_write_header(struct buffer *out, struct row_layout layout)
+void row_write_header(struct buffer *out, enum file_format format)
 {
-    if (layout.format == FILE_JSONL) return;
-    const bool is_csv = layout.format == FILE_CSV;
-    buffer_text(out,
-                is_csv ? "name,value,db,type,field,expires_at,encoding" : "name\tvalue\tdb\ttype\tfield\texpires_at");
-    if (layout.has_text_column) buffer_text(out, is_csv ? ",text" : "\ttext");
-    buffer_u8(out, '\n');
+    if (format == FILE_CSV) buffer_text(out, "name,value,db,type,field,expires_at,encoding,text\n");
+    if (format == FILE_TSV) buffer_text(out, "name\tvalue\tdb\ttype\tfield\texpires_at\ttext\n");
 }
 
-void row_write(struct buffer *out, struct row_layout layout, const struct row *row)
+static bool needs_encoding(struct bytes text)
 {
-    REQUIRE(layout.has_text_column || !uses_text_column(row));
+    return csv_text_needs_guard(text) && !csv_text_is_formula(text);
+}
+
+void row_write(struct buffer *out, enum file_format format, const struct row *row)
+{
     const struct bytes text = uses_text_column(row) ? row->text : bytes_of(NULL, 0);
-    if (layout.format == FILE_CSV) {
+    if (format == FILE_CSV) {
         const bool encodes = cell_is_binary(row->name) || cell_is_binary(row->field) || cell_is_binary(text);
+        const bool guards = needs_encoding(row->name) || needs_encoding(row->field) || needs_encoding(text);
         write_cells(out, row, ',', encodes ? write_csv_base64 : write_csv_text);
-        buffer_text(out, encodes ? ",base64" : ",");
-        if (layout.has_text_column) buffer_u8(out, ',');
+        buffer_text(out, encodes ? ",base64," : guards ? "," ROW_GUARDED "," : ",,");
         (encodes ? write_csv_base64 : write_csv_text)(out, text);
-    } else if (layout.format == FILE_TSV) {
+    } else if (format == FILE_TSV) {
         write_cells(out, row, '\t', write_tsv_text);
-        if (layout.has_text_column) buffer_u8(out, '\t');
+        buffer_u8(out, '\t');
         write_tsv_text(out, text);
     } else {
         write_json(out, row);

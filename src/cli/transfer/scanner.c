@@ -15,7 +15,6 @@
 #define TTL_NONE (-1)
 #define FLOAT_PLACES_MAX 17
 #define FLOAT_BYTES_MAX (DECIMAL_TEXT_BYTES_MAX - DECIMAL_PLACES + FLOAT_PLACES_MAX)
-#define SKIP_TEXT "string that is not a 64-bit integer"
 #define SKIP_LONG_TEXT "string over 512 KiB"
 
 enum key_state {
@@ -41,15 +40,15 @@ struct key_page {
     bool is_last;
 };
 
-static struct skipped *count_skipped(struct scanner *s, struct bytes name, const char *reason, bool is_optional)
+static struct skipped *count_skipped(struct scanner *s, struct bytes name, const char *reason, bool is_unselected)
 {
     size_t at = 0;
     while (at < s->skipped_count && strcmp(s->skipped[at].reason, reason) != 0 && at < SKIP_REASONS_MAX - 1) at++;
     struct skipped *entry = &s->skipped[at];
+    entry->is_unselected &= is_unselected;
     if (entry->keys++ > 0) return entry;
     s->skipped_count++;
-    entry->is_optional = is_optional;
-    entry->advice = is_optional ? SKIPPED_TYPE_HINT : NULL;
+    entry->is_unselected = is_unselected;
     snprintf(entry->reason, sizeof entry->reason, "%s", at < SKIP_REASONS_MAX - 1 ? reason : "other reasons");
     text_show(name, entry->example, sizeof entry->example);
     return entry;
@@ -66,19 +65,14 @@ static bool matches(const struct scanner *s, struct bytes key)
     return !s->match || glob_match_exactly(bytes_of_text(s->match), key);
 }
 
-static bool takes_type(const struct scanner *s, enum data_type type)
-{
-    return s->types ? data_types_have(s->types, type) : type == DATA_COUNTER || type == DATA_HASH;
-}
-
 /* False if the key was skipped. */
 static bool select_type(struct scanner *s, struct scanned_key *key, enum data_type type)
 {
     char reason[64];
     key->type = type;
-    if (takes_type(s, type)) return true;
+    if (data_types_have(s->types, type)) return true;
     snprintf(reason, sizeof reason, "type %s", data_type_name(type));
-    count_skipped(s, key->name, !s->types && !data_type_has_members(type) ? SKIP_TEXT : reason, true);
+    count_skipped(s, key->name, reason, true);
     key->state = SOURCE_KEY_DONE;
     return false;
 }
@@ -152,11 +146,10 @@ static bool read_length(struct scanner *s, struct scanned_key *key)
         skip(s, key, SKIP_GONE);
     } else if (!reply || reply->type != REDIS_REPLY_INTEGER || reply->integer < 0) {
         pipeline_reject(&s->details, "STRLEN", reply);
-    } else if ((key->length = reply->integer) > TEXT_BYTES_MAX) {
-        skip(s, key, SKIP_LONG_TEXT);
-    } else if (!may_be_selected(s, key)) {
-        count_skipped(s, key->name, SKIP_TEXT, true);
-        key->state = SOURCE_KEY_DONE;
+    } else {
+        key->length = reply->integer;
+        if (!may_be_selected(s, key)) REQUIRE(!select_type(s, key, DATA_STRING));
+        if (key->state == SOURCE_KEY_LONG && key->length > TEXT_BYTES_MAX) skip(s, key, SKIP_LONG_TEXT);
     }
     return !s->details.failed;
 }
@@ -203,7 +196,7 @@ static bool emit_collection(void *context, const struct scanned_collection *key)
     struct scanner *s = context;
     struct reader r;
     if (key->state == COLLECTION_SKIPPED) {
-        count_skipped(s, key->name, key->skip_reason, strcmp(key->skip_reason, SKIP_TEXT_VALUE) == 0);
+        count_skipped(s, key->name, key->skip_reason, false);
         return true;
     }
     struct row row = row_of(s, &(struct scanned_key){ .name = key->name, .type = key->type, .expiry = expiry_of(key) });
@@ -227,10 +220,14 @@ static bool read_type(struct scanner *s, struct scanned_key *key)
     if (!reply) return false;
     text_show(redis_reply_bytes(reply), name, sizeof name);
     snprintf(reason, sizeof reason, "unsupported type %s", name);
-    if (!data_type_parse(bytes_of_text(name), &type) || !data_type_has_members(type))
-        skip(s, key, strcmp(name, "none") == 0 || strcmp(name, "string") == 0 ? SKIP_GONE : reason);
-    else if (select_type(s, key, type))
+    if (strcmp(name, "none") == 0 || strcmp(name, "string") == 0) {
+        skip(s, key, SKIP_GONE);
+    } else if (!data_type_parse(bytes_of_text(name), &type) || !data_type_has_members(type)) {
+        key->state = SOURCE_KEY_DONE;
+        count_skipped(s, key->name, reason, s->types != DATA_TYPES_ALL);
+    } else if (select_type(s, key, type)) {
         key->state = SOURCE_KEY_COLLECTION;
+    }
     return true;
 }
 
@@ -245,7 +242,6 @@ static bool emit_collections_of(struct scanner *s, const struct key_page *page, 
                                         .consume = emit_collection,
                                         .context = s,
                                         .type = type,
-                                        .takes_text = s->types != 0,
                                         .is_quipu = s->is_quipu,
                                         .may_evict = s->may_evict,
                                         .field_ttls = s->server_field_ttls };
@@ -274,7 +270,6 @@ static void leave_out_budget(void *context, struct bytes name, const char *reaso
 {
     struct scanner *s = context;
     count_skipped(s, name, reason, false)->advice = advice;
-    s->has_left_out_budget = true;
 }
 
 static bool may_be_needed(const struct scanner *s, struct bytes key)
@@ -290,7 +285,7 @@ static void defer_key(struct scanner *s, struct bytes key, struct budget_key own
     if (!budget_is_selected(s->match, s->types, owner.name)) {
         bool has_selected_type = false;
         for (enum data_type type = 0; type < DATA_TYPES_COUNT; type++)
-            has_selected_type |= takes_type(s, type) && budget_part_has_type(owner.part, type);
+            has_selected_type |= data_types_have(s->types, type) && budget_part_has_type(owner.part, type);
         if (has_selected_type && matches(s, key))
             leave_out_budget(s, key, "key of a budget that is selected only in part", BUDGET_SELECTION_ADVICE);
     } else if (s->dumps == DUMPS_UNSUPPORTED) {
@@ -336,8 +331,7 @@ static void queue_reads(struct scanner *s, const struct key_page *page)
 {
     struct pipeline *p = &s->pages;
     for (size_t i = 0; i < page->count; i++) {
-        pipeline_key_command(p, s->lacks_getrange ? "GET" : "GETRANGE", s->lacks_getrange ? 1 : 3, page->keys[i].name);
-        if (s->lacks_getrange) continue;
+        pipeline_key_command(p, "GETRANGE", 3, page->keys[i].name);
         pipeline_integer(p, 0);
         pipeline_integer(p, REDIS_INTEGER_BYTES_MAX); /* inclusive, so a truncated value is never an integer */
     }
@@ -389,7 +383,6 @@ static bool emit_page(struct scanner *s, struct key_page *page)
     for (struct scanned_key *key = page->keys; key < page->keys + page->count; key++) {
         if (!pipeline_expect_integer(&s->pages, expiry_command(s), &key->expiry)) return false;
         if (key->expiry <= 0 && key->expiry != TTL_NONE) skip(s, key, SKIP_GONE);
-        if (key->state == SOURCE_KEY_LONG && !s->types) REQUIRE(!select_type(s, key, DATA_STRING));
         if (key->state == SOURCE_KEY_SHORT && !emit_string(s, key, bytes_of(key->start, (size_t)key->length)))
             return false;
     }
@@ -493,7 +486,7 @@ static bool emit_receipt(struct scanner *s, redisReply *const *items)
         row.field.len > REQUEST_ID_BYTES ? 1U << DATA_METER : 1U << DATA_COUNTER | 1U << DATA_DECIMAL;
     if (row.name.len > NAME_BYTES_MAX || row.field.len > NAME_BYTES_MAX || row.text.len > TEXT_BYTES_MAX)
         return pipeline_reject(&s->pages, "QUIPU.RECEIPTS", NULL);
-    if (!(owners & (s->types ? s->types : 1U << DATA_COUNTER))) return true;
+    if (!(owners & s->types)) return true;
     if (!matches(s, row.name)) return true;
     s->receipts++;
     return s->consume(s->context, &row);
@@ -513,10 +506,7 @@ static bool emit_receipts(struct scanner *s)
         }
         ok = ok && !interruptions_pending() && pipeline_keep_alive(&s->details);
     }
-    if (!redis_reply_is_error(scan.reply, "ERR unknown command")) return pipeline_scan_end(&scan) && ok;
-    s->lacks_receipts = true;
-    freeReplyObject(scan.reply);
-    return true;
+    return pipeline_scan_end(&scan) && ok;
 }
 
 /* Databases */
@@ -555,20 +545,11 @@ static bool preserve_access_times(struct pipeline *p)
     return pipeline_read(p) != NULL;
 }
 
-/* Without arguments, the command reads nothing. */
-static bool probe_getrange(struct scanner *s)
-{
-    pipeline_command(&s->pages, "GETRANGE", 0);
-    s->lacks_getrange = !redis_reply_is_error(pipeline_read(&s->pages), "ERR wrong number of arguments");
-    return !s->pages.failed;
-}
-
 bool scanner_run(struct scanner *s, uint32_t db)
 {
     struct key_page page = { 0 };
     bool ok =
-        select_db(s, db) &&
-        (s->is_quipu ? probe_getrange(s) : preserve_access_times(&s->pages) && preserve_access_times(&s->details));
+        select_db(s, db) && (s->is_quipu || (preserve_access_times(&s->pages) && preserve_access_times(&s->details)));
     ok = ok && (!s->reads_receipts || emit_receipts(s));
     queue_scan(&s->pages, bytes_of_text("0"));
     while (ok && !page.is_last) {
@@ -583,6 +564,13 @@ bool scanner_run(struct scanner *s, uint32_t db)
     release_page(&page);
     buffer_release(&s->deferred);
     return ok;
+}
+
+bool scanner_has_left_out(const struct scanner *s)
+{
+    for (size_t i = 0; i < s->skipped_count; i++)
+        if (!s->skipped[i].is_unselected && strcmp(s->skipped[i].reason, SKIP_GONE) != 0) return true;
+    return false;
 }
 
 void scanner_close(struct scanner *s, const struct output *out)

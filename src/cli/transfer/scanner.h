@@ -17,12 +17,11 @@
 #define BUDGETS_BY_KEY_WARNING                                                                                         \
     "the source cannot read a budget at one moment, so a budget that had a step during the scan may be wrong; pause "  \
     "its clients, or upgrade the source"
-#define SKIPPED_TYPE_HINT "to include them, pass --types all"
 
 struct skipped {
     char reason[64], example[72];
     uint64_t keys;
-    bool is_optional;   /* only --types has excluded them */
+    bool is_unselected; /* only --types has excluded them */
     const char *advice; /* may be NULL */
 };
 
@@ -33,7 +32,7 @@ struct scanner {
     void *context;
     const char *match;   /* a glob pattern, or NULL */
     bool reads_absolute; /* rows get expires_at_ms instead of ttl_ms */
-    data_types types;    /* 0: counters, and hashes of integers */
+    data_types types;
     bool rounds_floats;  /* the results of INCRBYFLOAT in Redis become decimals, not strings */
     bool reads_receipts; /* of a node; they precede the keys, whose values must replace what loading them writes */
     bool is_quipu, may_evict, has_shards;
@@ -41,14 +40,11 @@ struct scanner {
 
     struct pipeline pages, details;
     uint32_t db;
-    bool lacks_getrange;                               /* a node of a release that has only integers */
     uint64_t keys[DATA_TYPES_COUNT], fields, with_ttl; /* that were passed on; the fields are those of hashes */
     uint64_t receipts, budgets;
-    bool has_left_out_budget;
     bool has_read_budgets_by_key; /* from a server without QUIPU.BUDGET DUMP, so a step may have come in between */
     enum { DUMPS_UNKNOWN, DUMPS_SUPPORTED, DUMPS_UNSUPPORTED } dumps; /* by the open server */
     struct buffer deferred; /* strings: the names of this database's budgets, or without dumps, their keys */
-    bool lacks_receipts;    /* a node of a release before 0.5.0 cannot list them */
     struct skipped skipped[SKIP_REASONS_MAX];
     size_t skipped_count;
     struct skipped field_ttls; /* the hashes that were copied without the TTLs of their fields; no reason */
@@ -62,6 +58,8 @@ MUST_USE bool scanner_open(struct scanner *s, const struct pipeline_target *targ
 /* Adds the keys of a database to the total of the progress display. */
 MUST_USE bool scanner_count(struct scanner *s, uint32_t db);
 MUST_USE bool scanner_run(struct scanner *s, uint32_t db);
+/* Whether a key that the options select was skipped, although it still existed. */
+bool scanner_has_left_out(const struct scanner *s);
 /* Reports why a call failed, unless the consumer stopped the scan. */
 void scanner_close(struct scanner *s, const struct output *out);
 

@@ -7,9 +7,10 @@
 #include "cli/transfer/pipeline.h"
 #include "cli/transfer/row.h"
 
-/* Unless `sets`, the rows are increments, and also need a counter that can take them. No reply may be outstanding.
+/* Unless `sets`, numbers are increments, and need a counter that can take them. Other rows then need a key that does
+ * not exist or is among `own_keys`, by row_key_hash, or a hash that lacks their field. No reply may be outstanding.
  * False if the connection has failed. */
 MUST_USE bool type_check_rows(struct pipeline *node, struct row *rows, size_t count, bool sets,
-                              struct row_rejecter rejecter);
+                              const struct seen *own_keys, struct row_rejecter rejecter);
 
 #endif

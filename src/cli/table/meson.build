@@ -1,0 +1,21 @@
+# SPDX-License-Identifier: Apache-2.0
+cli_sources += files(
+  'amount.c',
+  'cell.c',
+  'cell_time.c',
+  'columns.c',
+  'csv_text.c',
+  'delimited.c',
+  'gunzip.c',
+  'json_cells.c',
+  'json_items.c',
+  'jsonl.c',
+  'parser.c',
+  'rows.c',
+  'seen.c',
+  'stray_rows.c',
+  'table.c',
+  'table_file.c',
+  'totals.c',
+  'values.c',
+)
