@@ -16,7 +16,7 @@ enum line_kind { LINE_BLANK, LINE_COMMENT, LINE_VALUE };
 
 /* Three views into the input, each contained in the previous one. */
 struct line {
-    struct bytes verbatim; /* without LF or CRLF; this is what release 0.2.0 uses as a secret or password */
+    struct bytes verbatim; /* without LF or CRLF; this is what release 0.2.0 uses as a peer secret */
     struct bytes padded;   /* also without a byte order mark */
     struct bytes text;     /* also without surrounding blanks */
     enum line_kind kind;   /* a comment's text starts with # */

@@ -96,7 +96,7 @@ static enum err use_password(struct options *o, struct bytes text, struct buffer
 {
     const struct line line = login_find_password(text);
     const enum err err = login_set_password(o, bytes_of_text(o->user), line.text, field);
-    const bool is_doubtful = line.text.len == 0 || line.text.len != line.padded.len;
+    const bool is_doubtful = line.text.len == 0 || line.text.len != line.verbatim.len;
     if (err != ERR_OK || !is_doubtful || !is_rejected(o)) return err;
     return line.text.len == 0 ? ERR_NOT_FOUND : ERR_DENIED;
 }
@@ -123,7 +123,8 @@ static bool read_password(const struct output *out, struct options *o, struct bu
         if (err == ERR_NOT_FOUND)
             reason = "the file is empty, or has only comments; put the password on its first line";
         if (err == ERR_DENIED)
-            reason = "the node has rejected the password without the blanks around it; if those are part of it, "
+            reason = "the node has rejected the password without the blanks or byte order mark around it; if those are "
+                     "part of it, "
                      "give the user a password that has none";
         if (err == ERR_INVALID) reason = is_utf16 ? LINES_UTF16_ERROR : "expected a token from quipu create-token";
         if (path)

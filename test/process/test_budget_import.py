@@ -146,7 +146,7 @@ def test_last_row_of_a_long_file_is_checked_before_the_first_is_written(node):
 
 @pytest.mark.parametrize("text, message", [
     ("name,alowance,period\na,5,day\n", '"alowance" is unknown; did you mean allowance?'),
-    ("name,Balance (USD)\na,5\n", "did you mean balance?"),
+    ("name,Balance USD\na,5\n", "did you mean balance?"),
     ("name,credits\na,5\n", "did you mean balance?"),
     ("name,allowance,period,start_date\na,5,day,2020-01-01\n", "did you mean start?"),
     ("name,allowance,period,period_spend\na,5,day,1\n", "did you mean period_spent?"),
@@ -155,7 +155,7 @@ def test_last_row_of_a_long_file_is_checked_before_the_first_is_written(node):
     ("a,5,day\nb,5,day\n", "such as name, allowance, period and balance"),
     ('{"name":"a"}\n{"name":"b","balanse":5}\n{"name":"c","balanse":5}\n', 'line 2: the member "balanse" is unknown'),
     ('{"name":"a","balance":true}\n', "must be a string or a number"),
-    ("name,balance\na,5\nb,6\nTotal,11\n", "the sum of the rows above"),
+    ("name,balance\na,5\nb,6\nTotal,11\n", "looks like a sum of other rows"),
     ('name,balance\na,5\n"b,6\n', "a quote is not closed")])
 def test_file_that_would_be_misread_is_refused(node, text, message):
     run = load(node, text, status=1)
@@ -168,7 +168,7 @@ def test_doubtful_input_gets_a_warning(node):
     assert run.stdout == summary(3)
     assert [message.split(": ", 2)[2] for message in messages(run)] == [
         'the column "email" is unknown, and is ignored', 'the column "status" is unknown, and is ignored',
-        'the row "Total" may be a sum of other rows, but is read as a budget',
+        'the row "Total" may be a sum of other rows, but is read as data',
         'the last line "Exported on Monday" has no line end; check that the file was not cut off',
         'the row "Exported on Monday" has only a name, but is read as a budget']
     for text in ("", HEADER):
@@ -281,13 +281,13 @@ def test_edited_list_changes_only_the_allowances(node):
 def test_list_creates_budgets_elsewhere_and_names_what_they_lack(node, cluster):
     count = fill_for_list(node)
     other = wait_strict(cluster.start(1, "--data-dir", "none"))[0]
-    run = load(other, output_at(node, "budget", "list", "--format", "csv"))
-    fields = "allowance", "period", "tz", "start", "period_spent", "purchased"
+    run = load(other, output_at(node, "budget", "list", "--format", "csv"), status=1)
+    fields = "allowance", "period", "tz", "start", "period_spent", "purchased", "expiring", "expires_at", "available"
     assert run.stdout == summary(count) and listed(other, *fields) == listed(node, *fields)
-    _, expiring, scheduled = messages(run)
-    assert '"gift": expiring credit is not imported' in expiring and '"scheduled": a scheduled change' in scheduled
-    run = load(other, "name,spent,available,allowance,period\nold,4,6,10,day\n")
-    assert "spent is not imported" in run.stderr and "available is not imported" in run.stderr
+    _, scheduled = messages(run)
+    assert '"scheduled": a scheduled change' in scheduled
+    run = load(other, "name,spent,available,allowance,period\nold,4,6,10,day\n", status=1)
+    assert "spent and allowance_left are not imported" in run.stderr and "available is not imported" in run.stderr
 
 
 def test_list_names_the_budgets_whose_balance_a_copy_changes(node, cluster):
@@ -299,7 +299,7 @@ def test_list_names_the_budgets_whose_balance_a_copy_changes(node, cluster):
     api.charge("raised", "job", 150)
     api.set("raised", 200, "year")
     other = wait_strict(cluster.start(1, "--data-dir", "none"))[0]
-    debtor, raised = messages(load(other, output_at(node, "budget", "list", "--format", "csv")))
+    debtor, raised = messages(load(other, output_at(node, "budget", "list", "--format", "csv"), status=1))
     assert '"debtor": available will differ' in debtor and '"raised": available will differ' in raised
 
 
@@ -307,10 +307,10 @@ def test_spending_of_a_period_that_has_ended_is_left_out(node):
     run = load(node, "name,allowance,period,period_spent,period_end\n"
                      "ended,100,year,90,2020-01-01T00:00:00Z\n"
                      "seconds,100,year,90,1577836800\n"
-                     "running,100,year,90,2099-01-01T00:00:00Z\n"
-                     "unclear,100,year,90,soon\n")
-    assert listed(node, "available") == {"ended": ("100",), "seconds": ("100",), "running": ("10",), "unclear": ("10",)}
-    assert len(messages(run)) == 1 and '"soon"' in run.stderr
+                     "running,100,year,90,2099-01-01T00:00:00Z\n")
+    assert listed(node, "available") == {"ended": ("100",), "seconds": ("100",), "running": ("10",)}
+    assert run.stderr == ""
+    assert '"soon" is not a valid time' in load(node, "name,period_end\nunclear,soon\n", status=1).stderr
 
 
 def test_import_waits_for_a_load_balancer_that_closes_its_first_connections(node):

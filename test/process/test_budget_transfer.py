@@ -263,7 +263,7 @@ def test_a_partly_selected_budget_is_left_out(cluster, node, load, words):
     target, exported = start(cluster), run_at(node, "export", *words)
     assert exported.returncode == 1 and "selected only in part" in exported.stderr
     assert exported.stdout == '{"name":"shop:spent","value":5,"db":0}\n'
-    assert "budgets were left out" in output_at(target, "import", f"redis://{node.id}", *words, status=1)
+    assert "skipped keys are missing" in output_at(target, "import", f"redis://{node.id}", *words, status=1)
     assert 'not 1 budget, such as "b"' in load(target, export(node), *words, status=1)
     assert target.redis().keys() == [b"shop:spent"]
     assert output_at(node, "export", "--types", "meter") == output_at(node, "export", "--match", "other") == ""

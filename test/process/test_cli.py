@@ -208,7 +208,7 @@ def test_interrupted_import_says_how_far_it_came(node):
     with subprocess.Popen([QUIPU, "import", "--node", node.id], stdin=subprocess.PIPE, stderr=subprocess.PIPE) as run:
         run.stdin.write(b"".join(b"n%d\t1\n" % number for number in range(1500)))
         run.stdin.flush()
-        eventually(lambda: node.redis().dbsize() == 1000, 10)
+        eventually(lambda: node.redis().exists("n999"), 10)
         run.send_signal(signal.SIGINT)
         assert run.wait(10) == -signal.SIGINT
         assert b"lines 1 to 1000 were added" in run.stderr.read()

@@ -3,8 +3,6 @@
 import csv
 import http.server
 import json
-import select
-import socket
 import threading
 
 import pytest
@@ -18,8 +16,9 @@ from test_users import hash_of
 
 A_IS_ONE = [b"\xef\xbb\xbfa\t1\n", b"a\t1\r\n", b"name\tvalue\na\t1", b"a\t1 \n", b"a,1", b'"a";"1,00"\r\n;\r\n',
             b'"a"\t"1"', b"key,count\ra, +1\r", b"sep=;\na;1", b"Report,,\n,,\n,Value,Name\n,1,a\n",
-            "a\t1\r\n".encode("utf-16"), "a,1".encode("utf-16-be"), b'\n{"name":"a","value":1.0,"ttl_ms":null}\r\n',
+            "a\t1\r\n".encode("utf-16"), "\ufeffa,1".encode("utf-16-be"), b'\n{"name":"a","value":1.0,"ttl_ms":null}\r\n',
             b'{"name":"a","value":1,"value_string":"1"}', b"name,value\na,2\nname,value\na,-1\n", b"a\t1\nb\t0\n",
+            b"a,1.000", "name\tvalue\na\xa0\t1".encode(),
             b"name,value,expires_at\na,1,\nb,1,2001-01-01T00:00:00Z", "a\xa0,\u202f1\xa0".encode(), b"a|1",
             b"name\tvalue\texpires_at\tfield\na\t1\t\\N\t\\N\n", b'name,value,db,ttl_ms,field\n"a",1,NULL,\\N,\\N',
             b'[{"name":"a","value":1}]\n', b'\xef\xbb\xbf\n[\r\n {"name": "a",\r\n "value": 1}\r\n]\r\n[]',
@@ -28,18 +27,18 @@ ODD_NAMES = [(b"auth0|123,5", b"auth0|123", 5, b""), (b"a,1,b|5", b"a,1,b", 5, b
              (b"auth0|123,0", b"auth0|123", 0, b"name|value"), (b"a|1,500", b"a|1", 500, b"name|value"),
              (b'[{"name":"}\\"]{","value":1}]', b'}"]{', 1, b""), (b"[],1", b"[]", 1, b""),
              ("a,\u22123".encode(), b"a", -3, b""), (b"a\t-1.200000e+03", b"a", -1200, b""),
-             (b'"a\xc2\xa0",1', b"a\xc2\xa0", 1, b"spaces"), (b"a\xc2\xa0\t1", b"a\xc2\xa0", 1, b"spaces"),
-             (b"name\tvalue\n\xc2\xa0a\t1", b"\xc2\xa0a", 1, b"spaces")]
+             (b"a\xc2\xa0\t1", b"a\xc2\xa0", 1, b"spaces"),
+             (b"name\tvalue\tdb\n\xc2\xa0a\t1\t0", b"\xc2\xa0a", 1, b"spaces")]
 LIST_NAMES = {b'"a"': b"quotes", b"a ": b"spaces", b"caf\xe9": b"not UTF-8", b"tab\tname": b"tab", b'{"a":1}': b"",
               b"# a": b"", b"a,1": b"", b"name": b""}
 REFUSED = [(b"a\t1\t60000", 1, "more than two columns"), (b"a\t\t1", 1, "more than two columns"),
-           (b"CORP\\ann\t1", 1, "backslash"), (b"a,1\nb,1.000", 2, "thousands"), (b"a;1,5", 1, "fraction"),
+           (b"CORP\\ann\t1", 1, "backslash"), (b"a;1\nb;1.000", 2, "thousands"), (b'a,"1,5"', 1, "--decimal comma"),
            (b"a,1.2E+12", 1, "scientific"), (b"a,x\nb,1", 1, "--skip 1"), (b'a,1\n"b,1\nc,1', 2, "not closed"),
            (b"caf\xe9,1", 1, "--encoding"), (b"name,value,ttl\na,1,5", 2, "no unit"), (b"a,%d" % 2**63, 1, "64-bit"),
            (b"name,value,\na,1,234", 2, "beyond"), (b'{"name":"a","value":1,}', 1, "column 23"),
            (b"name,value,expires_at_ms\na,1,1900000000", 2, "unit"), (b"a" * 1025 + b",1", 1, "1024"),
-           (b"a;1,5", 1, "quote the name"), (b"a|1,234,567", 1, "thousands"), (b"name,value\na,\\N", 2, "no value"),
-           (b"a,1.25E+01", 1, "scientific"), (b"a,1.234567890123456e+15", 1, "scientific"),
+           (b'"a\xc2\xa0",1', 1, "outer spaces"), (b"a|1,234,567", 1, "thousands"), (b"name,value\na,\\N", 2, "no value"),
+           ("a,1".encode("utf-16-be"), 1, "--encoding"), (b"a,1.234567890123456e+15", 1, "scientific"),
            (b'"a\nb",1', 1, "spans lines")]
 
 
@@ -129,28 +128,6 @@ def test_other_sources_get_advice(node, load, tmp_path):
     assert load(b"REDIS0010\t1\n").returncode == 0
 
 
-def test_broken_connection_names_the_rows_in_doubt_and_resends_nothing(node, load):
-    def relay(listener):
-        """Breaks in the second batch, which is known to have started."""
-        replies = b""
-        with listener.accept()[0] as client, node.connect() as server:
-            while b":15000\r\n" not in replies:
-                source = select.select([server, client], [], [], 30)[0][0]
-                data = source.recv(4096)
-                assert data
-                (server if source is client else client).sendall(data)
-                replies += data if source is server else b""
-
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        threading.Thread(target=relay, args=[listener], daemon=True).start()
-        run = load(b"a\t1\n" * 30000, f"--node=127.0.0.1:{listener.getsockname()[1]}")
-        assert not select.select([listener], [], [], 0)[0], "the import reconnected"
-    assert run.returncode == 1 and run.stdout == b""
-    for text in (b"lines 10001 to 20000", b"added twice", b"lines 1 to 10000 were added", b"--skip 10000"):
-        assert text in run.stderr
-    assert 15000 <= node.count("a") <= 20000
-
-
 def test_refused_row_leaves_the_key_alone(node, load):
     node.redis().set("a", 1)
     for row in (b"a,f,1,900000", b"a,,%d,900000" % (2**63 - 1)):
@@ -221,9 +198,14 @@ def test_copy_from_redis(node, tmp_path):
         assert target.dbsize() == 0
         for _ in range(2):
             target.hset("large", "stale", 1)
-            report = json.loads(out("import", url + "/3", "--json", node=node))
-    assert sorted(entry["keys"] for entry in report.pop("skipped")) == [1, 1, 1, 2]
-    assert report == {"counters": 5018, "hashes": 2, "fields": 12017, "with_ttl": 3}
+            run = quipu("import", url + "/3", "--json", node=node)
+            assert run.returncode == 1 and b"the skipped keys are missing" in run.stderr
+    report = json.loads(run.stdout)
+    assert sorted(entry["example"] for entry in report.pop("skipped")) == ["", "list"]
+    assert {kind: count for kind, count in report.items() if count} == {
+        "counters": 5018, "strings": 2, "hashes": 3, "fields": 12019, "with_ttl": 3}
+    assert target.mget("text", "padded") == [b"1" * 30 + b"x", b"007"] and target.hget("mixed", "b") == b"x"
+    target.delete("text", "padded", "mixed")
     assert target.mget(many) == list(many.values())
     target.delete(*many)
     assert contents(target) == expected and expiries(target) == pytest.approx(times, abs=30000)

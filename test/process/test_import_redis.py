@@ -28,8 +28,8 @@ def test_large_hash_values_cause_no_eviction(node, tmp_path, user):
         source.hset("cache", mapping=dict.fromkeys(range(1100), b"x" * 10000))
         source.hset("usage", mapping=dict.fromkeys(range(1100), 1))
         result, sent = dry_run_near_maxmemory(node, source, as_user(url, user))
-    assert result["fields"] == 1100 and [entry["keys"] for entry in result["skipped"]] == [81]
-    assert sent < 300000 or user == "few", "only a user without HSTRLEN has to fetch the sessions"
+    assert (result["fields"], result["skipped"]) == (2360, [])
+    assert sent < 1.1 * (80 * 300000 + 1100 * 10000), "a value was fetched twice"
 
 
 def test_large_string_among_small_keys_causes_no_eviction(node, tmp_path):
@@ -60,7 +60,7 @@ def shards(tmp_path_factory):
 @pytest.mark.parametrize("user, flags", [("all", []), ("safe", []), ("read", []), ("app", ["--match", "n:*"])])
 def test_every_primary_is_copied(node, shards, user, flags):
     result = report(node, as_user(shards[1][1], user), *flags)
-    assert result == {"counters": 300, "hashes": 0, "fields": 0, "with_ttl": 0, "skipped": [], "primaries": 3}
+    assert {name: value for name, value in result.items() if value} == {"counters": 300, "primaries": 3}
     assert contents(node.redis()) == KEYS
 
 

@@ -125,7 +125,7 @@ def test_dry_run_predicts_refused_increments(node):
     dry, real = (quipu("import", *flags, node=node, stdin=None, input=data) for flags in (["--dry-run"], []))
     lines = [sum(int(last or first) - int(first) + 1 for first, last in
                  re.findall(r"import: lines? (\d+)(?: to (\d+))?: ", run.stderr.decode())) for run in (dry, real)]
-    assert (dry.returncode, real.returncode) == (1, 1) and lines == [len(rows) - 2] * 2
+    assert (dry.returncode, real.returncode) == (1, 1) and lines == [len(rows) - 3] * 2
 
 
 def test_dry_run_needs_no_node():

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""import and export with --types, and what they say about other types without it."""
+"""import and export of all types, and of those that --types selects."""
 import csv
 import json
 import time
@@ -8,7 +8,7 @@ import pytest
 
 from cluster import Node
 from support.all_types import contents, fill
-from support.redis_source import expiries, proxy, redis_server
+from support.redis_source import expiries, redis_server
 from test_cli import out, quipu
 
 ACCEPTED = [(b"a,1.50", b"1.5"), (b"a;-1,5", b"-1.5"), (b"name,value\na,1.234", b"1.234"), (b"a\t2.5E-05", b"0.000025"),
@@ -43,17 +43,18 @@ def test_round_trip_twice(node, load, form):
     client = node.redis()
     fill(client)
     before = contents(client), expiries(client)
-    text = out("export", "--types", "all", "--format", form, node=node)
+    text = out("export", "--format", form, node=node)
     assert not set(text) & set("\x01\x9b\u202e")
     if form != "jsonl":
         csv.field_size_limit(1 << 22)
         for row in csv.DictReader(text.splitlines(), delimiter="," if form == "csv" else "\t"):
             assert not row["text"].lstrip().startswith(tuple("=+-@"))
     client.flushall()
+    assert load(text.encode()).stderr == b"" and (contents(client), expiries(client)) == before
     refused = load(text.encode())
-    assert refused.returncode == 1 and b"--types all" in refused.stderr and client.dbsize() == 0
-    for _ in range(2):
-        assert load(text.encode(), "--types", "all").stderr == b""
+    assert refused.returncode == 1 and b"pass --set" in refused.stderr and contents(client) == before[0]
+    for flags in ["--types", "all"], ["--set"]:
+        assert load(text.encode(), *flags).stderr == b""
         assert (contents(client), expiries(client)) == before
 
 
@@ -69,7 +70,7 @@ def test_meters_round_trip_twice(node, load):
                    for step, start in spans]
         return [{field: reply[reply.index(field) + 1] for field in (b"total", b"buckets")} for reply in replies]
 
-    before, skipped = usage(), quipu("export", node=node)
+    before, skipped = usage(), quipu("export", "--types", "counter", node=node)
     assert [reply[b"total"] for reply in before] == [b"44.75", b"4.75", b"3.25"]
     assert skipped.stdout == b"" and b"type meter" in skipped.stderr
     text = out("export", "--types", "meter", "--format", "csv", node=node).encode()
@@ -81,29 +82,15 @@ def test_meters_round_trip_twice(node, load):
     assert b"retention" in too_old.stderr and usage() == before
 
 
-def test_export_has_only_integers_unless_asked(node):
+def test_types_narrow_an_export(node):
     client = node.redis()
     fill(client)
-    client.hset("counts", "a", 1)
-    run = quipu("export", "--format", "csv", node=node)
+    run = quipu("export", "--format", "csv", "--types", "counter", node=node)
     assert run.returncode == 0 and sorted(run.stdout.splitlines()) == [
-        b'"counts",1,0,hash,"a",,', b'"hits",5,0,counter,,,', b'"s4",-1,0,counter,,,',
-        b"name,value,db,type,field,expires_at,encoding"]
-    reports = run.stderr.decode().splitlines()
-    assert sum(int(line.split()[3].rstrip(":")) for line in reports) == client.dbsize() - 3
-    assert all(line.endswith("--types all") for line in reports)
+        b'"hits",5,0,counter,,,,', b'"s4",-1,0,counter,,,,', b"name,value,db,type,field,expires_at,encoding,text"]
+    assert sum(int(line.split()[3].rstrip(":")) for line in run.stderr.decode().splitlines()) == client.dbsize() - 2
     run = quipu("export", "--types", "decimal,hyperloglog", node=node)
     assert sorted(json.loads(line)["type"] for line in run.stdout.splitlines()) == ["decimal"] * 2 + ["hyperloglog"] * 2
-
-
-def test_export_from_a_release_without_getrange(node):
-    node.redis().set("a", -2**63)
-    node.redis().hset("h", "f", 1)
-    unknown = Exception("ERR unknown command 'GETRANGE'")
-    with proxy(f"redis://{node.id}", lambda words: unknown if words[0] == b"GETRANGE" else None) as url:
-        for flags in ([], ["--types", "all"]):
-            rows = out("export", "--node", url, *flags).splitlines()
-            assert [json.loads(row)["value"] for row in rows] == [-2**63, 1]
 
 
 def test_files_as_people_write_them(node, load):
@@ -113,7 +100,7 @@ def test_files_as_people_write_them(node, load):
     for data, cause in REFUSED:
         run = load(data, "--types", "all")
         assert run.returncode == 1 and cause.encode() in run.stderr, (data[:60], run)
-    assert b"sum of the rows" in load(b"a,0.1\nb,0.2\nTotal,0.3", "--types", "all", "--dry-run").stderr
+    assert b"sum of other rows" in load(b"a,0.1\nb,0.2\nTotal,0.3", "--types", "all", "--dry-run").stderr
     run = load(b"key;type;member;score\na;zset;m;1,5\nb;set;m;\n", "--types", "zset")
     assert run.stdout == b"1 was set\nskipped 1: not among --types\n"
     assert node.redis().keys() == [b"a"] and node.redis().zscore("a", "m") == 1.5
@@ -124,18 +111,19 @@ def test_copy_from_redis(node, tmp_path):
     with redis_server(tmp_path) as (source, url):
         fill(source)
         expected, times = contents(source), expiries(source)
-        report = json.loads(out("import", url + "/3", "--json", node=node))
-        assert sorted(target.keys()) == [b"hits", b"s4"]
-        assert all("--types all" in entry["hint"] for entry in report["skipped"])
         source.lpush("list", 1)
         source.set("huge", b"x" * 524289)
         source.sadd("long", "a", "x" * 1025)
-        for _ in range(2):
-            report = json.loads(out("import", url + "/3", "--json", "--types", "all", node=node))
+        out("import", url + "/3", "--types", "counter", node=node)
+        assert sorted(target.keys()) == [b"hits", b"s4"]
+        for flags in [], ["--types", "all"]:
+            run = quipu("import", url + "/3", "--json", *flags, node=node)
+            report = json.loads(run.stdout)
+            assert run.returncode == 1 and b"the skipped keys are missing" in run.stderr
             assert contents(target) == expected and expiries(target) == pytest.approx(times, abs=60000)
             target.pfadd("few", "stale")
             target.zadd("ranking", {"stale": 1})
-    assert sorted(entry["example"] for entry in report["skipped"] if "hint" not in entry) == ["huge", "list", "long"]
+    assert sorted(entry["example"] for entry in report["skipped"]) == ["huge", "list", "long"]
     assert [report[kind] for kind in ("zsets", "sets", "hyperloglogs", "decimals", "hashes")] == [2, 1, 2, 2, 2]
 
 

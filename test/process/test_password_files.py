@@ -45,10 +45,19 @@ def test_an_empty_file_is_reported_if_the_node_requires_a_login(cluster):
     assert out(*increment_as(cluster, 0, b""), node=cluster.new().start()) == "1\n"
 
 
-@pytest.mark.parametrize("version", ["0.2.0", None])
-def test_a_file_matches_the_hash_that_was_made_of_it(cluster, version):
-    texts = [*FILES, b"#word\nnotes\n", b"# two words\n", b"   \n"]
-    hashes = recorded_literal(version, "password_hashes.txt") if version else {text: hash_of(text) for text in texts}
-    node = start_with_hashes(cluster, [hashes[text] for text in texts])
+def test_a_file_matches_the_hash_that_was_made_of_it(cluster):
+    texts = [*FILES, b"#word\nnotes\n"]
+    node = start_with_hashes(cluster, [hash_of(text) for text in texts])
     for user, text in enumerate(texts):
         assert out(*increment_as(cluster, user, text), node=node) == f"{user + 1}\n"
+    for text in b"# two words\n", b"   \n":
+        run = subprocess.run([QUIPU, "hash-password"], input=text, capture_output=True, check=False)
+        assert run.returncode == 1 and b"# comment" in run.stderr
+
+
+def test_a_hash_that_includes_blanks_gets_an_explanation(cluster):
+    hashes = recorded_literal("0.2.0", "password_hashes.txt")
+    node = start_with_hashes(cluster, [hashes[text] for text in FILES[:3] + FILES[-1:]])
+    for user, text in enumerate(FILES[:3]):
+        assert "without the blanks or byte order mark" in fails(1, *increment_as(cluster, user, text), node=node)
+    assert out(*increment_as(cluster, 3, FILES[-1]), node=node) == "1\n"

@@ -47,7 +47,7 @@ def test_rows_of_totals_are_refused(node, write):  # noqa: F811
         text = write(("product", "cost"), ("vm", 10), ("db", 5), (label, 15))
         for name in "cost:{product}", "constant":
             counts, errors = load(node, text, "--name", name, *BY_PRODUCT[2:])
-            assert counts[2] == 1 and f'"{label}" has no time and looks like a sum' in errors, errors
+            assert counts[2] == 1 and f'"{label}" looks like a sum' in errors, errors
     assert (total(node, "cost:vm"), total(node, "constant"), node.redis().dbsize()) == (10, 15, 3)
     text = write(("who", "product", "cost"), ("a", "vm", "1.0044"), ("a", "db", "2.0044"), ("a", "Subtotal", "3.01"),
                  ("b", "vm", 4), ("Subtotal", "", 4), ("Grand total", "", "7.01"))
@@ -73,16 +73,18 @@ def test_names_that_resemble_totals_load(node, write):  # noqa: F811
     check((*header, "time"), [("input", 10, AT), ("output", 5, AT), ("total", 15, AT)], 1)
 
 
-def test_import_warns_of_totals(node, write):  # noqa: F811
+def test_import_refuses_totals(node, write):  # noqa: F811
     text = write(("name", "value"), ("a", 10), ("b", 5), ("Grand Total", 15))
-    assert b"sum of the rows" in quipu("import", "-", node=node, stdin=None, input=text.encode()).stderr
+    assert b"like a sum" in quipu("import", "-", node=node, stdin=None, input=text.encode()).stderr
+    assert node.redis().dbsize() == 0
 
 
 MONEY = {POINT: {"$2,500.00 ": "2500", "-$5": "-5", "$-5": "-5", "\u2212$5": "-5", "($1,200.50)": "-1200.5",
                  " $ (5.00)": "-5", "(5)": "-5", "5.25-": "-5.25", " $-   ": "0", "USD 7": "7", "7usd": "7",
                  "$7 USD": "7", "US$.50": "0.5", "\u20b912,34,567": "1234567", "(\u00a35)": "-5"},
-         COMMA: {"1.234,50\u00a0\u20ac": "1234.5", "-5,5 EUR": "-5.5", "R$ 1.000": "1000", "(2,5 z\u0142)": "-2.5"},
-         (): {"$5": "5", "$0.125": "0.125", "5,50 \u20ac": "5.5"}}
+         COMMA: {"1.234,50\u00a0\u20ac": "1234.5", "-5,5 EUR": "-5.5", "R$ 1.000": "1000",
+                 "5,50 \u20ac": "5.5", "(2,5 z\u0142)": "-2.5"},
+         (): {"$5": "5", "$0.125": "0.125"}}
 NOT_MONEY = "$", "-", "()", "(5", "5)", "(-5)", "-5-", "-$-5", "$$5", "\u20ac5 USD", "5 MIO", "$5k", "5 CR", "1,000 GB"
 
 
@@ -232,9 +234,9 @@ def test_the_parts_of_an_export_are_replaced_together(node, write):  # noqa: F81
 
 
 def test_import_drops_no_element_silently(node):  # noqa: F811
-    for row, status, message in (({"value": [10, 90]}, 1, b"must be a string or an exact integer"),
+    for row, status, message in (({"value": [10, 90]}, 1, b"must be a string or a number"),
                                  ({"results": [{"amount": 10}]}, 1, b"has no value"),
-                                 ({"value": 1, "results": [{"amount": 10}]}, 0, b'"results" is ignored')):
+                                 ({"value": 1, "results": [{"amount": 10}]}, 0, b'"results" is unknown')):
         run = quipu("import", "-", node=node, stdin=None, input=json.dumps({"name": "a", **row}).encode())
         assert run.returncode == status and message in run.stderr, run
 

@@ -119,7 +119,7 @@ def test_backup_of_several_shards(cluster, node):
             output_at(node, "backup", cluster.folder / "one.tar")
             archive.add(cluster.folder / "one.tar", f"shard-{slots}.tar")
     rows = rows_of("--from", cluster.folder / "all.tar", "--format", "tsv")
-    assert [row.split("\t")[0] for row in rows] == ["0-8191", "8192-16383", "name"]
+    assert [row.split("\t")[0] for row in rows] == ["\\x30-8191", "\\x38192-16383", "name"]
 
 
 # --- import

@@ -196,7 +196,7 @@ static bool check_total(struct budget_reader *r, const struct budget_room *room,
     static const enum budget_column summed[TABLE_SUMS_MAX] = { BUDGET_COLUMN_ALLOWANCE, BUDGET_COLUMN_PERIOD_SPENT,
                                                                BUDGET_COLUMN_BALANCE };
     struct table *t = &r->table;
-    struct total_candidate total = { .is_data = t->is_exported || t->summed_rows < 2, .remedy = "" };
+    struct total_candidate total = { .is_data = t->is_exported, .rows_min = 2, .remedy = "" };
     struct bytes cells[TABLE_SUMS_MAX];
     for (size_t i = 0; i < TABLE_SUMS_MAX; i++) {
         total.amounts[i] = room->amounts[summed[i]];

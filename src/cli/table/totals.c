@@ -56,7 +56,8 @@ bool totals_check(struct table *t, const struct total_candidate *row)
     }
     if (row->label == TOTAL_NONE) return true;
     const bool is_bare_label = row->label == TOTAL_ALONE && !row->is_data;
-    if (is_total && is_bare_label) return table_reject(t, "the row", row->text, TOTALS_REFUSAL "%s", row->remedy);
+    if (is_total && is_bare_label && t->summed_rows >= row->rows_min)
+        return table_reject(t, "the row", row->text, TOTALS_REFUSAL "%s", row->remedy);
     if (is_total || (is_bare_label && !t->schema->takes_any_name))
         table_warn(t, WARN_TOTAL, "the row", row->text, "may be a sum of other rows, but is read as data");
     if (!is_total) seen_put(&t->seen, hash_label(t, row->text), t->line, 0);

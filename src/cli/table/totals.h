@@ -21,6 +21,7 @@ struct total_candidate {
     struct bytes text;
     decimal amounts[TABLE_SUMS_MAX]; /* one that equals the sum of its column is enough */
     bool is_data;                    /* something else shows that it is no total, so it is never refused */
+    uint64_t rows_min;               /* above it, for a refusal */
     const char *remedy;              /* for a refused row that is no total; follows TOTALS_REFUSAL */
 };
 

@@ -59,11 +59,19 @@ static inline uint64_t row_key_hash(const struct row *row)
     return seen_hash(row->name, row->db);
 }
 
+/* The range of a sum. A decimal that was set can be up to 1 beyond it. */
+static inline bool sum_is_in_range(decimal sum)
+{
+    return sum >= decimal_make(INT64_MIN, 0) && sum <= decimal_make(INT64_MAX, 0);
+}
+
 /* Whether its value can be added to that of a counter or a hash field. */
 static inline bool row_is_number(const struct row *row)
 {
-    if (row->type == DATA_HASH) return !row->has_text || value_of_bytes(row->text).form != VALUE_TEXT;
-    return row->type == DATA_COUNTER || row->type == DATA_DECIMAL;
+    decimal amount;
+    if (row->type != DATA_COUNTER && row->type != DATA_DECIMAL && row->type != DATA_HASH) return false;
+    return !row->has_text || (value_of_bytes(row->text).form != VALUE_TEXT &&
+                              decimal_parse(row->text, &amount) == ERR_OK && sum_is_in_range(amount));
 }
 
 /* Copies a row's text to the buffer of a batch. That must have room, because earlier rows point into it. */

@@ -107,7 +107,7 @@ static void check_increment(const struct type_check *c, struct target_key *key, 
 {
     decimal amount = decimal_make(row->value, 0);
     if (row->has_text) REQUIRE(decimal_parse(row->text, &amount) == ERR_OK);
-    if (key->value + amount > DECIMAL_MAX || key->value + amount < DECIMAL_MIN)
+    if (!sum_is_in_range(key->value + amount))
         c->rejecter.refuse(c->rejecter.context, row, "the value would overflow");
     else
         key->value += amount;

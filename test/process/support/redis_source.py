@@ -63,11 +63,13 @@ def port_of(url):
 
 
 def report(node, url, *flags):
-    """The JSON report, whose warnings must be those on standard error."""
+    """The JSON report, whose warnings must be those on standard error. Only a key over a size limit may fail."""
     run = quipu("import", url, "--json", *flags, node=node)
-    assert run.returncode == 0, run
-    result = json.loads(run.stdout)
-    assert [f"quipu import: warning: {text}" for text in result.get("warnings", [])] == run.stderr.decode().splitlines()
+    assert run.stdout, run
+    result, messages = json.loads(run.stdout), run.stderr.decode().splitlines()
+    is_incomplete = any(" over " in entry["reason"] for entry in result["skipped"])
+    assert run.returncode == is_incomplete and (not is_incomplete or "are missing" in messages.pop()), run
+    assert [f"quipu import: warning: {text}" for text in result.get("warnings", [])] == messages
     return result
 
 
