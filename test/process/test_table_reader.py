@@ -13,6 +13,7 @@ import pytest
 
 from cluster import Cluster
 from support.budgets import RespBudgets
+from support.cli import run_quipu
 from support.levels import wait_strict
 from support.tables import budgets, counters, delimited, importers, json_lines, run
 
@@ -119,6 +120,11 @@ def test_totals(load):
         status, amounts, messages = load(table(("a", 10), ("b", "5.5"), (label, "15.5")))
         assert status == 1 and label not in amounts and "looks like a sum" in messages
     assert load(table(("a", 10), ("b", 5), ("Subtotal", 7)))[:2] == (0, {"a": 10, "b": 5, "Subtotal": 7})
+
+
+def test_totals_without_a_header(node):
+    assert b"looks like a sum" in run(node, "import", data=b"a\t1\nb\t2\nTotal\t3\n").stderr and counters(node) == {}
+    assert run(node, "import", data=b"ok\t1\nfailed\t2\ntotal\t3\n").returncode == 0 and counters(node)["total"] == 3
 
 
 @pytest.mark.parametrize("form", ["jsonl", "csv", "tsv"])
@@ -245,8 +251,8 @@ def test_a_statement_has_text_and_valid_json(cluster, tmp_path):
     RespBudgets(node).topup("b", "pay", 5)
     assert run(node, "budget", "charge", "b", 1, "--id", "TRUE", "--meter", f"{meter}=2").returncode == 0
     assert run(node, "ledger", "export", database).returncode == 0
-    text = run(node, "ledger", "statement", database, "b", "--from", AT[:10], "--format", "csv").stdout.decode()
-    charge = list(csv.DictReader(io.StringIO(text)))[-1]
+    text = run_quipu("ledger", "statement", database, "b", "--from", AT[:10], "--format", "csv").stdout
+    charge, = (row for row in csv.DictReader(io.StringIO(text)) if row["type"] == "charge")
     assert "\u202e" not in text and charge["id"] == "'TRUE"
     assert [item["amount"] for item in json.loads(charge["meters"])] == ["2"]
     assert json.loads(charge["meters"])[0]["name"].startswith("tokens\u202e")

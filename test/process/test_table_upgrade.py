@@ -63,6 +63,8 @@ class RecordedConnection(socketserver.StreamRequestHandler):
             replier.start()
             for words in commands_in(self.rfile):
                 row = [SYNONYMS.get(word, word) for word in words]
+                if row[0] == b"ZADD":
+                    row[2] = repr(float(row[2])).encode()
                 if row[0] in WRITES and b":import:" not in row[1]:
                     self.server.rows.append(row)
                 server.sendall(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(w), w) for w in words))

@@ -124,24 +124,25 @@ static bool read_words(struct table *t, struct bytes *values)
     return true;
 }
 
-/* The expiry belongs to the column `expiring`, or without that, to the balance. */
-static bool assign_expiry(struct table *t, struct budget_room *room)
+/* The expiry belongs to the column `expiring`, or without that, to the balance. An existing budget ignores all three,
+ * so an edited list may lack any of them. */
+static void assign_expiry(const struct table *t, struct budget_room *room)
 {
-    struct bytes *values = room->values.items;
+    struct bytes *values = room->values.items, *expiring = &values[BUDGET_COLUMN_EXPIRING];
     const bool has_time = values[BUDGET_COLUMN_EXPIRES_AT].len > 0;
-    if (has_time && !table_has(t, BUDGET_COLUMN_EXPIRING)) {
-        if (room->amounts[BUDGET_COLUMN_BALANCE] < 0 ||
-            (!table_has(t, BUDGET_COLUMN_BALANCE) && t->format != FILE_JSONL))
-            return table_fail(t, "expires_at needs credit that can expire, in the column balance or expiring");
-        values[BUDGET_COLUMN_EXPIRING] = values[BUDGET_COLUMN_BALANCE];
+    const bool has_balance = table_has(t, BUDGET_COLUMN_BALANCE) || t->format == FILE_JSONL;
+    if (table_has(t, BUDGET_COLUMN_EXPIRING) || !has_time) {
+        if (room->amounts[BUDGET_COLUMN_EXPIRING] != 0 && !has_time)
+            room->values.obstacle = bytes_of_text("expiring needs the time at which it ends, in the column expires_at");
+        if (room->amounts[BUDGET_COLUMN_EXPIRING] == 0 || !has_time) expiring->len = 0;
+    } else if (has_balance && room->amounts[BUDGET_COLUMN_BALANCE] >= 0) {
+        *expiring = values[BUDGET_COLUMN_BALANCE];
         values[BUDGET_COLUMN_BALANCE].len = 0;
-    } else if (room->amounts[BUDGET_COLUMN_EXPIRING] == 0) {
-        values[BUDGET_COLUMN_EXPIRING].len = 0;
-    } else if (!has_time) {
-        return table_fail(t, "expiring needs the time at which it ends, in the column expires_at");
+    } else {
+        room->values.obstacle =
+            bytes_of_text("expires_at needs credit that can expire, in the column balance or expiring");
     }
-    if (values[BUDGET_COLUMN_EXPIRING].len == 0) values[BUDGET_COLUMN_EXPIRES_AT].len = 0;
-    return true;
+    if (expiring->len == 0) values[BUDGET_COLUMN_EXPIRES_AT].len = 0;
 }
 
 /* Such as a note below the table. */
@@ -214,8 +215,9 @@ static bool read_row(struct table *t)
     t->is_exported = table_has(t, BUDGET_COLUMN_HELD) && table_has(t, BUDGET_COLUMN_AVAILABLE);
     if (!read_name(r)) return t->cells[BUDGET_COLUMN_NAME].len == 0 && check_total(r, &room, false);
     if (!read_amounts(r, &room) || !check_total(r, &room, true) || !read_words(t, room.values.items) ||
-        !budget_times_read(&r->times, t, &room.values) || !assign_expiry(t, &room))
+        !budget_times_read(&r->times, t, &room.values))
         return false;
+    assign_expiry(t, &room);
     warn_of_bare_name(r, &room.values);
     room.values.items[BUDGET_COLUMN_NAME] = r->name;
     r->name = (struct bytes){ 0 };

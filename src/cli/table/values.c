@@ -111,7 +111,7 @@ bool values_read_name(struct table *t, const char *what, enum text_coding coding
                                                   : is_padded || traits.has_control;
     if (is_odd && !is_exact)
         return table_reject(t, what, *name, "has outer spaces or control characters; remove them, or use TSV's \\xHH");
-    if (traits.has_unusual_space || (traits.has_disguise && !is_exact))
+    if (traits.has_unusual_space || ((traits.has_disguise || is_padded) && !is_exact))
         table_warn(t, WARN_LOOKALIKE, what, *name,
                    "has unusual spaces, or an invisible, full-width or combining character, so it is another %s than a "
                    "name that looks the same",

@@ -4,6 +4,8 @@
 #include "cli/table/totals.h"
 #include "cli/table/values.h"
 
+#include <ctype.h>
+
 #define IMPORT_TTL_MS_MAX INT64_C(1000000000000000)
 #define YEAR_1973_MS INT64_C(100000000000) /* as seconds, this is in the year 5138 */
 
@@ -172,7 +174,8 @@ static bool read_number(struct table *t, const char *what, struct bytes cell, st
     const struct number_style style = values_number_style(t);
     const char *reason = row->type == DATA_ZSET ? amount_parse_score(cell, style, &room->score)
                                                 : amount_parse(cell, style, &room->amount);
-    if (reason && !amount_is_meant(cell) && (row->type == DATA_DECIMAL || row->type == DATA_HASH))
+    if (reason && strstr(reason, "not a number such") && !amount_is_meant(cell) &&
+        (row->type == DATA_DECIMAL || row->type == DATA_HASH))
         reason = "is not a number; other values belong in the column text";
     if (reason) return table_reject(t, what, cell, "%s", reason);
     const decimal value = room->amount.value;
@@ -303,7 +306,7 @@ static bool read_row(struct table *t)
     const struct key_reader *r = t->context;
     struct key_room room;
     struct row row = { .line = t->line, .is_item = t->has_items, .has_db = t->cells[KEY_DB].len > 0 };
-    struct total_candidate total = { .is_data = t->is_list, .remedy = ", or if it is a key, give it a column db" };
+    struct total_candidate total = { .remedy = ", or if it is a key, give it a column db" };
     room.amount = (struct cell_amount){ 0 };
     t->is_exported = row.has_db;
     if (t->format != FILE_JSONL) drop_sql_nulls(t);
@@ -316,6 +319,7 @@ static bool read_row(struct table *t)
     for (enum key_column column = KEY_EXPIRES_AT; column < KEY_COLUMNS; column++)
         if (t->cells[column].len > 0 && !read_expiry(t, column, &row)) return false;
     if (!t->is_exported) totals_offer_label(t, &total, row.name);
+    total.is_data = t->is_list && islower(row.name.ptr[0]); /* spreadsheets write a capital */
     total.amounts[0] = room.amount.value;
     return totals_check(t, &total) && r->consume(r->context, &row);
 }
