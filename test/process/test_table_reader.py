@@ -212,7 +212,8 @@ def test_expiry_times_have_the_forms_of_events(node, suffix, pattern, options):
 
 
 def test_times_that_were_cut_off_or_do_not_exist_are_refused(node):
-    for text in "2025-25", "11/20", "2025-11-20 15:03:1", "2025-11-20 15:3", "2025-11-31", "2025-11-205", "2025112":
+    for text in ("2025-25", "11/20", "20/11/2", "2025-11-20 15:03:1", "2025-11-20 15:3", "2025-11-31", "2025-11-205",
+                 "2025112", "Nov 20 23:03:11"):
         assert "is not a valid" in recorded_time(node, "t", text, "--tz", "UTC", "--date-order", "dmy"), text
 
 

@@ -27,7 +27,7 @@ WRITES = {b"QUIPU.RECORD", b"QUIPU.BUDGET", b"INCRBY", b"HINCRBY", b"INCREX", b"
           b"PEXPIRE", b"PEXPIREAT", b"QUIPU.SETBUCKET", b"QUIPU.ADDIDS", b"QUIPU.PFLOAD"}
 SYNONYMS = {b"INCRBYFLOAT": b"INCRBY", b"HINCRBYFLOAT": b"HINCRBY", b"BYFLOAT": b"BYINT"}
 # What 0.9.0 has read in another way, by the message or the argument that shows it.
-CHANGES = re.compile(b"pass --decimal|looks like a sum|outer spaces|is in the future|name its encoding|EXPIRES_AT")
+CHANGES = re.compile(b"pass --decimal|looks like a sum|outer spaces|is in the future|name its encoding|expires_at")
 
 
 def commands_in(stream):

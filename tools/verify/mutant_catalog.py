@@ -27,6 +27,7 @@ from mutant_list_plans import PLAN_MUTANTS
 from mutant_list_read_gate import READ_GATE_MUTANTS
 from mutant_list_renames import RENAME_MUTANTS
 from mutant_list_strict import STRICT_MUTANTS
+from mutant_list_tables import TABLE_MUTANTS
 from mutant_list_time import TIME_MUTANTS
 from mutant_list_types import TYPE_MUTANTS
 
@@ -35,7 +36,7 @@ from .tree import listed_lines
 MUTANTS = (CORE_MUTANTS + GC_MUTANTS + EXPIRY_MUTANTS + EXACT_MUTANTS + METER_MUTANTS + TYPE_MUTANTS + STRICT_MUTANTS
            + COMMIT_MUTANTS + ADMISSION_MUTANTS + BULK_MUTANTS + BUDGET_MUTANTS + LIMIT_MUTANTS + CURSOR_MUTANTS
            + TIME_MUTANTS + DISK_MUTANTS + OPERATOR_MUTANTS + PLAN_MUTANTS + LEDGER_MUTANTS + READ_GATE_MUTANTS
-           + DRAIN_MUTANTS + PIPELINE_MUTANTS + RENAME_MUTANTS)
+           + DRAIN_MUTANTS + PIPELINE_MUTANTS + RENAME_MUTANTS + TABLE_MUTANTS)
 CATCHES_FILE = "tools/mutant_catches.txt"
 CATCHES_HEADER = """\
 # Each line is `MUTANT SEED CHECK`: with that seed, the mutant makes that check of the simulator fail.
@@ -88,9 +89,11 @@ def patch_problem(mutant: Mutant) -> str:
 
 def problems(mutants: Sequence[Mutant], catches: dict[str, Catch]) -> Iterator[str]:
     names = Counter(mutant.name for mutant in mutants)
+    simulated = {mutant.name for mutant in mutants if not mutant.test}
     yield from (f"{name}: {count} mutants have this name" for name, count in names.items() if count > 1)
     yield from (f"{name}: {CATCHES_FILE} lists it, but it is no mutant" for name in catches if name not in names)
-    yield from (f"{name}: it has no seed; run ./dev mutants --record {name}" for name in names if name not in catches)
+    yield from (f"{name}: it has no seed; run ./dev mutants --record {name}"
+                for name in sorted(simulated - set(catches)))
     yield from (f"{mutant.name}: {problem}" for mutant in mutants if (problem := patch_problem(mutant)))
 
 

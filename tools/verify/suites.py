@@ -9,6 +9,7 @@ from typing import Sequence
 from mutant_list import Mutant
 
 from . import commands
+from .cli_mutant_jobs import BUILD, cli_mutant_job
 from .job import Job, Kind, Result, failure, success
 from .mutant_build import MutantBuilder
 from .mutant_catalog import read_catches
@@ -115,10 +116,27 @@ class Suites:
         scenarios = [name for name in sim.scenario_names() if name not in QUICK_SCENARIOS + SLOW_SCENARIOS]
         return [*self.sanitized_parsers(), *self.process_tests("release", ci_tests()), *sim.scenarios(scenarios)]
 
-    def mutants(self, mutants: Sequence[Mutant]) -> list[Job]:
+    def simulated_mutants(self, mutants: Sequence[Mutant]) -> list[Job]:
+        if not mutants:
+            return []
         sim, builder, catches = self.simulator("sim"), MutantBuilder(), read_catches()
         jobs = [mutant_job(mutant, catches.get(mutant.name), sim, builder) for mutant in mutants]
         return [*(control for job in jobs for control in job.needs), *jobs]
+
+    def cli_mutants(self, mutants: Sequence[Mutant]) -> list[Job]:
+        if not mutants:
+            return []
+        self.build_releases("previous")
+        controls = {job.name: job for job in self.process_tests(BUILD, sorted({mutant.test for mutant in mutants}))}
+        for file, job in controls.items():
+            job.name = f"control {file}"  # the full suite also runs the whole file
+        builder = MutantBuilder(f"build/{BUILD}", "src/quipu")
+        return [*controls.values(),
+                *(cli_mutant_job(mutant, controls[mutant.test.partition("::")[0]], builder) for mutant in mutants)]
+
+    def mutants(self, mutants: Sequence[Mutant]) -> list[Job]:
+        return (self.simulated_mutants([mutant for mutant in mutants if not mutant.test])
+                + self.cli_mutants([mutant for mutant in mutants if mutant.test]))
 
     def full(self, mutants: Sequence[Mutant]) -> list[Job]:
         """Has every job of the other suites, with optimized builds of the simulator and the server."""

@@ -45,7 +45,7 @@ static bool refuse_header(struct table *t, struct cells row)
 {
     const size_t absent = layout_find(t->columns, row).absent_column;
     table_note_titles(t, row);
-    if (absent != NO_COLUMN && row.count > 0) return refuse_absent_column(t, absent);
+    if (absent != NO_COLUMN && row.count > 0) return refuse_absent_column(t, (enum event_column)absent);
     return table_fail(table_with_titles(t),
                       "no header has a name, and an amount or time; choose the columns, as in --name 'usage:{COLUMN}' "
                       "--amount-column COLUMN --time-column COLUMN, or add a header such as name,amount,time,id");

@@ -15,7 +15,7 @@
 #define COMPACT_DIGITS 8 /* YYYYMMDD */
 #define SECONDS_DIGITS 10
 
-/* A hyphen stands for any separator. British spreadsheets write "Sept". */
+/* A hyphen stands for any separator. */
 static const struct date_format {
     const char *pattern;
     enum date_order order; /* that the text could have in place of another */
@@ -24,15 +24,12 @@ static const struct date_format {
     { .pattern = "%Y-%m-%d" },
     { .pattern = "%Y- %b-%d" },
     { .pattern = "%d- %b-%Y" },
-    { .pattern = "%d- %bt-%Y" },
     { .pattern = "%b-%d-%Y" },
-    { .pattern = "%bt-%d-%Y" },
     { .pattern = "%b-%d-%y" },
     { "%d-%m-%Y", DATE_ORDER_DMY, false },
     { "%m-%d-%Y", DATE_ORDER_MDY, false },
     { "%d-%m-%y", DATE_ORDER_DMY, true },
     { "%d- %b-%y", DATE_ORDER_DMY, true },
-    { "%d- %bt-%y", DATE_ORDER_DMY, true },
     { "%m-%d-%y", DATE_ORDER_MDY, true },
     { "%y-%m-%d", DATE_ORDER_YMD, true },
     { "%y- %b-%d", DATE_ORDER_YMD, true },
@@ -114,17 +111,28 @@ static size_t match_date(const char *text, const char *pattern, int64_t *ret_day
     return calendar_date(*ret_days).day == parts.tm_mday ? (size_t)(end - text) : 0;
 }
 
-/* Turns each run of separators into a hyphen and spaces, which strptime skips. Offsets in the text stay valid. */
+/* Turns each run of separators into a hyphen and spaces, which strptime skips. Offsets in the text stay valid. The
+ * last letter of "Sept", as British spreadsheets write it, counts as a separator. */
 static void unify_separators(struct bytes text, char ret_text[TIME_BYTES_MAX])
 {
     bool follows_separator = false;
     for (size_t i = 0; i < text.len; i++) {
         const uint8_t byte = text.ptr[i];
-        const bool is_separator = byte == ' ' || (byte >= ',' && byte <= '/');
+        const bool ends_sept =
+            tolower(byte) == 't' && i > 0 && tolower(text.ptr[i - 1]) == 'p' && !isalpha(text.ptr[i + 1]);
+        const bool is_separator = byte == ' ' || (byte >= ',' && byte <= '/') || ends_sept;
         ret_text[i] = (char)(!is_separator ? byte : follows_separator ? ' ' : '-');
         follows_separator = is_separator;
     }
     ret_text[text.len] = '\0';
+}
+
+/* strptime takes one digit for %y, and would take the hour of a log's "Nov 20 15:03:11" for it. */
+static bool is_whole_date(const char *text, size_t len, const char *pattern)
+{
+    const char *year = strstr(pattern, "%y");
+    if (len == 0 || isdigit((uint8_t)text[len])) return false;
+    return !year || (isdigit((uint8_t)text[year == pattern ? 1 : len - 2]) && text[len] != ':');
 }
 
 static const char *take_separated_date(struct bytes *text, enum date_order given, int64_t *ret_days)
@@ -136,7 +144,7 @@ static const char *take_separated_date(struct bytes *text, enum date_order given
     for (const struct date_format *f = date_formats; f < date_formats + sizeof date_formats / sizeof *f; f++) {
         int64_t days;
         const size_t len = match_date(unified, f->pattern, &days);
-        if (len == 0 || isdigit((uint8_t)unified[len])) continue;
+        if (!is_whole_date(unified, len, f->pattern)) continue;
         if (f->order && (given ? f->order != given : f->needs_order)) {
             reason = given ? "is not a valid date in the order of --date-order" : NEEDS_ORDER;
             continue;
