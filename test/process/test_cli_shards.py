@@ -180,7 +180,8 @@ def test_one_node_down_then_a_whole_shard(cluster, tmp_path):
             subprocess.Popen([QUIPU, "record", "--file", "-", "--format", "csv", "--node", node.id], bufsize=0,
                              stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, env=clean_environment()) as record:
         record.stdin.write(b"".join(events[:31]))
-        eventually(lambda: len(quipu("usage", *YESTERDAY, node=node).stdout.splitlines()) == 30, 10, "half is recorded")
+        eventually(lambda: len(quipu("usage", *YESTERDAY, "--partial", node=node).stdout.splitlines()) == 30, 10,
+                   "half is recorded")
         watch.expect(*(f"{name}\t1" for name in names))
         far_watch.expect(f"{names[1]}\t1")
         lost.kill()
@@ -203,12 +204,12 @@ def test_one_node_down_then_a_whole_shard(cluster, tmp_path):
     for words in (["get", names[1]], ["incr", names[1]], ["list", "k"], ["hashes"], ["status"], ["verify"], ["export"],
                   ["watch"], ["top", "--sort", "change"], ["import", tmp_path / "rows"], ["backup", tmp_path / "b"],
                   ["record", "--file", tmp_path / "events.csv"], ["import", f"redis://{node.id}"],
-                  ["usage", *YESTERDAY, "--complete", "--timeout", "1ms"]):
+                  ["usage", *YESTERDAY, "--timeout", "1ms"]):
         run = quipu(*words, node=node)
         assert run.returncode == 1 and message in run.stderr.decode(), run
     assert node.count(names[0]) == 1 and not list(tmp_path.glob("b*"))
     assert json.loads(quipu("status", "--json", node=node).stdout)["shards"][1]["report"] is None
-    for words in (["usage", *YESTERDAY], ["usage", "--last", "3d"], ["top"]):  # these still print the other shard
+    for words in (["usage", *YESTERDAY, "--partial"], ["usage", "--last", "3d"], ["top"]):  # they print the other shard
         run = quipu(*words, "--json", node=node)
         assert run.returncode == 1 and message in run.stderr.decode(), run
         assert json.loads(run.stdout) and not any(row.get("complete") for row in json.loads(run.stdout))
@@ -420,13 +421,11 @@ def test_imported_event_is_a_replay_at_any_time_until_its_meter_is_deleted(clust
         assert record(node, "a", YESTERDAY_MS + 1) == record(node, "resent", YESTERDAY_MS + 7200000) == 1
 
 
-def test_import_warns_that_an_old_release_keeps_its_ids(cluster):
+def test_import_fails_if_the_source_cannot_give_its_ids(cluster):
     source, target = cluster.new(), cluster.new().start()
     source.program = release("0.4.0")
     source.start().redis().incr("hits")
-    result = quipu("import", f"redis://{source.id}", "--json", node=target)
-    assert result.returncode == 0 and target.count("hits") == 1
-    assert ["recent ids" in warning for warning in json.loads(result.stdout)["warnings"]] == [True]
+    assert "QUIPU.RECEIPTS" in fails(1, "import", f"redis://{source.id}", node=target)
 
 
 def test_resharding_warns_until_the_source_is_drained(cluster, shards):

@@ -26,8 +26,9 @@ ACCEPTED = [
     # The subcommands with options of their own
     "import rows.csv", "import --set --set rows.csv", "import rows.csv --format csv --skip=2", "import -- -rows.csv",
     "import --match x --dry-run rows.csv", "import --encoding=utf-8 rows.csv --db 3", "import --unknown --help",
-    "export --format csv --match x", "export --format=tsv --match=-x", "export --match -x", "export --match -- -x",
-    "export --format --db 0 csv --match x", "export --match --format", "export --format -h",
+    "export --format csv --match x --types all", "export --format=tsv --match=-x --types=all", "export --match -x",
+    "export --match -- -x", "export --format --db 0 csv --match x --types all",
+    "export --match --format", "export --format -h",
     "record m", "record m -2 --id=e", "record -- -m 2", "record m -V",
     f"record --file events.csv --at={TODAY - timedelta(2)}T12:00:00 --tz -05:00 --amount -3",
     f"usage m {DAYS}", f"usage {DAYS} --tz -05:00 --format=csv -- -m", f"usage --json {DAYS} --by=day",

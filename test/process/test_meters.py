@@ -329,6 +329,11 @@ def test_answer_is_complete_only_with_every_member(cluster):
     eventually(lambda: state(c) == (["0.5", "0"], "member_unreachable"))
     eventually(lambda: a.id in usage(c, "m", TODAY - DAY, TODAY)["detail"])
     assert quipu(c, "usage", "--last", "2d", "--complete", "--timeout", "300ms").returncode == 1
+    ended = "usage", "m", "--from", TODAY - 2 * DAY, "--to", TODAY - DAY, "--timeout", "300ms"
+    refused, partial = quipu(c, *ended), quipu(c, *ended, "--partial")
+    assert (refused.returncode, refused.stdout) == (1, "") and "--partial" in refused.stderr
+    assert (partial.returncode, partial.stdout.split()) == (0, ["m", "0.5"]) and "not complete" in partial.stderr
+    assert quipu(c, *ended, "--partial", "--complete").returncode == 2
     b.kill()
     c.kill()
     record(a.start(), "m", "0.5", TODAY - 1, "ID", "e")  # a duplicate, in another day
