@@ -66,6 +66,7 @@ CORE_HEADERS_FOR = {
         "src/base/bytes.c", "src/journal/state.c", "src/keyspace/sorted_set/score.c",  # numbers as text, in memory
     },
     "lz4.h": {"src/cluster/frame.c"},  # from memory to memory
+    "unistr.h": {"src/base/bytes.c"},  # decodes UTF-8
     "threads.h": {"src/base/lock.c"},  # thrd_yield, thrd_sleep
 }
 

@@ -16,7 +16,8 @@ from test_users import hash_of
 
 A_IS_ONE = [b"\xef\xbb\xbfa\t1\n", b"a\t1\r\n", b"name\tvalue\na\t1", b"a\t1 \n", b"a,1", b'"a";"1,00"\r\n;\r\n',
             b'"a"\t"1"', b"key,count\ra, +1\r", b"sep=;\na;1", b"Report,,\n,,\n,Value,Name\n,1,a\n",
-            "a\t1\r\n".encode("utf-16"), "\ufeffa,1".encode("utf-16-be"), b'\n{"name":"a","value":1.0,"ttl_ms":null}\r\n',
+            "a\t1\r\n".encode("utf-16"), "\ufeffa,1".encode("utf-16-be"),
+            b'\n{"name":"a","value":1.0,"ttl_ms":null}\r\n',
             b'{"name":"a","value":1,"value_string":"1"}', b"name,value\na,2\nname,value\na,-1\n", b"a\t1\nb\t0\n",
             b"a,1.000", "name\tvalue\na\xa0\t1".encode(),
             b"name,value,expires_at\na,1,\nb,1,2001-01-01T00:00:00Z", "a\xa0,\u202f1\xa0".encode(), b"a|1",
@@ -37,7 +38,8 @@ REFUSED = [(b"a\t1\t60000", 1, "more than two columns"), (b"a\t\t1", 1, "more th
            (b"caf\xe9,1", 1, "--encoding"), (b"name,value,ttl\na,1,5", 2, "no unit"), (b"a,%d" % 2**63, 1, "64-bit"),
            (b"name,value,\na,1,234", 2, "beyond"), (b'{"name":"a","value":1,}', 1, "column 23"),
            (b"name,value,expires_at_ms\na,1,1900000000", 2, "unit"), (b"a" * 1025 + b",1", 1, "1024"),
-           (b'"a\xc2\xa0",1', 1, "outer spaces"), (b"a|1,234,567", 1, "thousands"), (b"name,value\na,\\N", 2, "no value"),
+           (b'"a\xc2\xa0",1', 1, "outer spaces"), (b"a|1,234,567", 1, "thousands"),
+           (b"name,value\na,\\N", 2, "no value"),
            ("a,1".encode("utf-16-be"), 1, "--encoding"), (b"a,1.234567890123456e+15", 1, "scientific"),
            (b'"a\nb",1', 1, "spans lines")]
 

@@ -2,8 +2,6 @@
 """Password files as editors save them."""
 import subprocess
 
-import pytest
-
 from cluster import QUIPU
 from support.recordings import recorded_literal
 from test_cli import fails, out

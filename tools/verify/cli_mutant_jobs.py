@@ -37,5 +37,5 @@ def cli_mutant_job(mutant: Mutant, control: Job, builder: MutantBuilder) -> Job:
             except BadMutant as error:
                 return failure(str(error))
 
-    inputs = [mutant.file, f"build/{BUILD}/src/quipu", os.path.relpath(__file__), os.path.relpath(mutant_build.__file__)]
+    inputs = [mutant.file, f"build/{BUILD}/src/quipu", *map(os.path.relpath, (__file__, mutant_build.__file__))]
     return Job(f"mutant {mutant.name}", Kind.TIMED, run, inputs, repr(mutant), [control])

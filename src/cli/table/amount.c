@@ -24,7 +24,7 @@ static const char currencies[] =
 static struct bytes without_currency(struct bytes text, struct bytes *currency)
 {
     text = text_trim(text);
-    for (int is_end = 0; is_end < 2; is_end++) {
+    for (int is_end = 0; is_end < 2 && text.len > 0; is_end++) {
         size_t len = 0;
         while (len < text.len && !byte_is_among(text.ptr[is_end ? text.len - 1 - len : len], "0123456789.()+- ")) len++;
         const struct bytes word = text_trim(bytes_of(text.ptr + (is_end ? text.len - len : 0), len));

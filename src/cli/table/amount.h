@@ -4,7 +4,7 @@
 #ifndef QUIPU_CLI_TABLE_AMOUNT_H
 #define QUIPU_CLI_TABLE_AMOUNT_H
 
-#include "crdt/decimal.h"
+#include "node/counters.h"
 
 struct number_style {
     uint8_t mark;            /* from --decimal: a point or a comma. Only then may a number have thousands separators */

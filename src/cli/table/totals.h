@@ -6,8 +6,8 @@
 #ifndef QUIPU_CLI_TABLE_TOTALS_H
 #define QUIPU_CLI_TABLE_TOTALS_H
 
+#include "cli/table/amount.h"
 #include "cli/table/table.h"
-#include "crdt/decimal.h"
 
 #define TOTALS_REFUSAL "looks like a sum of other rows; remove it"
 
