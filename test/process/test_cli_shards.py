@@ -425,7 +425,8 @@ def test_import_fails_if_the_source_cannot_give_its_ids(cluster):
     source, target = cluster.new(), cluster.new().start()
     source.program = release("0.4.0")
     source.start().redis().incr("hits")
-    assert "QUIPU.RECEIPTS" in fails(1, "import", f"redis://{source.id}", node=target)
+    result = quipu("import", f"redis://{source.id}", node=target)
+    assert result.returncode == 1 and b"QUIPU.RECEIPTS" in result.stderr
 
 
 def test_resharding_warns_until_the_source_is_drained(cluster, shards):

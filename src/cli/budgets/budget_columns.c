@@ -64,7 +64,8 @@ static enum budget_column meant_column(const struct table *t, struct bytes title
 
 bool budget_columns_check(struct table *t)
 {
-    for (const struct cell *cell = t->row.items; cell < t->row.items + t->row.count && !t->is_skipped; cell++) {
+    for (size_t i = 0; i < t->row.count && !t->is_skipped; i++) {
+        const struct cell *cell = &t->row.items[i];
         if (cell->kind == CELL_NULL || (!cell->is_nested && columns_find(t->columns, cell->title) != NO_COLUMN))
             continue;
         const enum budget_column meant = meant_column(t, cell->title);

@@ -50,7 +50,8 @@ bool csv_text_needs_guard(struct bytes text)
 void csv_text_write(struct buffer *out, struct bytes text)
 {
     const bool escapes = cell_is_binary(text);
-    buffer_text(out, csv_text_needs_guard(text) ? "\"'" : "\"");
+    const bool is_guarded = escapes ? csv_text_is_formula(text) : csv_text_needs_guard(text);
+    buffer_text(out, is_guarded ? "\"'" : "\"");
     while (text.len > 0) {
         char shown[TEXT_CHARACTER_BYTES_MAX];
         if (text.ptr[0] == '"') buffer_u8(out, '"');

@@ -173,9 +173,11 @@ bool rows_take_object(struct table *t, struct cells object)
 {
     t->is_skipped = t->line <= t->options.skip;
     uint64_t hash = (t->options.seed | 2) ^ t->is_skipped;
-    for (const struct cell *cell = object.items; cell < object.items + object.count; cell++)
-        hash =
-            seen_hash(cell->title, hash + 4 * (uint64_t)(cell->kind >= CELL_NULL ? cell->kind : 0) + cell->is_nested);
+    for (size_t i = 0; i < object.count; i++) {
+        const struct cell *cell = &object.items[i];
+        const uint64_t kind = cell->kind >= CELL_NULL ? cell->kind : 0;
+        hash = seen_hash(cell->title, hash + 4 * kind + cell->is_nested);
+    }
     if (hash != t->titles_hash) t->titles_hash = rows_take_header(t, object) ? hash : 0;
     return end_row(t, t->titles_hash != 0 && select_cells(t, object) && t->schema->read_row(t));
 }

@@ -19,10 +19,11 @@ static bool contains(struct bytes text, const char *part)
 static bool is_ruler(struct cells row)
 {
     size_t strokes = 0;
-    for (const struct cell *cell = row.items; cell < row.items + row.count; cell++) {
-        for (size_t i = 0; i < cell->text.len; i++) {
-            if (!byte_is_among(cell->text.ptr[i], "-=+:| ")) return false;
-            strokes += byte_is_among(cell->text.ptr[i], "-=");
+    for (size_t i = 0; i < row.count; i++) {
+        const struct bytes text = row.items[i].text;
+        for (size_t at = 0; at < text.len; at++) {
+            if (!byte_is_among(text.ptr[at], "-=+:| ")) return false;
+            strokes += byte_is_among(text.ptr[at], "-=");
         }
     }
     return strokes > 1;
