@@ -17,7 +17,7 @@ TABLE_MUTANTS = tuple(Mutant(name, rule, f"src/cli/{file}", old, new, test=test)
     (READER + "amounts", "table_takes_rounded_amount", "an amount that a spreadsheet has rounded is refused",
      "table/amount.c", "        reason = check_rounding(room.text);\n", ""),
     (READER + "amounts", "table_drops_parentheses", "an accountant's parentheses are a minus",
-     "table/amount.c", "room->text[0] = ends_negative ||", "room->text[0] ="),
+     "table/amount.c", "room->text[0] = ends_negative ||", "room->text[0] = !ends_negative &&"),
     (READER + "json_numbers_are_exact", "table_doubts_json", "a number in JSON is exact",
      "table/amount.c", "} else if (style.is_json) {", "} else if (style.mark) {"),
     (READER + "a_zone_in_a_title_is_a_word_of_its_own", "table_finds_zone_in_word", "a title's zone is a word",
