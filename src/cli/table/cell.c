@@ -19,8 +19,14 @@ static bool is_space(const uint8_t *at, size_t len)
     return at[0] == 0xe3 && at[1] == 0x80 && at[2] == 0x80;       /* U+3000 */
 }
 
+static bool is_ascii_graphic(uint8_t byte)
+{
+    return byte > ' ' && byte < 0x7f;
+}
+
 struct bytes text_trim(struct bytes text)
 {
+    if (text.len == 0 || (is_ascii_graphic(text.ptr[0]) && is_ascii_graphic(text.ptr[text.len - 1]))) return text;
     for (size_t len = 1; len <= SPACE_BYTES_MAX && len <= text.len; len++) {
         if (!is_space(text.ptr, len)) continue;
         text = bytes_of(text.ptr + len, text.len - len);

@@ -62,6 +62,7 @@ static void restart(struct delimited *d, uint8_t delimiter)
 static bool has_quoted_cell(struct bytes line, uint8_t delimiter)
 {
     bool at_start = true;
+    if (line.len == 0 || !memchr(line.ptr, '"', line.len)) return false;
     for (size_t i = 0; i < line.len; i++) {
         if (at_start && line.ptr[i] == '"') return true;
         at_start = line.ptr[i] == delimiter || (at_start && is_padding(line.ptr[i]));

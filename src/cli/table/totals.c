@@ -11,11 +11,12 @@
 enum total_label totals_label(struct bytes text)
 {
     bool has_total = false, has_other = false, has_space = false;
+    if (text.len < strlen("total") || !(memmem(text.ptr, text.len, "ot", 2) || memmem(text.ptr, text.len, "OT", 2)))
+        return TOTAL_NONE; /* most names, cheaply */
     for (size_t start = 0, end = 0; end <= text.len; end++) {
         if (end < text.len && (isalnum(text.ptr[end]) || !isascii(text.ptr[end]))) continue;
         const struct bytes word = bytes_of(end > start ? text.ptr + start : NULL, end - start);
-        const bool is_total = word.len >= strlen("total") && byte_is_among(word.ptr[0], "tTsSgG") &&
-                              text_is_listed(word, "total totals subtotal subtotals grandtotal ");
+        const bool is_total = word.len > 0 && text_is_listed(word, "total totals subtotal subtotals grandtotal ");
         has_total |= is_total;
         has_other = has_other || (word.len > 0 && !is_total && !text_is_listed(word, "sub grand "));
         has_space |= end < text.len && text.ptr[end] == ' ';
