@@ -54,10 +54,12 @@ TABLE_MUTANTS = tuple(Mutant(name, rule, f"src/cli/{file}", old, new, test=test)
      "only a new budget has a trial", "budgets/import_pass.c",
      "!row->exists && values.first_start", "values.first_start"),
     (RESUME + "the_node_is_killed", "import_repeats_last_row", "the checkpoint's own row is applied",
-     "transfer/loader.c", "position_of(row) > applied", "position_of(row) >= applied"),
+     "transfer/checkpoint.c", "*ret_is_applied = row.position <=", "*ret_is_applied = row.position <"),
+    (RESUME + "other_rows_cannot_resume_it", "import_resumes_other_rows", "a resumed run has the same rows",
+     "transfer/checkpoint.c", "if (s->checksum != s->resumed % CHECKSUMS)", "if (s->checksum < 0)"),
     (RESUME + "a_batch_that_arrives_after_the_resumption_is_dropped", "import_does_not_watch",
      "a late batch is dropped",
      "transfer/checkpoint.c", '"WATCH", 1', '"EXISTS", 1'),
     (RESUME + "a_member_that_may_hold_a_batch_is_awaited", "import_resumes_without_member",
      "resuming needs every member",
-     "transfer/lagging_members.c", "shard, false, WAIT_FOR_ALL_MS", "shard, true, WAIT_FOR_ALL_MS")))
+     "transfer/lagging_members.c", "shard, PEERS_ALL,", "shard, PEERS_ALIVE,")))

@@ -37,10 +37,11 @@ def load(node, clock):  # noqa: F811
 
 def test_a_balance_expires(api, load, clock):  # noqa: F811
     text = "name,balance,expires_at,tz\npack,40,2031-04-10T00:00:00Z,\nlasting,5,,\nover,7,2030-01-01T00:00:00Z,"
-    assert load(text) == "3 created, 0 updated, 0 unchanged\n"
+    summary, warning = load(text).splitlines()
+    assert summary == "3 created, 0 updated, 0 unchanged" and "line 4" in warning and "has passed" in warning
     assert [api.available(name) for name in ("pack", "lasting", "over")] == [40, 5, 0]
     clock.move_to("2031-04-10T00:01")
-    assert load(text) == "0 created, 0 updated, 3 unchanged\n"
+    assert load(text).startswith("0 created, 0 updated, 3 unchanged\n")
     assert [api.available(name) for name in ("pack", "lasting")] == [0, 5]
 
 
@@ -105,6 +106,12 @@ def test_a_trial_keeps_its_spending_and_an_ended_period_does_not(api, load):
          "ended,100,month,30,,2031-03-01,")
     assert [api.available(name) for name in ("trial", "weekly", "running", "ended")] == [70, 70, 70, 100]
     assert api.info("weekly")["period_end"] == "2031-04-08T00:00:00Z"
+
+
+def test_a_trial_that_is_longer_than_a_period_gives_a_warning(load):
+    header = f"{PLAN},start,period_start,period_end\n"
+    assert "warning" not in load(header + "short,100,month,2031-05-05,2031-04-05,2031-05-05")
+    assert "renews during the trial" in load(header + "long,100,month,2031-06-01,2031-04-01,2031-06-01")
 
 
 def test_a_future_start_still_schedules_the_plan_of_an_existing_budget(api, load):

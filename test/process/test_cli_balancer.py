@@ -63,11 +63,11 @@ def test_proxy_error_is_retried_on_the_next_node(node):
     assert node.count("a") == 5
 
 
-def test_import_names_the_lines_in_doubt(node):
+def test_import_names_the_counter_that_has_the_applied_lines(node):
     with losing_responses(node, after=1) as proxy:
         error = output_at(proxy, "import", stdin="a\t1\n" * 3000, status=1)
-    assert "may or may not have been applied: lines 1001 to 2000; check their counters before you resume" in error
-    assert "lines 1 to 1000 were added" in error and node.count("a") == 2000
+    counter = error.split("value of the counter ")[1].split()[0]
+    assert "may have been applied" in error and node.count(counter) == node.count("a") == 2000
 
 
 def test_member_that_cannot_be_asked(cluster):

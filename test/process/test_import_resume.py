@@ -70,7 +70,7 @@ def interrupt(node, *words, act, data=None, word=b"EXEC", count=2):
         result = subprocess.run([QUIPU, "import", *map(str, words), "--node", address], input=data, capture_output=True,
                                 timeout=60, check=False, env=clean_environment())
     assert (result.returncode, result.stdout) == (1, b""), result.stderr
-    return re.search(r"--resume \w+", result.stderr.decode())[0].split()
+    return re.search(r"command with (--resume \w+)", result.stderr.decode())[1].split()
 
 
 def apply_and_kill(node):
@@ -103,6 +103,47 @@ def test_a_resumed_import_is_interrupted_too(cluster, path):
     report = json.loads(run(node, "import", path, "--db", 3, *resume, "--json").stdout)
     assert report["added"] == ROWS > report["before_resuming"] > 0
     assert node.redis(db=3).mget(ONCE) == [b"%d" % count for count in ONCE.values()] and counters(node) == {}
+
+
+def test_other_rows_cannot_resume_it(cluster, path):
+    node, other = cluster.new().start(), path.with_name("other.csv")
+    resume = interrupt(node, path, act=lambda deliver: deliver())
+    before = counters(node)
+    for text in TEXT.replace(b"n", b"m").replace(b"mame", b"name"), TEXT.replace(b"n7,1", b"n7,2", 1), TEXT[:11 + 500]:
+        other.write_bytes(text)
+        refused = run(node, "import", other, *resume)
+        assert refused.returncode == 1 and b"the rows differ" in refused.stderr and counters(node) == before
+    assert b"the rows differ" in run(node, "import", path, "--match", "n1*", *resume).stderr
+    assert run(node, "import", path, *resume).returncode == 0 and counters(node) == ONCE
+
+
+def test_the_command_is_killed(cluster, path):
+    node = cluster.new().start()
+    with subprocess.Popen([QUIPU, "import", "--node", node.id], stdin=subprocess.PIPE, bufsize=0,
+                          env=clean_environment()) as process:
+        process.stdin.write(b"".join(TEXT.splitlines(keepends=True)[:2001]))
+        eventually(lambda: node.redis().get("n0") == b"50", 10)
+        process.kill()
+    found = run(node, "list", "quipu:import:").stdout.decode().split(":")[2]
+    assert run(node, "import", path, "--resume", found).returncode == 0 and counters(node) == ONCE
+
+
+def test_an_import_that_no_peer_has_can_be_resumed_after_its_end(cluster, path):
+    first, second = wait_strict(cluster.start(2, *cluster.QUICK, "--consistency", "local"))
+    second.kill()
+    result = run(first, "import", path)
+    resume = re.search(r"no peer .* (--resume \w+)", result.stderr.decode())[1].split()
+    assert result.returncode == 0
+    second.start()
+    assert run(second, "import", path, *resume).returncode == 0 and counters(second) == ONCE
+
+
+def test_a_pipe_adds_nothing_of_a_batch_with_a_key_that_exists(cluster):
+    node = cluster.new().start()
+    node.redis().mset({"count": 5, "text": "x"})
+    result = run(node, "import", data=run(node, "export").stdout)
+    assert result.returncode == 1 and b"--set" in result.stderr and b"stopped before line 1" in result.stderr
+    assert node.redis().keys("*import*") == [] and node.redis().get("count") == b"5"
 
 
 def test_a_batch_that_arrives_after_the_resumption_is_dropped(cluster, path):

@@ -116,10 +116,16 @@ def test_two_titles_for_one_column_are_refused(load):
 
 
 def test_totals(load):
-    for label in "Total", "Grand total":
+    for label in "Total", "Grand total", "Sum", "Gesamtergebnis":
         status, amounts, messages = load(table(("a", 10), ("b", "5.5"), (label, "15.5")))
         assert status == 1 and label not in amounts and "looks like a sum" in messages
     assert load(table(("a", 10), ("b", 5), ("Subtotal", 7)))[:2] == (0, {"a": 10, "b": 5, "Subtotal": 7})
+    assert load(table(("a", 10), ("b", 5), ("sum", 15))) == (0, {"a": 10, "b": 5, "sum": 15}, "")
+
+
+def test_a_currency_sign_in_another_encoding_is_explained(node, importer):
+    result = run(node, *importer.words, "-", data=f"name;{importer.amount}\na;5 €\n".encode("cp1252"))
+    assert result.returncode == 1 and b"--encoding" in result.stderr
 
 
 def test_totals_without_a_header(node):

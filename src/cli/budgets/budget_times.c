@@ -94,6 +94,9 @@ static bool read_expiry(const struct timed_row *r)
     if (!read_time(r, BUDGET_COLUMN_EXPIRES_AT, &time)) return false;
     if (time.parsed.is_local && !r->b->knows_zone)
         return table_fail(r->t, "tz is not in this machine's tzdata; correct it, or give expires_at an offset");
+    if (time.exists && time.parsed.ms <= r->b->now_ms)
+        table_warn(r->t, WARN_EXPIRED, "expires_at", cell_of(r, BUDGET_COLUMN_EXPIRES_AT),
+                   "has passed, so that credit is not available");
     time.parsed.is_local = false;
     if (time.exists) r->values->items[BUDGET_COLUMN_EXPIRES_AT] = format_time(time.parsed, &r->b->expires_at);
     return true;
@@ -191,8 +194,13 @@ static bool read_cycle(struct timed_row *r)
     struct bytes start = r->values->items[BUDGET_COLUMN_START];
     if (is_ahead)
         start = r->values->first_start = format_time(earlier_renewal(r, r->start.parsed, now_ms), &r->b->first_start);
-    return fits_cycle(r, start, tolerance_ms(r)) ||
-           table_fail(r->t, "start gives other renewals than period_start or period_end; correct or empty one of them");
+    if (!fits_cycle(r, start, tolerance_ms(r)))
+        return table_fail(r->t,
+                          "start gives other renewals than period_start or period_end; correct or empty one of them");
+    if (is_ahead && allowance_period_start_ms(&r->plan, &r->b->zone, r->start.parsed.ms - tolerance_ms(r)) > now_ms)
+        table_warn(r->t, WARN_LONG_TRIAL, "start", cell_of(r, BUDGET_COLUMN_START),
+                   "is more than one period ahead, so the allowance also renews during the trial");
+    return true;
 }
 
 /* Rule (4). */

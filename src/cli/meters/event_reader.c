@@ -119,7 +119,7 @@ static bool check_titles(struct table *t)
 static void warn_of_empty_columns(struct table *t)
 {
     const struct event_reader *r = t->context;
-    _Static_assert(WARN_NO_VALUE + EVENT_PART + NAME_PARTS_MAX <= 32, "each warning has a bit");
+    _Static_assert(WARN_NO_VALUE + EVENT_PART + NAME_PARTS_MAX <= 64, "each warning has a bit");
     for (uint32_t column = 0; column < t->columns.count && r->filled_columns != 0; column++)
         if (t->columns.items[column].chosen.len > 0 && !(r->filled_columns & 1U << column))
             table_warn(table_with_titles(t), WARN_NO_VALUE + column, "the column", t->columns.items[column].chosen,
@@ -318,7 +318,7 @@ static void derive_id(struct event_reader *r, struct event_room *room, uint64_t 
 static void warn_of_reused_id(struct event_reader *r, uint64_t meter, struct bytes id, uint64_t minute)
 {
     struct table *t = &r->table;
-    if (t->warned & 1U << WARN_REPEATED) return;
+    if (t->warned & UINT64_C(1) << WARN_REPEATED) return;
     const struct seen_entry first = seen_add(&r->earlier, seen_hash(id, meter + 1), t->line, (uint32_t)minute);
     if (first.line == 0 || first.value == (uint32_t)minute) return;
     table_warn(t, WARN_REPEATED, "the id", id,

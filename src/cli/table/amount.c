@@ -2,6 +2,7 @@
 #include "cli/table/amount.h"
 
 #include "cli/table/cell.h"
+#include "http/json.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -120,6 +121,7 @@ static const char *normalize(struct bytes cell, struct number_style style, struc
     cell = text_trim(cell);
     const struct bytes text = without_money(cell, &signed_room, ret_currency), magnitude = cell_without_sign(text);
     const bool is_negative = magnitude.len < text.len && text.ptr[0] != '+';
+    if (!utf8_is_valid(cell)) return CELL_NOT_UTF8;
     if (magnitude.len + strlen("-") >= sizeof room->text) return "is too long for a number";
     if (magnitude.len == 0 || memchr(magnitude.ptr, '\0', magnitude.len)) return NOT_A_NUMBER;
     if (!isalnum(magnitude.ptr[0]) && magnitude.ptr[0] != (style.mark ? style.mark : '.')) return NOT_A_NUMBER;

@@ -5,6 +5,8 @@
 
 #include "base/bytes.h"
 
+#define CELL_NOT_UTF8 "is not UTF-8; name the encoding, as in --encoding windows-1252"
+
 enum file_format { FILE_DETECT, FILE_JSONL, FILE_CSV, FILE_TSV };
 
 /* A cell of CSV or TSV, or a member of a JSON object. The former has its own text as its title, since its row may be a

@@ -43,7 +43,7 @@ static void warn_of_unknown_titles(struct table *t)
         if (column != NO_COLUMN && t->columns.items[column].may_repeat) continue;
         if (seen_add(&t->seen, seen_hash(title, t->options.seed), t->line, 0).line > 0) continue;
         t->unknown_titles++;
-        t->warned &= ~(1U << WARN_COLUMN);
+        t->warned &= ~(UINT64_C(1) << WARN_COLUMN);
         table_warn(t, WARN_COLUMN, table_title_noun(t), title, "is unknown, and is ignored");
     }
 }

@@ -52,8 +52,8 @@ void table_warn(struct table *t, enum table_warning kind, const char *what, stru
 {
     char message[TABLE_ERROR_BYTES];
     va_list args;
-    if (!t->options.tell || t->is_skipped || t->warned & 1U << kind) return;
-    t->warned |= 1U << kind;
+    if (!t->options.tell || t->is_skipped || t->warned & UINT64_C(1) << kind) return;
+    t->warned |= UINT64_C(1) << kind;
     va_start(args, format);
     describe(message, what, text, format, args);
     va_end(args);

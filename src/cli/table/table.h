@@ -45,6 +45,8 @@ enum table_warning {
     WARN_CURRENCY,
     WARN_ELEMENT,
     WARN_FENCE,
+    WARN_EXPIRED,
+    WARN_LONG_TRIAL,
     WARN_NO_VALUE /* comes last, since a column's index may be added to it */
 };
 
@@ -127,7 +129,7 @@ struct table {
     uint64_t summed_rows;
     struct seen seen; /* unknown titles, currencies, and names that look like totals */
     uint32_t unknown_titles;
-    unsigned warned;
+    uint64_t warned;
     bool has_listed_titles;
 
     char error[TABLE_ERROR_BYTES]; /* about `line` */

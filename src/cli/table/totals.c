@@ -7,10 +7,13 @@
 #include <math.h>
 
 #define SUM_TOLERANCE 0.01 /* a report rounds its rows and its totals separately */
+/* What spreadsheets write in other languages. They need their capital, because a metric may be called "sum". */
+#define OTHER_LABELS "sum summe summa suma somme gesamt gesamtsumme gesamtergebnis totaal eindtotaal totale totalt "
 
 enum total_label totals_label(struct bytes text)
 {
     bool has_total = false, has_other = false, has_space = false;
+    if (text.len > 0 && isupper(text.ptr[0]) && text_is_listed(text, OTHER_LABELS)) return TOTAL_ALONE;
     if (text.len < strlen("total") || !(memmem(text.ptr, text.len, "ot", 2) || memmem(text.ptr, text.len, "OT", 2)))
         return TOTAL_NONE; /* most names, cheaply */
     for (size_t start = 0, end = 0; end <= text.len; end++) {

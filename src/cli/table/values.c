@@ -34,8 +34,7 @@ bool values_read_text(struct table *t, const char *what, enum text_coding coding
     size_t len = 0;
     if (text->len == 0) return true;
     if (!utf8_is_valid(*text)) {
-        if (!t->is_list)
-            return table_reject(t, what, *text, "is not UTF-8; name the encoding, as in --encoding windows-1252");
+        if (!t->is_list) return table_reject(t, what, *text, CELL_NOT_UTF8);
         table_warn(t, WARN_NOT_UTF8, what, *text, "is not UTF-8; its bytes are kept unless you pass --encoding");
     }
     if (text->ptr[0] == '\'' && (coding != CODING_PLAIN || (t->format == FILE_CSV && csv_text_is_formula(*text))))

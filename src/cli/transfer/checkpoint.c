@@ -9,11 +9,13 @@
 #define STEM_BYTES_MAX (NAME_BYTES_MAX - 64)
 #define SUFFIX_MAX 1000000u
 #define NOTHING_APPLIED (-1) /* 0 is a counter that does not exist */
+#define CHECKSUMS (INT64_C(1) << 20)
 
 struct checkpoint_shard {
     struct buffer name; /* empty until the shard is open */
-    int64_t resumed;    /* what an earlier run has applied */
+    int64_t resumed;    /* the counter's value from an earlier run; 0 once its checksum has been compared */
     int64_t stored;     /* the counter's value, if the last transaction succeeds */
+    int64_t checksum;   /* of the rows so far */
     redisReply *results;
     size_t results_read;
 };
@@ -61,13 +63,13 @@ static bool accept_reply(const struct checkpoint *c, redisReply *reply)
     return !c->node->failed;
 }
 
-static bool read_position(const struct checkpoint *c, size_t shard, uint32_t db, int64_t *ret_position)
+static bool read_counter(const struct checkpoint *c, size_t shard, uint32_t db, int64_t *ret_value)
 {
     queue_on_counter(c, shard, db, "GET", 1);
     queue_end(c, shard, db);
     redisReply *reply = read_on_counter(c, db);
-    *ret_position = 0;
-    if (reply && reply->type == REDIS_REPLY_STRING && bytes_to_int64(redis_reply_bytes(reply), ret_position) != ERR_OK)
+    *ret_value = 0;
+    if (reply && reply->type == REDIS_REPLY_STRING && bytes_to_int64(redis_reply_bytes(reply), ret_value) != ERR_OK)
         pipeline_reject(c->node, "GET", reply);
     return accept_reply(c, reply);
 }
@@ -120,32 +122,53 @@ static bool resume(struct checkpoint *c, size_t shard, uint32_t db)
                              "the member %s does not answer, and may hold rows of the interrupted import; start it, or "
                              "if it is lost for good, forget it, and then resume again",
                              member);
-    if (!raise_to_exact(c->node, shard) || !read_position(c, shard, db, &s->stored)) return false;
+    if (!raise_to_exact(c->node, shard) || !read_counter(c, shard, db, &s->stored)) return false;
     s->resumed = s->stored;
     c->is_found |= s->stored != 0;
     c->is_unsure = false;
     return true;
 }
 
-bool checkpoint_open(struct checkpoint *c, uint32_t db, struct bytes key, int64_t *ret_applied)
+/* Rule (5), for the shards whose applied rows all precede this position. */
+static bool compare_checksums(struct checkpoint *c, int64_t position)
+{
+    for (size_t shard = 0; c->is_resumed && shard < c->shards_count; shard++) {
+        struct checkpoint_shard *s = &c->shards[shard];
+        if (s->resumed <= 0 || position <= s->resumed / CHECKSUMS) continue;
+        if (s->checksum != s->resumed % CHECKSUMS)
+            return pipeline_fail(c->node, "the rows differ from those that the interrupted import has applied; resume "
+                                          "it with the same input and options");
+        s->resumed = 0;
+    }
+    return true;
+}
+
+bool checkpoint_check_end(struct checkpoint *c)
+{
+    return compare_checksums(c, INT64_MAX);
+}
+
+bool checkpoint_take(struct checkpoint *c, uint32_t db, struct checkpoint_row row, bool *ret_is_applied)
 {
     if (!c->shards) {
         c->shards = mem_alloc_zero(pipeline_shard_count(c->node), sizeof *c->shards);
         if (!c->shards) return pipeline_fail(c->node, "%s", err_text(ERR_NOMEM));
         c->shards_count = pipeline_shard_count(c->node);
     }
-    const size_t shard = shard_of(c, key);
+    const size_t shard = shard_of(c, row.key);
     struct checkpoint_shard *s = &c->shards[shard];
     if (!is_open(c, shard)) {
         s->stored = c->is_resumed ? 0 : NOTHING_APPLIED;
         redisReply *reply = touch(c, shard, db, bytes_of_text(USUAL_STEM), s->stored);
         if (redis_reply_is_error(reply, "NOPERM")) {
             freeReplyObject(reply);
-            reply = touch(c, shard, db, key, s->stored);
+            reply = touch(c, shard, db, row.key, s->stored);
         }
         if (!accept_reply(c, reply) || (c->is_resumed && !resume(c, shard, db))) return false;
     }
-    *ret_applied = s->resumed;
+    if (!compare_checksums(c, row.position)) return false;
+    s->checksum = (s->checksum + (int64_t)(row.hash % CHECKSUMS)) % CHECKSUMS;
+    *ret_is_applied = row.position <= s->resumed / CHECKSUMS;
     return true;
 }
 
@@ -155,12 +178,12 @@ bool checkpoint_open(struct checkpoint *c, uint32_t db, struct bytes key, int64_
 bool checkpoint_begin(struct checkpoint *c, uint32_t db)
 {
     for (size_t shard = 0; shard < c->shards_count; shard++) {
-        int64_t position;
+        int64_t value;
         if (!is_open(c, shard)) continue;
         queue_on_counter(c, shard, db, "WATCH", 1);
         queue_end(c, shard, db);
-        if (!accept_reply(c, read_on_counter(c, db)) || !read_position(c, shard, db, &position)) return false;
-        if (position != c->shards[shard].stored && position != 0)
+        if (!accept_reply(c, read_on_counter(c, db)) || !read_counter(c, shard, db, &value)) return false;
+        if (value != c->shards[shard].stored && value != 0)
             return pipeline_fail(c->node, "another process continues the same import; let that finish");
         pipeline_shard_command(c->node, shard, "MULTI", 0);
         if (!pipeline_expect(c->node, "MULTI", REDIS_REPLY_STATUS)) return false;
@@ -174,7 +197,7 @@ void checkpoint_commit(struct checkpoint *c, uint32_t db, int64_t position)
     for (size_t shard = 0; shard < c->shards_count; shard++) {
         struct checkpoint_shard *s = &c->shards[shard];
         if (!is_open(c, shard)) continue;
-        if (position > s->stored) s->stored = position;
+        if (position > s->stored / CHECKSUMS) s->stored = position * CHECKSUMS + s->checksum;
         queue_on_counter(c, shard, db, "SET", 4);
         pipeline_integer(c->node, s->stored);
         pipeline_text(c->node, "PX");

@@ -14,14 +14,18 @@ static const redisReply *read_members(struct pipeline *node, size_t shard)
     return redis_reply_field(pipeline_expect(node, "QUIPU.CLUSTER", REDIS_REPLY_ARRAY), "members");
 }
 
+enum wanted_peers { PEERS_ONE, PEERS_ALIVE, PEERS_ALL };
+
 /* A member that has just been cut off still seems to be alive, so only WAIT shows that it has the writes. */
-static bool peers_confirm(struct pipeline *node, size_t shard, bool only_alive, int64_t timeout_ms)
+static bool peers_confirm(struct pipeline *node, size_t shard, enum wanted_peers wanted, int64_t timeout_ms)
 {
+    const bool only_alive = wanted == PEERS_ALIVE;
     const redisReply *members = read_members(node, shard);
     int64_t peers = -1, confirmed = 0;
     for (size_t i = 0; i < members->elements; i++)
         peers += redis_reply_field_is(members->element[i], "state", only_alive ? "alive" : "left") == only_alive;
     if (peers <= 0) return !node->failed;
+    if (wanted == PEERS_ONE) peers = 1;
     pipeline_shard_command(node, shard, "WAIT", 2);
     pipeline_integer(node, peers);
     pipeline_integer(node, timeout_ms);
@@ -36,7 +40,7 @@ static bool lags(const redisReply *member, bool is_confirmed)
 
 bool lagging_members_await_all(struct pipeline *node, size_t shard, char ret_name[MEMBER_NAME_BYTES])
 {
-    if (peers_confirm(node, shard, false, WAIT_FOR_ALL_MS)) return true;
+    if (peers_confirm(node, shard, PEERS_ALL, WAIT_FOR_ALL_MS)) return true;
     const redisReply *members = read_members(node, shard);
     snprintf(ret_name, MEMBER_NAME_BYTES, "that lags in quipu status");
     for (size_t i = 0; i < members->elements; i++) {
@@ -46,10 +50,17 @@ bool lagging_members_await_all(struct pipeline *node, size_t shard, char ret_nam
     return false;
 }
 
+bool lagging_members_await_one(struct pipeline *node)
+{
+    for (size_t shard = 0; shard < pipeline_shard_count(node); shard++)
+        if (!peers_confirm(node, shard, PEERS_ONE, WAIT_MS)) return false;
+    return true;
+}
+
 void lagging_members_warn(struct pipeline *node, const struct output *out)
 {
     for (size_t shard = 0; shard < pipeline_shard_count(node); shard++) {
-        const bool is_confirmed = peers_confirm(node, shard, true, WAIT_MS);
+        const bool is_confirmed = peers_confirm(node, shard, PEERS_ALIVE, WAIT_MS);
         const redisReply *members = read_members(node, shard);
         for (size_t i = 0; i < members->elements; i++) {
             const redisReply *m = members->element[i];

@@ -16,7 +16,7 @@
 #define TRANSACTION_ROWS 2500u /* other clients wait for a transaction */
 #define BATCH_NAME_BYTES (1u << 20)
 /* A row's position (checkpoint.h) is its line. Held rows follow all others, and then come the budgets by number. */
-#define HELD_POSITIONS (INT64_C(1) << 48)
+#define HELD_POSITIONS (INT64_C(1) << 40)
 #define BUDGET_POSITIONS (2 * HELD_POSITIONS)
 
 static bool uses_checkpoint(const struct loader *l)
@@ -379,12 +379,21 @@ static bool complete_sent(struct loader *l)
 }
 
 /* False after a message. */
-static bool find_applied(struct loader *l, struct bytes key, int64_t *ret_position)
+static bool find_applied(struct loader *l, struct checkpoint_row row, bool *ret_is_applied)
 {
-    if (!checkpoint_open(&l->checkpoint, l->db, key, ret_position)) return report_failure(l);
+    if (!checkpoint_take(&l->checkpoint, l->db, row, ret_is_applied)) return report_failure(l);
     if (!l->checkpoint.is_resumed || l->checkpoint.is_found) return true;
     return output_error(l->out, "the cluster has no checkpoint of this import: it has finished, was interrupted over a "
                                 "week ago, or went to another cluster or only to a node that is lost");
+}
+
+/* A row that expires at a fixed time may have done so before the run is resumed. */
+static uint64_t hash_of(const struct row *row)
+{
+    uint64_t hash = row_key_hash(row) + row->line;
+    if (row->field.len > 0) hash = seen_hash(row->field, hash);
+    hash = seen_hash(row->has_text ? row->text : bytes_of(&row->value, sizeof row->value), hash);
+    return row->expires_at_ms > 0 ? 0 : hash;
 }
 
 /* Leaves the rows that an interrupted run has not applied. */
@@ -392,12 +401,13 @@ static bool drop_applied_rows(struct loader *l, struct row_batch *batch)
 {
     size_t kept = 0;
     for (const struct row *row = batch->rows; row < batch->rows + batch->count; row++) {
-        int64_t applied;
-        if (!find_applied(l, row->name, &applied)) return false;
-        if (position_of(row) > applied)
-            batch->rows[kept++] = *row;
-        else
+        bool is_applied;
+        if (!find_applied(l, (struct checkpoint_row){ row->name, position_of(row), hash_of(row) }, &is_applied))
+            return false;
+        if (is_applied)
             note_own_key(l, row);
+        else
+            batch->rows[kept++] = *row;
     }
     l->resumed_rows += batch->count - kept;
     batch->count = kept;
@@ -412,6 +422,11 @@ static bool send_batch(struct loader *l)
     if (!l->uses_http && !(prepare(l, batch->rows[0].db) && (!uses_checkpoint(l) || drop_applied_rows(l, batch)) &&
                            check_batch(l, batch)))
         return false;
+    if (uses_checkpoint(l) && l->refused > l->tolerated) { /* what has been added cannot be taken back */
+        l->failed = true;
+        return output_error(l->out, "the import has stopped before %s %" PRIu64, table_unit(l->has_items),
+                            batch->rows[0].line);
+    }
     if (l->mode != LOADER_WRITE || batch->count == 0) {
         clear(batch);
         return true;
@@ -499,12 +514,14 @@ static bool send_budgets(struct loader *l)
 
 bool loader_add_budget(struct loader *l, const struct whole_budget *budget)
 {
-    int64_t applied = 0;
+    bool is_applied = false;
     if (l->is_offline) return true;
     if (!loader_require_resp(l) || (budget->db != l->budgets.db && !send_budgets(l))) return false;
-    if (uses_checkpoint(l) && !(loader_flush(l) && prepare(l, l->db) && find_applied(l, budget->name, &applied)))
+    const struct checkpoint_row row = { budget->name, BUDGET_POSITIONS + (int64_t)++l->offered_budgets,
+                                        seen_hash(budget->name, budget->db) };
+    if (uses_checkpoint(l) && !(loader_flush(l) && prepare(l, l->db) && find_applied(l, row, &is_applied)))
         return false;
-    budget_writer_add(&l->budgets, budget, BUDGET_POSITIONS + (int64_t)++l->offered_budgets <= applied);
+    budget_writer_add(&l->budgets, budget, is_applied);
     return !budget_writer_is_full(&l->budgets) || send_budgets(l);
 }
 
@@ -554,9 +571,18 @@ static void report_resumption(const struct loader *l)
 /* `is_sent`: the node has answered every row, although it may have refused some. */
 static void close_checkpoint(struct loader *l, bool is_sent)
 {
+    const bool has_added =
+        l->checkpoint.shards && !l->node.failed && (l->acknowledged_line > 0 || l->budgets.written > 0);
+    const bool lacks_copy = has_added && !(prepare(l, l->db) && lagging_members_await_one(&l->node));
+    l->checkpoint.is_unsure |= lacks_copy;
     if (!is_sent) report_resumption(l);
+    if (is_sent && lacks_copy)
+        output_error(l->out,
+                     "warning: no peer of the node has all rows yet; if its disk is lost before one has, repeat the "
+                     "command with --resume %s",
+                     l->checkpoint.run);
     http_batches_close(&l->http, greater(l->acknowledged_line, l->skipped_lines));
-    const bool is_kept = (!is_sent && needs_checkpoint(l)) || !l->checkpoint.shards || l->node.failed;
+    const bool is_kept = lacks_copy || (!is_sent && needs_checkpoint(l)) || !l->checkpoint.shards || l->node.failed;
     if (!is_kept && !(prepare(l, l->db) && checkpoint_delete(&l->checkpoint, l->db)))
         output_error(l->out, "warning: a counter with %s in its name remains for a week", l->checkpoint.run);
     checkpoint_release(&l->checkpoint);
@@ -565,7 +591,7 @@ static void close_checkpoint(struct loader *l, bool is_sent)
 bool loader_close(struct loader *l, bool is_complete)
 {
     is_complete = is_complete && send_batch(l) && send_budgets(l);
-    is_complete = complete_sent(l) && is_complete;
+    is_complete = complete_sent(l) && is_complete && (checkpoint_check_end(&l->checkpoint) || report_failure(l));
     const bool is_sent = is_complete && (l->refused == 0 || needs_checkpoint(l));
     if (is_complete) meter_check_finish(&l->meters, (struct row_rejecter){ refuse_after_check, l });
     report_refusal(l);
