@@ -24,8 +24,8 @@ SAMPLES = {"db": 10, "ack": 0, "ipv6_prefix": 60, "status": 403, "cost": 80, "tt
 TIMES = "from", "to"  # they are declared as strings, but may be Unix milliseconds
 # What an operation needs besides the fields and parameters that openapi.json requires.
 NEEDED = {"/v1/limits": ["limits"], "/v1/increments": ["name"], "/v1/records": ["name"], "/v1/meters": ["from"],
-          "/v1/budgets/{name}/import": ["allowance", "period"], "/v1/keys/{name}": ["value"],
-          "/v1/keys/{name}/members/{member}": ["value"]}
+          "/v1/budgets/{name}/import": ["allowance", "period", "expiring", "expires_at"],
+          "/v1/keys/{name}": ["value"], "/v1/keys/{name}/members/{member}": ["value"]}
 ENDLESS = "/v1/watch", "/v1/backup"
 NEEDS_REGIONS = "/v1/budget-take-over"
 serials = itertools.count()
