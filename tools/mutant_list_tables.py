@@ -5,6 +5,7 @@ from mutant_list import Mutant
 READER = "test_table_reader.py::test_"
 UPGRADE = "test_table_upgrade.py::test_"
 CREDIT = "test_budget_import_credit.py::test_"
+PASTED = "test_pasted_tables.py::test_"
 RESUME = "test_import_resume.py::test_"
 
 # test, name, rule, file in src/cli, old text, new text
@@ -26,6 +27,8 @@ TABLE_MUTANTS = tuple(Mutant(name, rule, f"src/cli/{file}", old, new, test=test)
      "table/cell_time.c", "calendar_date(*ret_days).day == parts.tm_mday", "calendar_date(*ret_days).day > 0"),
     (READER + "totals", "table_loads_total", "a row of totals is refused",
      "table/totals.c", "is_near(row->amounts[i], t->sums[i]) ||", "is_near(row->amounts[i], t->sums[i]) && i > 0 &&"),
+    (PASTED + "the_message_names_totals_and_notes", "table_calls_any_row_a_sum", "only a matching amount is a sum",
+     "table/totals.c", "is_near(amount.value, t->sums[i]))", "amount.value != 0)"),
     (READER + "an_export_may_have_a_counter_called_total", "table_refuses_exported_total", "an export has no totals",
      "transfer/key_reader.c", "if (!t->is_exported) totals_offer_label", "totals_offer_label"),
     (READER + "no_break_spaces_in_names", "table_keeps_outer_space", "a name has no no-break space at its end",

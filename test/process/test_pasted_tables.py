@@ -14,7 +14,7 @@ from test_record_file import AT
 Reader = namedtuple("Reader", "words header rows units unnamed_totals success")
 READERS = {
     "events": Reader(["record", "--file"], "name,amount,time", [f"a,5,{AT}", f"b,7,{AT}"],
-                     ["-,tokens,UTC", ",(widgets),", "meter,widgets,yyyy-mm-dd"], [",12,", "Sum,$12.00,"], "2 valid"),
+                     ["-,tokens,UTC", ",(widgets),", "meter,widgets,yyyy-mm-dd"], [",12,", "All,$12.00,"], "2 valid"),
     "template": Reader(["record", "--name", "u:{customer}", "--file"], "time,customer,amount",
                        [f"{AT},a,5", f"{AT},b,7"], ["UTC,,widgets"], [",,12"], "2 valid"),
     "keys": Reader(["import"], "name,value", ["a,5", "b,7"], [",widgets", "[key],[widgets]"], [",12"], "2 would be"),
@@ -100,4 +100,6 @@ def test_the_message_names_totals_and_notes(reader, read):
         result = read([*table, line])
         assert result.returncode == 1 and "sum of" in result.stderr and "--at" not in result.stderr, result.stderr
         assert "sum of" not in read([*table, line.replace("12", "13")]).stderr
+    if reader is READERS["events"]:  # a known label needs no matching amount, if the row has no time
+        assert "sum of" in read([*table, "Sum,$13.00,"]).stderr
     assert ("has only a name" if reader.words[0] == "budget" else "a note") in read([*table, "(2 rows)"]).stderr
