@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """What clients and operators see when a node joins: the initial sync, `join` and `status`."""
+import json
 import socket
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from types import SimpleNamespace
 
 from cluster import QUIPU, clean_environment, free_port, wait_counts
 from raw_resp import Raw
@@ -88,6 +91,33 @@ def test_join_reports_its_outcome(cluster):
     assert run.returncode == 0 and "not joined yet" in run.stderr
     assert quipu(node, "join", dead, "--check").returncode == 1
     assert quipu(node, "join", node.id, "--check").returncode == 0
+
+
+def test_join_does_not_report_the_error_of_an_earlier_attempt():
+    states = ["refused"] * 3  # a busy node has not dialled again yet
+
+    class BusyNode(BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            answer = ["other:1"]
+            if self.path == "/v1/cluster":
+                contact = {"address": "other:1", "state": states.pop() if states else "connected", "error": "earlier"}
+                answer = {"node": "this:1", "contacts": [contact]}
+            body = json.dumps(answer).encode()
+            self.send_response(200)
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body)
+
+        do_POST = do_GET
+
+    with HTTPServer(("127.0.0.1", 0), BusyNode) as server, ThreadPoolExecutor() as pool:
+        pool.submit(server.serve_forever)
+        try:
+            run = quipu(SimpleNamespace(port=server.server_port), "join", "other:1")
+        finally:
+            server.shutdown()
+    assert (run.returncode, run.stderr, run.stdout) == (0, "", "other:1\n")
 
 
 def test_status_shows_figures_and_leaves_out_what_is_unknown(cluster):

@@ -49,10 +49,15 @@ static const json_t *find_by(const json_t *objects, const char *field, const cha
     return NULL;
 }
 
+static bool is_joined(const json_t *contact)
+{
+    return ask_text_is(contact, "state", "connected") || ask_text_is(contact, "state", "self");
+}
+
 /* An unreachable address is no failure without --check: the node retries, and scripts join nodes that are starting. */
 static int report_join(const struct options *o, const struct output *out, const char *address, const json_t *contact)
 {
-    if (ask_text_is(contact, "state", "connected") || ask_text_is(contact, "state", "self")) return EXIT_OK;
+    if (is_joined(contact)) return EXIT_OK;
     const char *error = ask_text(contact, "error");
     if (!error || !error[0]) error = "no response";
     if (ask_text_is(contact, "state", "refused")) {
@@ -63,8 +68,9 @@ static int report_join(const struct options *o, const struct output *out, const 
     return o->check ? EXIT_FAILED : EXIT_OK;
 }
 
-/* Waits for the outcome of the node's first attempt. */
-static int await_join(const struct options *o, const struct output *out, const char *address)
+/* Waits for the outcome of the node's first attempt. If the node had dialled the address before, an error may be that
+ * of an earlier attempt, so only success or the deadline ends the wait. */
+static int await_join(const struct options *o, const struct output *out, const char *address, bool was_dialled)
 {
     const uint64_t until_ms = clock_ms() + JOIN_WAIT_MS;
     int status = EXIT_OK;
@@ -74,7 +80,8 @@ static int await_join(const struct options *o, const struct output *out, const c
         if (!cluster) return EXIT_FAILED;
         const json_t *contact = find_by(json_object_get(cluster, "contacts"), "address", address);
         const bool is_other = !ask_text_is(cluster, "node", address);
-        waits = is_other && (!contact || ask_text_is(contact, "state", "connecting")) && clock_ms() < until_ms;
+        const bool is_pending = was_dialled || !contact || ask_text_is(contact, "state", "connecting");
+        waits = is_other && !is_joined(contact) && is_pending && clock_ms() < until_ms;
         if (is_other && !waits) status = report_join(o, out, address, contact);
         json_decref(cluster);
     }
@@ -89,13 +96,18 @@ int subcommand_join(const struct options *o, struct output *out)
         spelling_show(o->words[0], shown, sizeof shown);
         return output_usage_error(out, "\"%s\" is invalid; allowed: " ENDPOINT_ALLOWED, shown);
     }
-    json_t *body = json_pack("{s:s}", "id", other.endpoint.text);
+    const char *address = other.endpoint.text;
+    json_t *before = ask(o, out, &(struct question){ .path = "/v1/cluster" });
+    if (!before) return EXIT_FAILED;
+    const bool was_dialled = find_by(json_object_get(before, "contacts"), "address", address) != NULL;
+    json_decref(before);
+    json_t *body = json_pack("{s:s}", "id", address);
     const struct question q = { .method = "POST", .path = body ? "/join" : NULL, .body = body };
     json_t *peers = ask(o, out, &q);
     json_decref(body);
     if (!peers) return EXIT_FAILED;
     const int status =
-        json_is_array(peers) ? await_join(o, out, other.endpoint.text) : ask_report_unexpected(out, &o->node);
+        json_is_array(peers) ? await_join(o, out, address, was_dialled) : ask_report_unexpected(out, &o->node);
     json_decref(peers);
     return status == EXIT_OK ? subcommand_peers(o, out) : status;
 }
