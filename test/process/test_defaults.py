@@ -105,7 +105,8 @@ def test_a_returning_node_shows_no_deleted_count(start_hosts, absence):  # noqa:
         eventually(lambda: node.metric("quipu_tombstones") == 0, 10, "the deleted keys are freed")
 
     deadline = time.monotonic() + 15 * SLOW
-    while (answer := absent.http.post("/v1/redis", ["DBSIZE"])).headers["Quipu-Consistency"] != "exact":
+    while (answer := absent.http.post("/v1/redis", ["DBSIZE"])).headers.get("Quipu-Consistency") != "exact":
+        assert answer.status in (200, 503), answer  # a node that was killed during a sync refuses reads at first
         assert time.monotonic() < deadline, "it is still one side of a partition"
     assert answer.json == {"result": 0}
     eventually(lambda: absent.log_lines("resynced with"), 10, "it had missed the deletes")
