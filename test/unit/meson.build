@@ -10,7 +10,7 @@ counts_allocations = declare_dependency(sources: files('allocations.c'),
 threaded_programs = [quipu] # test_races.py runs it under ThreadSanitizer
 
 # Each takes over ten seconds even without sanitizers, so the quick suite leaves them out.
-slow_tests = ['block', 'corruption', 'faults', 'hot', 'node', 'server_threads']
+slow_tests = ['block', 'faults', 'hot', 'node', 'server_threads']
 
 # These do no I/O. Unless a test starts threads, it has no timeout: the simulator limits its steps (sim/world/steps.h).
 deterministic_folders = ['base', 'crdt', 'keyspace', 'journal', 'cluster', 'node', 'replication', 'sim']
