@@ -88,9 +88,17 @@ def test_join_reports_its_outcome(cluster):
     run = quipu(node, "join", other.id)
     assert run.returncode == 1 and "another cluster" in run.stderr
     run = quipu(node, "join", dead)
-    assert run.returncode == 0 and "not joined yet" in run.stderr
-    assert quipu(node, "join", dead, "--check").returncode == 1
+    assert run.returncode == 1 and "not joined yet" in run.stderr
     assert quipu(node, "join", node.id, "--check").returncode == 0
+
+
+def test_join_waits_for_a_node_that_is_starting(cluster):
+    node, late = cluster.new().start(), cluster.new()
+    with ThreadPoolExecutor() as pool:
+        join = pool.submit(quipu, node, "join", late.id)
+        eventually(lambda: any(contact.get("error") for contact in node.http.get("/v1/cluster").json["contacts"]), 10)
+        late.start()
+    assert (join.result().returncode, join.result().stderr, join.result().stdout) == (0, "", f"{late.id}\n")
 
 
 def test_join_does_not_report_the_error_of_an_earlier_attempt():

@@ -54,22 +54,20 @@ static bool is_joined(const json_t *contact)
     return ask_text_is(contact, "state", "connected") || ask_text_is(contact, "state", "self");
 }
 
-/* An unreachable address is no failure without --check: the node retries, and scripts join nodes that are starting. */
-static int report_join(const struct options *o, const struct output *out, const char *address, const json_t *contact)
+static int report_join(const struct output *out, const char *address, const json_t *contact)
 {
     if (is_joined(contact)) return EXIT_OK;
     const char *error = ask_text(contact, "error");
     if (!error || !error[0]) error = "no response";
-    if (ask_text_is(contact, "state", "refused")) {
+    if (ask_text_is(contact, "state", "refused"))
         output_error(out, "cannot join %s: %s", address, error);
-        return EXIT_FAILED;
-    }
-    output_error(out, "%s is not joined yet: %s; the node will retry a few times", address, error);
-    return o->check ? EXIT_FAILED : EXIT_OK;
+    else
+        output_error(out, "%s is not joined yet: %s; the node will retry a few times", address, error);
+    return EXIT_FAILED;
 }
 
-/* Waits for the outcome of the node's first attempt. If the node had dialled the address before, an error may be that
- * of an earlier attempt, so only success or the deadline ends the wait. */
+/* Waits while the address is unreachable, since its node may be starting. A refusal ends the wait, unless the node had
+ * dialled the address before: it may then be the outcome of an earlier attempt. */
 static int await_join(const struct options *o, const struct output *out, const char *address, bool was_dialled)
 {
     const uint64_t until_ms = clock_ms() + JOIN_WAIT_MS;
@@ -80,9 +78,9 @@ static int await_join(const struct options *o, const struct output *out, const c
         if (!cluster) return EXIT_FAILED;
         const json_t *contact = find_by(json_object_get(cluster, "contacts"), "address", address);
         const bool is_other = !ask_text_is(cluster, "node", address);
-        const bool is_pending = was_dialled || !contact || ask_text_is(contact, "state", "connecting");
+        const bool is_pending = was_dialled || !ask_text_is(contact, "state", "refused");
         waits = is_other && !is_joined(contact) && is_pending && clock_ms() < until_ms;
-        if (is_other && !waits) status = report_join(o, out, address, contact);
+        if (is_other && !waits) status = report_join(out, address, contact);
         json_decref(cluster);
     }
     return status;
