@@ -329,8 +329,11 @@ void links_flush(struct links *l)
 
 void links_set_intake(struct links *l, enum intake intake)
 {
-    if (l->intake == intake) return;
+    const uint64_t now_ms = uv_now(l->options.loop);
+    const bool needs_renewal = intake == INTAKE_ONE_READ && now_ms - l->intake_ms >= LINKS_ONE_READ_RENEWAL_MS;
+    if (l->intake == intake && !needs_renewal) return;
     l->intake = intake;
+    l->intake_ms = now_ms;
     for (struct tcp_link *k = LIST_FIRST(&l->all); k; k = LIST_NEXT(k, entry)) {
         if (k->state != LINK_UP) continue;
         if (intake != INTAKE_NONE) {

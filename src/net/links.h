@@ -50,7 +50,9 @@ size_t links_try_send(struct links *l, link_id id, const struct iovec *parts, ui
 
 /* Starts writing the data queued since the last call. Call it once after a batch of actions. */
 void links_flush(struct links *l);
-/* Sets the backpressure on reading from links. */
+/* Sets the backpressure on reading from links; call it after every step. INTAKE_ONE_READ can last for seconds while a
+ * backlog is merged, so each link then gets another read at this interval. Its peer would otherwise seem silent. */
+#define LINKS_ONE_READ_RENEWAL_MS 250u
 void links_set_intake(struct links *l, enum intake intake);
 /* ACTION_PAUSE and ACTION_RESUME. */
 void links_set_paused(struct links *l, link_id id, bool is_paused);

@@ -94,6 +94,7 @@ struct links {
     bool is_stop_reported;
     link_id id_last; /* the last incoming link's ID, which is even */
     enum intake intake;
+    uint64_t intake_ms; /* when it was last applied to all links */
     struct random random;
     void (*stopped)(void *context);
     uint8_t read_buffer[LINK_READ_BYTES];
