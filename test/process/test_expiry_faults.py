@@ -377,7 +377,7 @@ def test_large_hash_with_a_sliding_ttl_loses_nothing(nodes, ttl_s):
         assert (len(values), sum(map(int, values))) == (count, count + len(written))
 
 
-@pytest.mark.parametrize("command", ["DEL", "EXPIRE"])
+@pytest.mark.parametrize("command", ["EXPIRE", "DEL"])
 def test_removing_a_million_fields_is_harmless(nodes, command):
     client = fill(nodes, 1_000_000)
     with harmless(nodes):

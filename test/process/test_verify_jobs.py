@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""How the test runner judges a mutant and a unit module, with scripts in place of their programs."""
+"""How the test runner judges a mutant, a unit module and process tests, with scripts in place of their programs."""
 import random
 import sys
 from pathlib import Path
@@ -15,6 +15,7 @@ from mutant_list import Mutant  # noqa: E402
 from verify import mutant_catalog  # noqa: E402
 from verify.mutant_catalog import Catch  # noqa: E402
 from verify.mutant_jobs import SEARCH_STEPS, failed_check, mutant_job, new_catch  # noqa: E402
+from verify.process_jobs import process_job  # noqa: E402
 from verify.report import Report  # noqa: E402
 from verify.scheduler import run_jobs  # noqa: E402
 from verify.sim_jobs import Simulator  # noqa: E402
@@ -129,3 +130,14 @@ def test_a_unit_module_must_also_exit_cleanly(ending, timeout, status):
     program = script("build/asan/test_a", f"#!/bin/sh\necho 1..1; echo ok 1 - a; {ending}")
     test = {"name": "a", "cmd": [program], "env": {}, "timeout": timeout, "protocol": "tap"}
     assert run(unit_job("asan", test)).status == status
+
+
+def test_an_abridged_test_runs_only_its_first_case(tmp_path):
+    script("test/process/test_a.py", """import pytest
+@pytest.mark.parametrize("is_first", [True, False])
+def test_short(is_first): assert is_first
+@pytest.mark.parametrize("number", [1, 2, 3])
+def test_short_of_nothing(number): pass
+""")
+    result = process_job("debug", "test_a.py", ["test_a.py"], ["--first-case=test_short"]).run(tmp_path, [])
+    assert (result.status, result.passed) == ("PASS", 4)

@@ -16,9 +16,10 @@ slow_tests = ['block', 'faults', 'hot', 'node', 'server_threads']
 deterministic_folders = ['base', 'crdt', 'keyspace', 'journal', 'cluster', 'node', 'replication', 'sim']
 
 # The parsers and the journal, as folders or single tests. CI runs these and the fuzz corpora under the sanitizers.
-sanitized_folders = ['journal', 'disk', 'access', 'http', 'os', 'config', 'net', 'cli']
-sanitized_tests = ['block_corruption', 'contents', 'decimal', 'entry', 'fast_paths', 'frame', 'protocol', 'records',
-  'resp', 'resp_counters', 'script', 'script_vm', 'shard_message', 'snapshot_blocks']
+sanitized_folders = ['disk', 'access', 'http', 'os', 'config', 'net', 'cli']
+sanitized_tests = ['block_corruption', 'contents', 'decimal', 'entry', 'fast_paths', 'frame', 'journal',
+  'journal_headers', 'journal_reads', 'protocol', 'records', 'resp', 'resp_counters', 'script', 'script_vm',
+  'shard_message', 'snapshot_blocks']
 sanitized_programs = []
 
 foreach folder : ['base', 'crdt', 'keyspace', 'journal', 'cluster', 'node', 'replication', 'sim', 'access',

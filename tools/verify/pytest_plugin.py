@@ -69,6 +69,14 @@ class Recorder:
 
 def pytest_addoption(parser: Any) -> None:
     parser.addoption("--events", help="the file that gets the outcomes and the files read")
+    parser.addoption("--first-case", action="append", default=[], metavar="TEST",
+                     help="run this test function only with the first of its sets of parameters")
+
+
+def pytest_collection_modifyitems(config: Any, items: list[Any]) -> None:
+    for name in config.getoption("first_case"):
+        for item in [item for item in items if item.originalname == name][1:]:
+            items.remove(item)
 
 
 def pytest_load_initial_conftests(early_config: Any) -> None:

@@ -85,8 +85,8 @@ class Suites:
         self.compile(build, "sim/quipu-sim")
         return Simulator(build)
 
-    def process_tests(self, build: str, tests: Sequence[str]) -> list[Job]:
-        """Each test is FILE or FILE::TEST."""
+    def process_tests(self, build: str, tests: Sequence[str], abridged: Sequence[str] = ()) -> list[Job]:
+        """Each test is FILE or FILE::TEST. Those that are also in `abridged` run only their first case."""
         by_file: dict[str, list[str]] = {}
         for test in tests:
             by_file.setdefault(test.partition("::")[0], []).append(test)
@@ -94,7 +94,12 @@ class Suites:
         for target in sorted({target for file in by_file for target in extra_targets(file)}):
             self.compile(*target)
         files = sorted(by_file, key=lambda file: file not in LONG_FILES)
-        return [process_job(build, file, by_file[file], self.pytest_options) for file in files]
+
+        def options(file: str) -> list[str]:
+            names = [test.partition("::")[2] for test in by_file[file] if test in abridged]
+            return [*self.pytest_options, *(f"--first-case={name}" for name in names)]
+
+        return [process_job(build, file, by_file[file], options(file)) for file in files]
 
     def plain_unit_tests(self) -> list[Job]:
         self.compile("debug", "all")
@@ -114,7 +119,9 @@ class Suites:
         self.build_releases("previous")
         sim = self.simulator("debug")
         scenarios = [name for name in sim.scenario_names() if name not in QUICK_SCENARIOS + SLOW_SCENARIOS]
-        return [*self.sanitized_parsers(), *self.process_tests("release", ci_tests()), *sim.scenarios(scenarios)]
+        tests, listed = ci_tests(), listed_lines(f"{FOLDER}/ci.txt")
+        abridged = [test for test in tests if test not in listed]
+        return [*self.sanitized_parsers(), *self.process_tests("release", tests, abridged), *sim.scenarios(scenarios)]
 
     def simulated_mutants(self, mutants: Sequence[Mutant]) -> list[Job]:
         if not mutants:
