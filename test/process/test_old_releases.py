@@ -49,7 +49,8 @@ def test_a_refused_member_stays_down_and_both_nodes_report_the_reason(cluster, v
     joining, other = (old, new) if dialler == "old" else (new, old)
 
     def join_is_refused():
-        join = run_at(joining, "join", other.id)
+        join = subprocess.run([joining.program, "join", other.id, "--node", joining.id], capture_output=True, text=True,
+                              timeout=60, env=clean_environment({}))
         return join.returncode == 1 and f"cannot join {other.id}: {REFUSAL}" in join.stderr
 
     # The old node reports its first link as connected, because the refusal only follows the handshake.
