@@ -17,8 +17,10 @@ from meters import METER_ROWS
 from mixed_traffic import TRAFFIC_ROWS
 from paid_request import REQUEST_ROWS
 from rate_limits import LIMIT_ROWS
+from request_costs import COST_ROWS
 from request_log import RequestLog
 from servers import Config
+from set_reads import SET_ROWS
 from sharded import Sharded
 from steady import FullLoad, Saturation, Steady
 from visitors import FullSketches, Visitors
@@ -111,12 +113,14 @@ ROWS: list[Workload] = [
     Throughput("pfadd-one", "PFADD, random elements of one sketch, sync", SYNC, setup="PFADD h {n}",
                command="PFADD h {n}"),
     Visitors("pfadd-large", "PFADD, sketches of 100,000 elements, sync", SYNC, elements=100_000),
+    *SET_ROWS,
     Ids("ids", "INCREX with an id (Redis: script), sync", SYNC),
     Ids("ids-steady", "a steady stream of ids that expire after 1 s", Config(id_window_s=1)),
     Reservations("budget-history", "a reservation after 100,000 top-ups; target: 1.2 times that after one"),
     *LIST_ROWS,
     Http("http", "HTTP increment, one key"),
     HttpScript("http-script", "limiter script over HTTP beside RESP (target: 1.5)", script=LIMITER),
+    *COST_ROWS,
     Visibility("visibility", "replication delay, 3 idle nodes", CLUSTER),
     Memory("memory", "counters without a TTL"),
     Memory("memory-fields", "fields of one hash", setup=FIELD),
