@@ -19,7 +19,9 @@ from statistics import median
 
 import redis
 
+import wide
 from load import run_together
+from markdown_table import number, print_cells
 from rows import ROWS
 from servers import BenchError, Product
 from workloads import Size, Workload
@@ -40,18 +42,8 @@ def measure(row: Workload, products: list[Product], size: Size) -> dict[str, lis
     return values
 
 
-def number(value: float) -> str:
-    """At least three significant digits, without an exponent."""
-    decimals = max(0, 2 - math.floor(math.log10(abs(value)))) if value else 0
-    return f"{value:,.{decimals}f}"
-
-
 def summary(values: list[float]) -> str:
     return f"{number(median(values))} ({number(min(values))}–{number(max(values))})" if values else ""
-
-
-def print_cells(cells: list[str]) -> None:
-    print("|", " | ".join(cell.replace("|", "\\|") for cell in cells), "|", flush=True)
 
 
 def print_row(row: Workload, values: dict[str, list[list[float]]]) -> None:
@@ -129,7 +121,9 @@ def matching(pattern: str) -> list[str]:
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="./dev bench", description=__doc__)
     parser.add_argument("rows", nargs="*", default=["*"], metavar="ROW",
-                        help="a name, a group such as cloud, or a pattern such as 'memory*'")
+                        help="a name, a group such as cloud, or a pattern such as 'memory*'; or 'wide' for a "
+                             "sweep over all commands, routes and subcommands, optionally followed by parts of the "
+                             "cases that --list shows")
     parser.add_argument("--list", action="store_true", help="list the rows")
     parser.add_argument("--counters", type=int, default=1_000_000, metavar="N", help="number of keys (%(default)s)")
     parser.add_argument("--runs", type=int, default=5, metavar="N", help="runs per row and server (%(default)s)")
@@ -142,8 +136,11 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--alone", action="store_true", help="measure only Quipu, and the binary of --baseline")
     parser.add_argument("--dir", type=Path, default=BUILD, help="parent of the temporary data directories (build)")
     arguments = parser.parse_intermixed_args()
+    arguments.is_wide = arguments.rows[0] == "wide"
+    if arguments.is_wide:
+        del arguments.rows[0]
     for pattern in arguments.rows:
-        if not matching(pattern):
+        if not (wide.select([pattern]) if arguments.is_wide else matching(pattern)):
             parser.error(f"no row matches '{pattern}'; see --list")
     for option in ("counters", "runs", "seconds"):
         if not 0 < getattr(arguments, option) < math.inf:
@@ -153,23 +150,37 @@ def parse_arguments() -> argparse.Namespace:
     return arguments
 
 
-def main() -> None:
-    arguments = parse_arguments()
+def run_rows(arguments: argparse.Namespace, products: list[Product]) -> list[str]:
+    """Returns the names of the rows that could not be measured."""
     rows = [row for row in ROWS if any(row.name in matching(pattern) for pattern in arguments.rows)]
     if arguments.list:
         print("\n".join(f"{row.name:21} {row.describe()}" for row in rows))
-        return
-    products = [Product("Quipu", [arguments.program], True), Product("Redis", [arguments.redis], False)]
-    products += arguments.rival + ([Product("baseline", [arguments.baseline], True)] if arguments.baseline else [])
+        return []
     size, failed = Size(arguments.counters, arguments.runs, arguments.seconds), []
-    tempfile.tempdir = str(arguments.dir.resolve())
     tables: dict[tuple[str, ...], list[Workload]] = {}
     for row in rows:
         tables.setdefault(tuple(product.name for product in row.columns(products)), []).append(row)
     for table in tables.values():
         columns = [product for product in table[0].columns(products) if product.is_quipu or not arguments.alone]
         failed += print_table(table, columns, size)
-    if failed:
+    return failed
+
+
+def run_wide(arguments: argparse.Namespace, products: list[Product]) -> list[str]:
+    """Returns the cases that could not be measured."""
+    selection = wide.select(arguments.rows)
+    if arguments.list:
+        print("\n".join(wide.label(data, case) for data, cases in selection for case in cases))
+        return []
+    return wide.sweep(selection, *products[:2])
+
+
+def main() -> None:
+    arguments = parse_arguments()
+    products = [Product("Quipu", [arguments.program], True), Product("Redis", [arguments.redis], False)]
+    products += arguments.rival + ([Product("baseline", [arguments.baseline], True)] if arguments.baseline else [])
+    tempfile.tempdir = str(arguments.dir.resolve())
+    if failed := (run_wide if arguments.is_wide else run_rows)(arguments, products):
         raise BenchError(f"not measured: {', '.join(failed)}")
 
 
