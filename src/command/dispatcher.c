@@ -4,6 +4,9 @@
 #include "base/alloc.h"
 
 #define READ_RECORDS 256u /* read from the feed at a time */
+#define PROBES_PER_US 16u /* lookups of a prefix, and comparisons with an interest */
+
+LIST_HEAD(interest_list, interest);
 
 /* A change in the current round. */
 struct pending_change {
@@ -15,9 +18,10 @@ struct dispatcher {
     struct dispatcher_options options;
     struct feed *feed;
     LIST_HEAD(, listener) listeners, notified; /* notified: yet to be woken */
-    uint32_t all_count;                        /* listeners with matches_all, as of the start of the round */
-    struct interest **interests;               /* hash table; the capacity is a power of two */
+    struct interest_list *interests;           /* hash table; the capacity is a power of two */
     uint32_t interests_count, interests_cap;
+    uint32_t prefixes_count, prefixes_by_len[NAME_BYTES_MAX + 1];
+    bool has_prefixes;     /* as of the start of the round, which otherwise reads only the changes of named keys */
     uint64_t position;     /* the last change that a round has read */
     uint64_t round_ms;     /* when the last round ended */
     uint64_t keepalive_ms; /* when the next keepalive is due; 0: not scheduled yet */
@@ -77,48 +81,65 @@ void dispatcher_unlisten(struct listener *l)
     l->is_listening = l->is_notified = false;
 }
 
-static struct interest **interest_bucket(const struct dispatcher *d, uint32_t hash)
+static struct interest_list *interest_bucket(const struct dispatcher *d, uint32_t hash)
 {
     return &d->interests[hash & (d->interests_cap - 1)];
+}
+
+static struct interest *interest_first(const struct dispatcher *d, uint32_t hash)
+{
+    return d->interests_cap > 0 ? LIST_FIRST(interest_bucket(d, hash)) : NULL;
+}
+
+static uint32_t prefix_hash(const struct dispatcher *d, struct bytes prefix)
+{
+    return ~(uint32_t)keyspace_hash_key(d->options.keyspace, prefix); /* unlike that of the same name */
 }
 
 static enum err interests_grow(struct dispatcher *d)
 {
     const uint32_t cap_before = d->interests_cap, cap = cap_before > 0 ? 2 * cap_before : 16;
-    struct interest **before = d->interests, **grown = mem_alloc_zero(cap, sizeof(struct interest *));
+    struct interest_list *before = d->interests, *grown = mem_alloc_zero(cap, sizeof *grown);
     if (!grown) return ERR_NOMEM;
     d->interests = grown;
     d->interests_cap = cap;
     for (uint32_t i = 0; i < cap_before; i++) {
-        while (before[i]) {
-            struct interest *one = before[i], **bucket = interest_bucket(d, one->hash);
-            before[i] = one->next;
-            one->next = *bucket;
-            *bucket = one;
+        for (struct interest *one = LIST_FIRST(&before[i]), *next; one; one = next) {
+            struct interest_list *bucket = interest_bucket(d, one->hash);
+            next = LIST_NEXT(one, entry);
+            LIST_INSERT_HEAD(bucket, one, entry);
         }
     }
     mem_free(before);
     return ERR_OK;
 }
 
+static void count_interest(struct dispatcher *d, const struct interest *i, int change)
+{
+    d->interests_count += (uint32_t)change;
+    if (!i->is_prefix) return;
+    d->prefixes_count += (uint32_t)change;
+    d->prefixes_by_len[i->name.len] += (uint32_t)change;
+    i->listener->prefixes_count += (uint32_t)change;
+}
+
 enum err dispatcher_add_interest(struct dispatcher *d, struct interest *i)
 {
+    REQUIRE(!i->is_prefix || i->name.len <= NAME_BYTES_MAX);
     enum err err = d->interests_count < d->interests_cap ? ERR_OK : interests_grow(d);
     if (err != ERR_OK) return err;
-    i->hash = (uint32_t)key_hash_in_db(keyspace_hash_key(d->options.keyspace, i->name), i->db);
-    struct interest **bucket = interest_bucket(d, i->hash);
-    i->next = *bucket;
-    *bucket = i;
-    d->interests_count++;
+    i->hash = i->is_prefix ? prefix_hash(d, i->name)
+                           : (uint32_t)key_hash_in_db(keyspace_hash_key(d->options.keyspace, i->name), i->db);
+    struct interest_list *bucket = interest_bucket(d, i->hash);
+    LIST_INSERT_HEAD(bucket, i, entry);
+    count_interest(d, i, 1);
     return ERR_OK;
 }
 
 void dispatcher_remove_interest(struct dispatcher *d, struct interest *i)
 {
-    struct interest **at = interest_bucket(d, i->hash);
-    while (*at != i) at = &(*at)->next;
-    *at = i->next;
-    d->interests_count--;
+    LIST_REMOVE(i, entry);
+    count_interest(d, i, -1);
 }
 
 /* Delivery */
@@ -161,27 +182,50 @@ static void read_by_name(struct dispatcher *d, const struct interest *i)
     d->counter.type = d->counter.reading.type;
 }
 
+/* Rule (5): afterwards the listener no longer wants this change. */
+static void notify_change(struct dispatcher *d, struct listener *l, const struct pending_change *change)
+{
+    l->from = change->number;
+    notify(d, l, &(struct notification){ NOTIFICATION_CHANGE, change->number, change->record.events, &d->counter });
+}
+
+static void deliver_to_prefixes(struct dispatcher *d, const struct pending_change *change)
+{
+    uint32_t probes = 0;
+    for (size_t len = 0; len <= d->counter.name_len; len++) {
+        if (d->prefixes_by_len[len] == 0) continue;
+        const struct bytes prefix = bytes_of(d->counter.name, len);
+        const uint32_t hash = prefix_hash(d, prefix);
+        for (struct interest *i = interest_first(d, hash); i; i = LIST_NEXT(i, entry), probes++) {
+            if (i->hash == hash && i->is_prefix && wants(i->listener, change) && bytes_equal(i->name, prefix))
+                notify_change(d, i->listener, change);
+        }
+        probes++;
+    }
+    d->slice_cost += probes / PROBES_PER_US;
+}
+
+/* Any prefix may select a key whose name is gone. One LOST suffices: the resync covers the rest of the round. */
+static void report_nameless_change(struct dispatcher *d, const struct pending_change *change)
+{
+    for (struct listener *l = LIST_FIRST(&d->listeners); l; l = LIST_NEXT(l, entry)) {
+        if (l->prefixes_count == 0 || !wants(l, change)) continue;
+        l->from = d->position;
+        notify(d, l, &(struct notification){ .kind = NOTIFICATION_LOST, .number = d->position });
+    }
+}
+
 static void deliver_change(struct dispatcher *d, const struct pending_change *change)
 {
-    struct notification notification = { NOTIFICATION_CHANGE, change->number, change->record.events, &d->counter };
-    struct interest *i = d->interests_cap > 0 ? *interest_bucket(d, change->record.hash) : NULL;
-    while (i && i->hash != change->record.hash) i = i->next;
-    if (!i && d->all_count == 0) return;
+    struct interest *i = interest_first(d, change->record.hash);
+    while (i && i->hash != change->record.hash) i = LIST_NEXT(i, entry);
+    if (!i && !d->has_prefixes) return;
     const bool is_available = keyspace_read_feed_key(d->options.keyspace, &change->record, &d->counter);
-    for (; i; i = i->next) {
-        struct listener *l = i->listener;
-        /* A listener may set matches_all in mid-round, and all_count does not reflect that yet. */
-        const bool is_notified_below = l->matches_all && d->all_count > 0;
-        if (i->hash != change->record.hash || is_notified_below || !wants(l, change)) continue;
+    if (d->has_prefixes) (is_available ? deliver_to_prefixes : report_nameless_change)(d, change);
+    for (; i; i = LIST_NEXT(i, entry)) {
+        if (i->hash != change->record.hash || i->is_prefix || !wants(i->listener, change)) continue;
         if (!is_available) read_by_name(d, i);
-        if (bytes_equal(i->name, bytes_of(d->counter.name, d->counter.name_len))) notify(d, l, &notification);
-    }
-    if (!is_available) notification = (struct notification){ .kind = NOTIFICATION_LOST, .number = d->position };
-    for (struct listener *l = d->all_count > 0 ? LIST_FIRST(&d->listeners) : NULL; l; l = LIST_NEXT(l, entry)) {
-        if (!l->matches_all || !wants(l, change)) continue;
-        /* one LOST suffices: the client's resync covers the rest of the round */
-        if (!is_available) l->from = d->position;
-        notify(d, l, &notification);
+        if (bytes_equal(i->name, bytes_of(d->counter.name, d->counter.name_len))) notify_change(d, i->listener, change);
     }
 }
 
@@ -203,9 +247,8 @@ static enum err changes_read(struct dispatcher *d, uint64_t after)
         if (err != ERR_OK) return err;
         for (uint32_t i = 0; i < count; i++) {
             after++;
-            const bool is_wanted =
-                d->all_count > 0 || (d->interests_cap > 0 && *interest_bucket(d, records[i].hash) != NULL);
-            if (is_wanted) d->changes[d->count++] = (struct pending_change){ records[i], after };
+            if (d->has_prefixes || interest_first(d, records[i].hash))
+                d->changes[d->count++] = (struct pending_change){ records[i], after };
         }
     } while (count == READ_RECORDS);
     d->position = after;
@@ -243,9 +286,7 @@ static uint64_t round_from(struct dispatcher *d)
 {
     const uint64_t last = feed_last(d->feed), position = d->position;
     uint64_t from = position;
-    d->all_count = 0;
     for (struct listener *l = LIST_FIRST(&d->listeners); l; l = LIST_NEXT(l, entry)) {
-        d->all_count += l->matches_all;
         if (!l->is_new) l->from = position;
         /* Leave a margin, because the feed advances while it is read. */
         const bool is_available = l->from <= last && last - l->from <= FEED_RECORDS / 4 * 3;
@@ -272,7 +313,8 @@ static void round_open(struct dispatcher *d, uint64_t from)
 
 static void round_begin(struct dispatcher *d)
 {
-    uint64_t from = round_from(d);
+    uint64_t from = d->has_new ? round_from(d) : d->position;
+    d->has_prefixes = d->prefixes_count > 0;
     d->at = d->count = 0;
     enum err err = changes_read(d, from);
     if (err == ERR_OK && d->options.is_latest) err = changes_coalesce(d);
@@ -280,7 +322,7 @@ static void round_begin(struct dispatcher *d)
         d->at = d->count = 0;
         from = d->position = feed_last(d->feed);
     }
-    round_open(d, from);
+    if (d->has_new || err != ERR_OK) round_open(d, from);
 }
 
 static bool has_changes(const struct dispatcher *d)

@@ -8,7 +8,9 @@
  *      any listener, and each listener skips the changes that it has already received.
  *  (3) The feed never waits. A listener that has missed changes gets NOTIFICATION_LOST and continues from there.
  *  (4) `notify` only hands data to the session. `wake` follows once per slice for each notified listener, and may
- *      remove any listener. */
+ *      remove any listener.
+ *  (5) A listener is notified once of a change that any of its interests select. Names and prefixes are in one hash
+ *      table, so a change costs a lookup for its name and one for each length of prefix, however many listen. */
 #ifndef QUIPU_COMMAND_DISPATCHER_H
 #define QUIPU_COMMAND_DISPATCHER_H
 
@@ -35,13 +37,14 @@ struct notification {
     struct listed *counter;
 };
 
-/* A key name that a listener subscribes to. The session owns the name, which must outlive this struct. */
+/* A key name or prefix that a listener subscribes to. The session owns the name, which must outlive this struct. */
 struct interest {
     struct bytes name;
     struct listener *listener;
-    uint32_t db;
+    uint32_t db;    /* of a name; a prefix selects keys in all databases */
+    bool is_prefix; /* the empty prefix selects all keys */
     /* Private to the dispatcher. */
-    struct interest *next;
+    LIST_ENTRY(interest) entry;
     uint32_t hash;
 };
 
@@ -50,11 +53,11 @@ struct listener {
     void (*notify)(void *context, const struct notification *notification);
     void (*wake)(void *context);
     void *context;
-    bool matches_all; /* receives every change; its interests are then ignored */
     uint32_t cost_us; /* extra time that one notification takes */
     /* Only the dispatcher writes these. */
     LIST_ENTRY(listener) entry, notified_entry;
     uint64_t from;
+    uint32_t prefixes_count;
     bool is_listening, is_new, is_notified;
 };
 
@@ -72,7 +75,7 @@ void dispatcher_free(struct dispatcher *d); /* no listener may remain; accepts N
 /* With LISTEN_FROM_NOW, the first notification is NOTIFICATION_BEGIN. Otherwise it is the first change after the feed
  * position `after`, or NOTIFICATION_LOST. ERR_NOMEM. */
 MUST_USE enum err dispatcher_listen(struct dispatcher *d, struct listener *l, uint64_t after);
-/* ERR_NOMEM. A listener that adds a name several times may be notified once for each. */
+/* ERR_NOMEM. A prefix has at most NAME_BYTES_MAX bytes. */
 MUST_USE enum err dispatcher_add_interest(struct dispatcher *d, struct interest *i);
 void dispatcher_remove_interest(struct dispatcher *d, struct interest *i);
 /* Remove the listener's interests first. Does nothing if it is not listening. */

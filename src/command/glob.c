@@ -109,15 +109,20 @@ bool glob_set_matches(const struct glob_set *set, struct bytes text, uint64_t *s
     return set->count == 0;
 }
 
+struct bytes glob_prefix(struct bytes pattern)
+{
+    size_t len = 0;
+    while (len < pattern.len && !strchr("*?[\\", pattern.ptr[len])) len++;
+    return bytes_of(pattern.ptr, len);
+}
+
 struct bytes glob_set_prefix(const struct glob_set *set)
 {
-    struct bytes prefix = set->count > 0 ? set->globs[0] : bytes_of_text("");
-    for (uint32_t i = 0; i < set->count; i++) {
+    struct bytes prefix = set->count > 0 ? glob_prefix(set->globs[0]) : bytes_of_text("");
+    for (uint32_t i = 1; i < set->count; i++) {
         const struct bytes glob = set->globs[i];
         size_t len = 0;
-        while (len < prefix.len && len < glob.len && glob.ptr[len] == prefix.ptr[len] &&
-               !strchr("*?[\\", glob.ptr[len]))
-            len++;
+        while (len < prefix.len && len < glob.len && glob.ptr[len] == prefix.ptr[len]) len++;
         prefix.len = len;
     }
     return prefix;

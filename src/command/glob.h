@@ -12,6 +12,8 @@ bool glob_match(struct bytes pattern, struct bytes text);
 bool glob_match_exactly(struct bytes pattern, struct bytes text);
 /* Case-sensitive; adds the work done to *steps. */
 bool glob_match_measured(struct bytes pattern, struct bytes text, uint64_t *steps);
+/* A prefix common to all names that the pattern matches case-sensitively. */
+struct bytes glob_prefix(struct bytes pattern);
 
 #define GLOB_SET_MAX 32u
 /* Selects the names that match any of its patterns, or all names if it has none. */

@@ -12,7 +12,7 @@
 struct watched {
     size_t at, len; /* in texts */
     bool is_prefix;
-    struct interest interest; /* of a name, while there are no prefixes */
+    struct interest interest;
 };
 
 struct watch {
@@ -30,8 +30,7 @@ void watch_free(struct watch *w)
 {
     if (!w) return;
     for (uint32_t i = 0; i < w->added; i++)
-        if (w->items[i].interest.listener)
-            dispatcher_remove_interest(w->context->service->values, &w->items[i].interest);
+        dispatcher_remove_interest(w->context->service->values, &w->items[i].interest);
     dispatcher_unlisten(&w->listener);
     buffer_release(&w->texts);
     buffer_release(&w->out);
@@ -72,7 +71,6 @@ static enum err watch_add(struct watch *w, struct bytes text, bool is_prefix)
     if (is_listed(w, text, is_prefix)) return ERR_OK;
     if (mem_reserve(&w->items, &w->cap, w->count + 1, sizeof *w->items) != ERR_OK) return ERR_NOMEM;
     w->items[w->count++] = (struct watched){ .at = w->texts.len, .len = text.len, .is_prefix = is_prefix };
-    w->listener.matches_all |= is_prefix;
     if (!buffer_reserve(&w->texts, text.len + 1)) return ERR_NOMEM; /* an empty prefix needs a valid pointer too */
     buffer_bytes(&w->texts, text);
     return w->texts.failed ? ERR_NOMEM : ERR_OK;
@@ -200,17 +198,6 @@ static void put_names(struct watch *w, uint64_t number)
     }
 }
 
-static bool watches(const struct watch *w, struct bytes name)
-{
-    if (!command_authorize_key(w->context, name)) return false;
-    for (uint32_t i = 0; i < w->count; i++) {
-        const struct watched *item = &w->items[i];
-        if (item->is_prefix ? name.len < item->len : name.len != item->len) continue;
-        if (bytes_equal(bytes_of(name.ptr, item->len), watched_text(w, item))) return true;
-    }
-    return false;
-}
-
 static void on_notification(void *context, const struct notification *notification)
 {
     struct watch *w = context;
@@ -229,7 +216,9 @@ static void on_notification(void *context, const struct notification *notificati
         break;
     case NOTIFICATION_CHANGE:
         if (counter->db != w->context->db || !has_wanted_type(w, counter)) break;
-        if (w->listener.matches_all && !watches(w, bytes_of(counter->name, counter->name_len))) break;
+        if (w->listener.prefixes_count > 0 &&
+            !command_authorize_key(w->context, bytes_of(counter->name, counter->name_len)))
+            break;
         command_record_read(w->context, &counter->reading);
         put_value(w, notification->number, bytes_of(counter->name, counter->name_len), &counter->reading,
                   counter->type);
@@ -255,9 +244,8 @@ enum err watch_begin(struct watch *w)
     enum err err = dispatcher_listen(dispatcher, &w->listener, w->after);
     for (; err == ERR_OK && w->added < w->count; w->added++) {
         struct watched *item = &w->items[w->added];
-        if (w->listener.matches_all) continue;
         item->interest =
-            (struct interest){ .name = watched_text(w, item), .listener = &w->listener, .db = w->context->db };
+            (struct interest){ watched_text(w, item), &w->listener, w->context->db, .is_prefix = item->is_prefix };
         err = dispatcher_add_interest(dispatcher, &item->interest);
         if (err != ERR_OK) break;
     }

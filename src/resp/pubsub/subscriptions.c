@@ -19,7 +19,7 @@
 /* One channel or pattern. */
 struct subscription {
     struct subscription *next;
-    struct interest interest; /* the key of a __keyspace@0__ channel */
+    struct interest interest; /* the key of a __keyspace@0__ channel, or the prefix of such a pattern's keys */
     uint64_t hash;
     bool matches_all;
     size_t len;
@@ -37,6 +37,7 @@ struct subscriptions {
     struct failover_watch *failover; /* may be NULL */
     struct subscription_set sets[2]; /* indexed by enum subscription_kind */
     uint32_t all_count;              /* subscriptions with matches_all */
+    struct interest all;             /* the empty prefix, while there are any */
     size_t patterns_bytes, channels_bytes;
     struct buffer out; /* pending messages */
     bool has_missed;
@@ -228,15 +229,41 @@ static void subscriptions_account(struct subscriptions *subs, enum subscription_
 {
     size_t *sum = kind == SUBSCRIPTION_PATTERN ? &subs->patterns_bytes : &subs->channels_bytes;
     const size_t bytes = kind == SUBSCRIPTION_PATTERN ? one->len : sizeof *one + one->len;
-    subs->all_count += is_added ? one->matches_all : 0u - one->matches_all;
     *sum += is_added ? bytes : 0 - bytes;
-    subs->listener.matches_all = subs->all_count > 0;
     subs->listener.cost_us = (uint32_t)(subs->patterns_bytes / 16); /* few patterns are worst-case */
+}
+
+/* Tells the dispatcher which keys can cause a message for this subscription. */
+static enum err subscription_register(struct resp_session *s, enum subscription_kind kind, struct subscription *one)
+{
+    struct subscriptions *subs = s->subscriptions;
+    const bool is_pattern = kind == SUBSCRIPTION_PATTERN;
+    const struct bytes name = subscription_name(one);
+    struct interest *interest = &one->interest;
+    if (channel_parse(is_pattern ? glob_prefix(name) : name, KEYSPACE, interest)) {
+        interest->is_prefix = is_pattern;
+        if (is_pattern) interest->name.len = lesser(interest->name.len, NAME_BYTES_MAX);
+        interest->listener = &subs->listener;
+        const enum err err = dispatcher_add_interest(s->service->events, interest);
+        if (err != ERR_OK) interest->listener = NULL;
+        return err;
+    }
+    if (!is_pattern && !channel_parse(name, KEYEVENT, &(struct interest){ 0 })) return ERR_OK;
+    if (subs->all_count == 0) {
+        subs->all = (struct interest){ bytes_of_text(""), &subs->listener, .is_prefix = true };
+        const enum err err = dispatcher_add_interest(s->service->events, &subs->all);
+        if (err != ERR_OK) return err;
+    }
+    subs->all_count++;
+    one->matches_all = true;
+    return ERR_OK;
 }
 
 static void subscription_free(struct resp_session *s, enum subscription_kind kind, struct subscription *one)
 {
     if (one->interest.listener) dispatcher_remove_interest(s->service->events, &one->interest);
+    if (one->matches_all && --s->subscriptions->all_count == 0)
+        dispatcher_remove_interest(s->service->events, &s->subscriptions->all);
     subscriber_counts_remove(s->service->resp->subscriber_counts, kind, one->hash, subscription_name(one));
     s->subscriptions->sets[kind].count--;
     subscriptions_account(s->subscriptions, kind, one, false);
@@ -263,13 +290,9 @@ static enum err subscription_add(struct resp_session *s, enum subscription_kind 
         mem_free(one);
         return err;
     }
-    one->matches_all = kind == SUBSCRIPTION_PATTERN || channel_parse(name, KEYEVENT, &(struct interest){ 0 });
     set->count++;
     subscriptions_account(s->subscriptions, kind, one, true);
-    if (kind == SUBSCRIPTION_CHANNEL && channel_parse(subscription_name(one), KEYSPACE, &one->interest)) {
-        err = dispatcher_add_interest(s->service->events, &one->interest);
-        if (err == ERR_OK) one->interest.listener = &s->subscriptions->listener;
-    }
+    err = subscription_register(s, kind, one);
     if (err != ERR_OK) {
         subscription_free(s, kind, one);
         return err;

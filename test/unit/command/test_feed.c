@@ -243,16 +243,26 @@ static void subscriber_wake(void *context)
     if (h->stops) subscriber_stop(h->stops);
 }
 
+static void subscriber_add(struct subscriber *h, const char *name, bool is_prefix)
+{
+    struct interest *i = h->interests;
+    while (i->listener) i++;
+    *i = (struct interest){ .name = bytes_of_text(name), .listener = &h->listener, .is_prefix = is_prefix };
+    assert_ok(dispatcher_add_interest(h->dispatcher, i));
+}
+
+static void subscriber_listen(struct subscriber *h, struct dispatcher *dispatcher, uint64_t after)
+{
+    *h = (struct subscriber){ .dispatcher = dispatcher };
+    h->listener = (struct listener){ .notify = subscriber_notify, .wake = subscriber_wake, .context = h };
+    assert_ok(dispatcher_listen(dispatcher, &h->listener, after));
+}
+
 /* Subscribes to one key, or to all if name is NULL. */
 static void subscriber_start(struct subscriber *h, struct dispatcher *dispatcher, const char *name, uint64_t after)
 {
-    *h = (struct subscriber){ .dispatcher = dispatcher };
-    h->listener =
-        (struct listener){ .notify = subscriber_notify, .wake = subscriber_wake, .context = h, .matches_all = !name };
-    assert_ok(dispatcher_listen(dispatcher, &h->listener, after));
-    if (!name) return;
-    h->interests[0] = (struct interest){ .name = bytes_of_text(name), .listener = &h->listener };
-    assert_ok(dispatcher_add_interest(dispatcher, &h->interests[0]));
+    subscriber_listen(h, dispatcher, after);
+    subscriber_add(h, name ? name : "", !name);
 }
 
 static const char *received(struct subscriber *h)
@@ -386,6 +396,69 @@ static void test_resumed_listener_gets_the_changes_since_its_position(void **sta
     fixture_release(&f);
 }
 
+static void deliver(struct dispatcher *h)
+{
+    dispatcher_deliver(h, 0);
+    dispatcher_wake(h);
+}
+
+static void test_overlapping_prefixes_and_names_notify_once(void **state)
+{
+    (void)state;
+    struct fixture f = fixture_with_feed();
+    struct dispatcher *h = dispatcher_make(&f, false);
+    struct subscriber wide, narrow, named;
+    subscriber_start(&wide, h, "a:1", 0);
+    subscriber_add(&wide, "a:", true);
+    subscriber_add(&wide, "a:1", true);
+    subscriber_listen(&narrow, h, 0);
+    subscriber_add(&narrow, "a:1", true);
+    subscriber_start(&named, h, "a:", 0);
+    const char *const names[] = { "a", "a:", "a:1", "a:12", "a:2", "ba:1" };
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) count_to(&f, names[i], 1);
+    deliver(h);
+    assert_string_equal(received(&wide), "a:=1 a:1=1 a:12=1 a:2=1");
+    assert_string_equal(received(&narrow), "a:1=1 a:12=1");
+    assert_string_equal(received(&named), "a:=1");
+    subscriber_stop(&wide); /* it shares a prefix with `narrow` */
+    count_to(&f, "a:12", 2);
+    count_to(&f, "a:2", 1);
+    deliver(h);
+    assert_string_equal(received(&wide), "");
+    assert_string_equal(received(&narrow), "a:12=3 a:12=3");
+    assert_string_equal(received(&named), "");
+    subscriber_stop(&narrow);
+    subscriber_stop(&named);
+    dispatcher_free(h);
+    fixture_release(&f);
+}
+
+static void test_a_change_reaches_only_the_listener_with_its_prefix(void **state)
+{
+    (void)state;
+    enum { COUNT = 200 };
+    static struct subscriber subscribers[COUNT];
+    static char prefixes[COUNT][16];
+    struct fixture f = fixture_with_feed();
+    struct dispatcher *h = dispatcher_make(&f, false);
+    char text[32];
+    for (int i = 0; i < COUNT; i++) {
+        snprintf(prefixes[i], sizeof prefixes[i], "c:%d:", i);
+        subscriber_listen(&subscribers[i], h, 0);
+        subscriber_add(&subscribers[i], prefixes[i], true);
+        snprintf(text, sizeof text, "c:%d:calls", i);
+        count_to(&f, text, 1);
+    }
+    deliver(h);
+    for (int i = 0; i < COUNT; i++) {
+        snprintf(text, sizeof text, "c:%d:calls=1", i);
+        assert_string_equal(received(&subscribers[i]), text);
+        subscriber_stop(&subscribers[i]);
+    }
+    dispatcher_free(h);
+    fixture_release(&f);
+}
+
 /* A listener to one key adds a pattern during a long round. */
 static void test_adding_a_pattern_mid_round_misses_nothing(void **state)
 {
@@ -400,7 +473,7 @@ static void test_adding_a_pattern_mid_round_misses_nothing(void **state)
     count_to(&f, "a", 1);
     dispatcher_deliver(h, 0);
     dispatcher_wake(h);
-    one.listener.matches_all = true;
+    subscriber_add(&one, "", true);
     for (int i = 0; i < 3; i++) {
         dispatcher_deliver(h, 0);
         dispatcher_wake(h);
@@ -601,9 +674,9 @@ static void *run_observer(void *context)
     const struct dispatcher_options options = { .keyspace = e->workload->f.keyspace, .is_latest = true };
     struct dispatcher *h;
     REQUIRE(dispatcher_new(&options, &h) == ERR_OK);
-    e->listener =
-        (struct listener){ .notify = observer_notify, .wake = observer_wake, .context = e, .matches_all = true };
-    REQUIRE(dispatcher_listen(h, &e->listener, 0) == ERR_OK);
+    e->listener = (struct listener){ .notify = observer_notify, .wake = observer_wake, .context = e };
+    struct interest all = { bytes_of_text(""), &e->listener, .is_prefix = true };
+    REQUIRE(dispatcher_listen(h, &e->listener, 0) == ERR_OK && dispatcher_add_interest(h, &all) == ERR_OK);
     bool is_last = false;
     while (!is_last) {
         is_last = atomic_load(&e->workload->committing) == 0;
@@ -612,6 +685,7 @@ static void *run_observer(void *context)
             dispatcher_wake(h);
         } while (dispatcher_due_ms(h) == 0 && !dispatcher_is_idle(h));
     }
+    dispatcher_remove_interest(h, &all);
     dispatcher_unlisten(&e->listener);
     dispatcher_free(h);
     return NULL;
@@ -653,6 +727,8 @@ int main(void)
         cmocka_unit_test(test_latest_value_is_delivered_once_per_period),
         cmocka_unit_test(test_every_change_is_delivered_in_order_without_coalescing),
         cmocka_unit_test(test_resumed_listener_gets_the_changes_since_its_position),
+        cmocka_unit_test(test_overlapping_prefixes_and_names_notify_once),
+        cmocka_unit_test(test_a_change_reaches_only_the_listener_with_its_prefix),
         cmocka_unit_test(test_adding_a_pattern_mid_round_misses_nothing),
         cmocka_unit_test(test_resuming_past_collected_keys_reports_one_loss),
         cmocka_unit_test(test_slow_listener_gets_lost_and_continues),

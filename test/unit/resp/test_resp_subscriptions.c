@@ -157,6 +157,42 @@ static void test_changes_are_delivered_by_key_by_event_and_by_pattern(void **sta
     test_client_free(t);
 }
 
+static void expect_pattern_message(struct test_client *t, const char *pattern, const char *name)
+{
+    char text[256];
+    snprintf(text, sizeof text, "*4\r\n$8\r\npmessage\r\n$%zu\r\n%s\r\n$%zu\r\n__keyspace@0__:%s\r\n$3\r\nset\r\n",
+             strlen(pattern), pattern, strlen("__keyspace@0__:") + strlen(name), name);
+    expect_messages(t, text);
+}
+
+static void test_a_pattern_selects_keys_whatever_its_literal_prefix(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *pattern, *matching, *other;
+    } cases[] = { { "__keyspace@0__:a:*", "a:", "a" },      { "__keyspace@0__:a:?", "a:1", "a:12" },
+                  { "__keyspace@0__:a[12]", "a2", "a3" },   { "__keyspace@0__:a\\*", "a*", "ab" },
+                  { "__keyspace@0__:ab", "ab", "abc" },     { "__keyspace@0__:*b", "ab", "ba" },
+                  { "__keyspace@*__:a*", "x__:ab", "xab" }, { "__keyspace@[01]__:a*", "ab", "ba" } };
+    struct test_client *t = test_client_new();
+    char line[64];
+    atomic_store(&keyspace_feed(t->f.service.keyspace)->classes, 0x7ff | 1u << 11); /* KAn */
+    (void)ask(t, bytes_of_text("PSUBSCRIBE __keyspace@1__:a*\r\n"));
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        snprintf(line, sizeof line, "PSUBSCRIBE %s\r\n", cases[i].pattern);
+        (void)ask(t, bytes_of_text(line));
+        record_change(t, cases[i].other, FEED_SET);
+        record_change(t, cases[i].matching, FEED_SET);
+        expect_pattern_message(t, cases[i].pattern, cases[i].matching);
+        snprintf(line, sizeof line, "PUNSUBSCRIBE %s\r\n", cases[i].pattern);
+        (void)ask(t, bytes_of_text(line));
+    }
+    (void)ask(t, bytes_of_text("PSUBSCRIBE *:a *:b\r\nPUNSUBSCRIBE *:a\r\n")); /* these share the empty prefix */
+    record_change(t, "b", FEED_SET);
+    expect_pattern_message(t, "*:b", "b");
+    test_client_free(t);
+}
+
 /* Otherwise a read-only user could exhaust the memory. */
 static void test_channels_per_connection_are_limited(void **state)
 {
@@ -210,6 +246,7 @@ int main(void)
         cmocka_unit_test(test_resp3_allows_commands_while_subscribed),
         cmocka_unit_test(test_slow_channel_pattern_yields_to_other_clients),
         cmocka_unit_test(test_changes_are_delivered_by_key_by_event_and_by_pattern),
+        cmocka_unit_test(test_a_pattern_selects_keys_whatever_its_literal_prefix),
         cmocka_unit_test(test_channels_per_connection_are_limited),
         cmocka_unit_test(test_subscriber_that_misses_changes_is_disconnected),
         cmocka_unit_test(test_classes_are_written_as_redis_writes_them),
