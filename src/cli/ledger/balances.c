@@ -4,6 +4,7 @@
  * correction, or the balance may be uncertain. Such budgets take the same path as a statement. */
 #include "cli/ledger/actions.h"
 
+#include "base/alloc.h"
 #include "cli/ledger/breaks.h"
 #include "cli/ledger/ledger_sql.h"
 #include "cli/ledger/lineage_copies.h"
@@ -113,13 +114,15 @@ static void print_topups(struct ledger_report *r, struct statement_rows *rows, c
 {
     decimal unknown;
     json_t *left = topups_left_read(&rows->source, last, &unknown);
-    for (const char *id = NULL; rows->source.err == ERR_OK && (id = ledger_report_next_name(left, id));) {
-        const char *amount = json_string_value(json_object_get(left, id));
+    const char **ids = ledger_report_sort_names(r, left);
+    for (const char **id = ids; id && *id && rows->source.err == ERR_OK; id++) {
+        const char *amount = json_string_value(json_object_get(left, *id));
         if (strcmp(amount, "0") == 0) continue;
         print_name(r, rows);
-        ledger_report_stored_text(r, id);
+        ledger_report_stored_text(r, *id);
         ledger_report_word(r, amount);
     }
+    mem_free(ids);
     json_decref(left);
     if (unknown == 0 || rows->source.err != ERR_OK) return;
     print_name(r, rows);

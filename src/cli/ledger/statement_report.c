@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/ledger/statement_report.h"
 
+#include "base/alloc.h"
 #include "cli/ledger/closing.h"
 #include "cli/ledger/losses.h"
 #include "cli/ledger/statement_rows.h"
@@ -208,14 +209,21 @@ static void put_pair(struct buffer *text, const char *name, const json_t *value)
     if (json_is_string(value)) stored_text_decode(bytes_of_text(json_string_value(value)), text);
 }
 
-const char *ledger_report_next_name(const json_t *object, const char *previous)
+static int by_text(const void *a, const void *b)
 {
-    const char *next = NULL;
-    for (void *at = json_object_iter((json_t *)object); at; at = json_object_iter_next((json_t *)object, at)) {
-        const char *name = json_object_iter_key(at);
-        if ((!previous || strcmp(name, previous) > 0) && (!next || strcmp(name, next) < 0)) next = name;
-    }
-    return next;
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+const char **ledger_report_sort_names(struct ledger_report *r, const json_t *object)
+{
+    const char **names = mem_alloc_zero(json_object_size(object) + 1, sizeof *names);
+    size_t count = 0;
+    r->out->text.failed |= !names;
+    if (!names) return NULL;
+    for (void *at = json_object_iter((json_t *)object); at; at = json_object_iter_next((json_t *)object, at))
+        names[count++] = json_object_iter_key(at);
+    qsort(names, count, sizeof *names, by_text);
+    return names;
 }
 
 static int append_json(const char *part, size_t len, void *text)
@@ -248,8 +256,10 @@ void ledger_report_pairs(struct ledger_report *r, const json_t *value)
         put_scratch(r);
     } else {
         (void)begin_scratch(r);
-        for (const char *name = NULL; (name = ledger_report_next_name(value, name));)
-            put_pair(&r->scratch, name, json_object_get(value, name));
+        const char **names = ledger_report_sort_names(r, value);
+        for (const char **name = names; name && *name; name++)
+            put_pair(&r->scratch, *name, json_object_get(value, *name));
+        mem_free(names);
         for (size_t i = 0; i < json_array_size(value); i++) {
             const json_t *meter = json_array_get(value, i);
             put_pair(&r->scratch, json_string_value(json_object_get(meter, "name")), json_object_get(meter, "amount"));

@@ -50,8 +50,9 @@ void ledger_report_integer(struct ledger_report *r, const char *digits);
 void ledger_report_stored_text(struct ledger_report *r, const char *stored);
 /* An object of strings, or an array of meters. */
 void ledger_report_pairs(struct ledger_report *r, const json_t *value);
-/* The member whose name sorts next, or first after NULL. The two databases order an object's members differently. */
-const char *ledger_report_next_name(const json_t *object, const char *previous);
+/* The names of an object's members, sorted, because the two databases order them differently. The array ends with NULL
+ * and is for mem_free. NULL without memory, which fails the output. */
+const char **ledger_report_sort_names(struct ledger_report *r, const json_t *object);
 void ledger_report_end_rows(struct ledger_report *r);
 
 /* Says whether the period is final, and ends a JSON object. Returns an exit status. */
