@@ -15,12 +15,12 @@ struct report {
     const struct time_zone *zone; /* in which their starts are shown */
 
     struct buffer starts; /* int64_t, the same for all meters */
-    struct buffer text;   /* of each meter: its name, then its amounts, each with a NUL */
+    struct buffer text;   /* of each meter: its name, and its amounts, each with a NUL */
     struct buffer meters; /* struct listed_meter, indexing `text` */
 };
 
-/* Adds the items of a page. ERR_INVALID if they are malformed, ERR_NOMEM. */
-MUST_USE enum err report_add(struct report *r, const json_t *meters);
+/* Adds the items of a page, from json_rows_split. ERR_INVALID if they are malformed, ERR_NOMEM. */
+MUST_USE enum err report_add(struct report *r, struct bytes meters);
 /* False after a message. */
 MUST_USE bool report_print(struct report *r, bool is_complete, struct output *out);
 void report_release(struct report *r);
