@@ -334,9 +334,18 @@ bool utf8_is_valid(struct bytes text)
 
 static const char hex_digits[] = "0123456789abcdef";
 
+size_t json_plain_len(struct bytes text)
+{
+    const uint8_t *at = text.ptr;
+    size_t len = 0;
+    while (len < text.len && at[len] >= ' ' && at[len] <= '~' && at[len] != '"' && at[len] != '\\') len++;
+    return len;
+}
+
 size_t json_escape(struct buffer *out, struct bytes utf8, size_t len)
 {
-    size_t at = 0;
+    size_t at = json_plain_len(bytes_of(utf8.ptr, len)); /* usually all */
+    buffer_bytes(out, bytes_of(utf8.ptr, at));
     while (at < len) {
         uint8_t piece[1024], *to = piece;
         while (at < len && to + 6 <= piece + sizeof piece) {

@@ -66,6 +66,8 @@ enum json_value json_take_value(struct reader *r, struct buffer *store, struct b
 /* The same for a member's name and the colon after it. */
 enum json_value json_take_key(struct reader *r, struct buffer *store, struct bytes *ret_text);
 
+/* The length of the prefix that is printable ASCII and needs no escape in a string. */
+size_t json_plain_len(struct bytes text);
 void json_write_text(struct buffer *out, struct bytes utf8); /* quoted; invalid UTF-8 becomes U+FFFD */
 /* The same without quotes, for the characters that start in the first `len` bytes. Returns their length. */
 size_t json_escape(struct buffer *out, struct bytes utf8, size_t len);

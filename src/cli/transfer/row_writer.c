@@ -10,6 +10,10 @@ static void write_json_text(struct buffer *out, struct bytes text)
 {
     buffer_u8(out, '"');
     for (size_t len; text.len > 0; text = bytes_of(text.ptr + len, text.len - len)) {
+        if ((len = json_plain_len(text)) > 0) {
+            buffer_bytes(out, bytes_of(text.ptr, len));
+            continue;
+        }
         uint32_t point = text.ptr[0];
         if (point == '"' || point == '\\') buffer_u8(out, '\\');
         if ((len = text_shown_bytes(text)) > 0) {
