@@ -149,7 +149,8 @@ static bool call_node(const struct options *o, const struct output *out, const s
                          .part = q->part,
                          .part_bytes = q->part_bytes,
                          .if_match = q->if_match,
-                         .event_id = q->event_id };
+                         .event_id = q->event_id,
+                         .link = q->link };
     struct wait_notice wait_notice = { .node = q->node->text };
     if (!q->waiting && !q->part) {
         call.waiting = show_waiting;

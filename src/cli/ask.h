@@ -34,6 +34,7 @@ struct question {
     client_part *part; /* as in struct call */
     uint64_t *part_bytes;
     const char *if_match, *event_id;
+    struct client_link *link;
     const char *rows_member; /* unless NULL, the items of this array go to *rows instead (json_rows.h) */
     struct buffer *rows;
 };

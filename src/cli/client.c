@@ -21,6 +21,7 @@
 
 #define READ_BYTES (16u << 10)
 #define LOADING_RETRY_MS 100u
+#define LINK_IDLE_MS_MAX 1000u /* a firewall may silently drop a connection that is idle for long */
 
 struct exchange {
     const struct call *call;
@@ -117,10 +118,15 @@ enum err client_connect(const struct endpoint *node, uint32_t timeout_ms, int *r
 
 /* Sending */
 
+static bool uses_link(const struct call *call)
+{
+    return call->link && !call->part && strcmp(call->method, "GET") == 0;
+}
+
 static void request_write(const struct call *call, struct buffer *out)
 {
-    buffer_printf(out, "%s %s HTTP/1.1\r\nHost: %s\r\nConnection: close\r\nAccept: application/json\r\n", call->method,
-                  call->path, call->node->text);
+    buffer_printf(out, "%s %s HTTP/1.1\r\nHost: %s\r\n%sAccept: application/json\r\n", call->method, call->path,
+                  call->node->text, uses_link(call) ? "" : "Connection: close\r\n");
     if (call->body.len > 0) {
         buffer_printf(out, "Content-Type: application/json\r\nContent-Length: %zu\r\n", call->body.len);
     }
@@ -284,26 +290,73 @@ static enum err exchange_secure(struct exchange *x)
     }
 }
 
-static enum err call_once(const struct call *call, struct answer *ret_answer, struct failure *ret_failure)
+void client_link_close(struct client_link *link)
+{
+    if (!link->is_open) return;
+    tls_free(link->tls);
+    close(link->fd);
+    link->is_open = false;
+}
+
+/* Closes a link that the call cannot use. Input between two requests means that the other side is closing it. */
+static bool link_is_usable(const struct call *call)
+{
+    struct client_link *link = call->link;
+    if (!uses_link(call) || !link->is_open) return false;
+    if (strcmp(link->node.text, call->node->text) != 0 || clock_ms() - link->used_ms > LINK_IDLE_MS_MAX ||
+        wait_until(link->fd, POLLIN, 0))
+        client_link_close(link);
+    return link->is_open;
+}
+
+/* After a server error, a new connection lets a load balancer choose another node. */
+static void exchange_end(struct exchange *x, enum err err)
+{
+    const struct call *call = x->call;
+    buffer_release(&x->plain);
+    if (err == ERR_OK && uses_link(call) && x->response.keeps_alive && x->response.status < 500) {
+        *call->link = (struct client_link){ true, x->fd, x->tls, *call->node, clock_ms() };
+        return;
+    }
+    tls_free(x->tls);
+    if (x->fd >= 0) close(x->fd);
+}
+
+static enum err call_until(const struct call *call, bool reuses, uint64_t deadline_ms, struct answer *ret_answer,
+                           struct failure *ret_failure)
 {
     *ret_failure = (struct failure){ 0 };
-    struct exchange x = {
-        .call = call, .failure = ret_failure, .deadline_ms = clock_ms() + call->timeout_ms, .fd = -1
-    };
+    struct exchange x = { .call = call, .failure = ret_failure, .deadline_ms = deadline_ms, .fd = -1 };
     response_init(&x.response, call->part ? on_part : NULL, &x, call->part_bytes);
-    enum err err = exchange_connect(&x);
-    if (err == ERR_OK) err = exchange_secure(&x);
+    enum err err = ERR_OK;
+    if (reuses) {
+        x.fd = call->link->fd;
+        x.tls = call->link->tls;
+        call->link->is_open = false;
+    } else {
+        err = exchange_connect(&x);
+        if (err == ERR_OK) err = exchange_secure(&x);
+    }
     if (err == ERR_OK) err = exchange_send(&x);
     if (err == ERR_OK) err = exchange_receive(&x);
-    tls_free(x.tls);
-    buffer_release(&x.plain);
-    if (x.fd >= 0) close(x.fd);
+    exchange_end(&x, err);
     if (err != ERR_OK) {
         buffer_release(&x.response.body);
         return err;
     }
     *ret_answer = (struct answer){ x.response.status, x.response.body };
     return ERR_OK;
+}
+
+/* The other side may close a link at any time, so a request that fails on one is sent again on a new connection. */
+static enum err call_once(const struct call *call, struct answer *ret_answer, struct failure *ret_failure)
+{
+    const uint64_t deadline_ms = clock_ms() + call->timeout_ms;
+    if (link_is_usable(call)) {
+        const enum err err = call_until(call, true, deadline_ms, ret_answer, ret_failure);
+        if (err == ERR_OK || clock_ms() >= deadline_ms) return err;
+    }
+    return call_until(call, false, deadline_ms, ret_answer, ret_failure);
 }
 
 static bool is_loading(const struct answer *answer)

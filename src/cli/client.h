@@ -28,18 +28,32 @@ struct caller {
     struct tls_keys *tls;        /* NULL: plaintext; otherwise used to verify the node's certificate */
 };
 
+/* A connection that stays open between the GET requests of one caller and thread, which saves each a TCP and a TLS
+ * handshake. Other methods get their own connection, because they cannot be resent if this one has just been closed.
+ * Starts as zeroes. */
+struct client_link {
+    bool is_open;
+    int fd;
+    struct tls *tls;
+    struct endpoint node;
+    uint64_t used_ms;
+};
+
+void client_link_close(struct client_link *link);
+
 struct call {
     const struct endpoint *node;
     const struct caller *caller;
     const char *method, *path; /* the path is already percent-encoded */
     struct bytes body;         /* JSON, or empty */
     uint32_t timeout_ms;
-    client_waiting *waiting; /* or NULL */
-    void *context;           /* for waiting and part */
-    client_part *part;       /* streams the body of a 200, with no overall deadline; or NULL */
-    uint64_t *part_bytes;    /* receives that body's Content-Length, if any, before the first part; or NULL */
-    const char *if_match;    /* If-Match, or NULL */
-    const char *event_id;    /* Last-Event-ID, or NULL */
+    client_waiting *waiting;  /* or NULL */
+    void *context;            /* for waiting and part */
+    client_part *part;        /* streams the body of a 200, with no overall deadline; or NULL */
+    uint64_t *part_bytes;     /* receives that body's Content-Length, if any, before the first part; or NULL */
+    const char *if_match;     /* If-Match, or NULL */
+    const char *event_id;     /* Last-Event-ID, or NULL */
+    struct client_link *link; /* or NULL */
 };
 
 struct answer {

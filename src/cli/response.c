@@ -33,6 +33,7 @@ static int on_message_complete(llhttp_t *parser)
         return 0;
     }
     r->status = parser->status_code;
+    r->keeps_alive = llhttp_should_keep_alive(parser) != 0;
     r->complete = true;
     return HPE_PAUSED;
 }

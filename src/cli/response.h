@@ -26,6 +26,7 @@ struct response {
     unsigned status;
     struct buffer body; /* the caller releases it, even after an error */
     bool in_body, complete;
+    bool keeps_alive; /* the connection may carry another request */
 
     /* Private */
     llhttp_t parser;

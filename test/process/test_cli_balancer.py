@@ -1,6 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """The command line through an HTTP-only load balancer."""
+import contextlib
+import itertools
 import json
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from types import SimpleNamespace
 
 import pytest
 
@@ -111,3 +116,105 @@ def test_commands_that_need_the_redis_protocol(node, words, rows):
     with balancer(lambda *request: forward(node, *request)) as proxy:
         error = output_at(proxy, *words.split(), stdin=rows, status=1)
     assert f": {proxy.id} speaks only HTTP; use a node or the load balancer's TCP (Redis) port\n" in error
+
+
+@contextlib.contextmanager
+def keeping_connections(node, drops_at=0):
+    """A balancer with persistent connections. Gives the methods of the requests that each has received. It closes a
+    connection without a response at its request number `drops_at`."""
+    connections = []
+
+    class Handler(BaseHTTPRequestHandler):
+        protocol_version = "HTTP/1.1"
+
+        def setup(self):
+            super().setup()
+            self.methods = []
+            connections.append(self.methods)
+
+        def do_GET(self):
+            self.methods.append(self.command)
+            if len(self.methods) == drops_at:
+                self.close_connection = True
+                return
+            status, body = forward(node, self.command, self.path, b"")
+            self.wfile.write(b"HTTP/1.1 %d X\r\nContent-Length: %d\r\n\r\n%s" % (status, len(body), body))
+
+        do_DELETE = do_GET
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        try:
+            yield SimpleNamespace(id=f"127.0.0.1:{server.server_port}"), connections
+        finally:
+            server.shutdown()
+
+
+@pytest.mark.parametrize("drops_at, requests", [(0, [5]), (3, [3, 3, 1])])
+def test_reads_share_a_connection_and_are_resent_if_it_closes(node, drops_at, requests):
+    names = list("abcde")
+    for value, name in enumerate(names):
+        output_at(node, "set", name, str(value))
+    with keeping_connections(node, drops_at) as (proxy, connections):
+        assert output_at(proxy, "get", *names) == "a\t0\nb\t1\nc\t2\nd\t3\ne\t4\n"
+    assert [len(methods) for methods in connections] == requests
+
+
+def test_a_read_that_fails_on_a_new_connection_is_not_resent(node):
+    with keeping_connections(node, drops_at=1) as (proxy, connections):
+        assert "closed the connection" in run_at(proxy, "get", "a").stderr
+    assert connections == [["GET"]]
+
+
+def test_each_deletion_has_its_own_connection(node):
+    for name in "ab":
+        output_at(node, "incr", name)
+    with keeping_connections(node) as (proxy, connections):
+        output_at(proxy, "del", "a", "b")
+    assert connections == [["GET", "GET"], ["DELETE"], ["DELETE"]]
+    assert output_at(node, "list") == ""
+
+
+def test_the_pages_of_a_list_share_a_connection(node):
+    fields = {f"f{i}": i for i in range(400)}
+    forward(node, "POST", "/v1/redis", json.dumps(["HSET", "h", *itertools.chain(*fields.items())]))
+    with keeping_connections(node) as (proxy, connections):
+        lines = output_at(proxy, "list", "--hash", "h").splitlines()
+    assert sorted(lines) == sorted(f"{field}\t{value}" for field, value in fields.items())
+    assert connections == [["GET"] * 3]
+
+
+def usage_of(node, meters):
+    """`quipu usage --by day`, with this text in place of the node's meters."""
+    def respond(method, path, body):
+        if not path.startswith("/v1/meters"):
+            return forward(node, method, path, body)
+        return 200, b'{"from":0,"to":172800000,"meters":%s,"complete":true}' % meters.encode()
+
+    with balancer(respond) as proxy:
+        return run_at(proxy, "usage", "--from", "1970-01-01", "--to", "1970-01-03", "--by", "day")
+
+
+BUCKETS = '"buckets":[{"start":0,"value":1,"value_string":"1"},{"start":86400000,"value":-2.5,"value_string":"-2.5"}]'
+
+
+def test_usage_takes_the_members_of_a_meter_in_any_order_and_spacing(node):
+    result = usage_of(node, '[ { "new" : [{"name":"x"}], "buckets" : [ {"value_string":"3", "start":0}, '
+                            '{"start":86400000,"value_string":"4"} ], "name":"\\u00e9" }, '
+                            '{"name_base64":"Yf8=",%s}]' % BUCKETS)
+    assert (result.returncode, result.stdout.splitlines()) == (0, [
+        "a\\xff\t1970-01-01T00:00:00Z\t1", "a\\xff\t1970-01-02T00:00:00Z\t-2.5",
+        "é\t1970-01-01T00:00:00Z\t3", "é\t1970-01-02T00:00:00Z\t4"])
+
+
+@pytest.mark.parametrize("meters", [
+    "{}", "[1]", "[{}]", '[{"name":"a"}]', "[{%s}]" % BUCKETS, '[{"name":"",%s}]' % BUCKETS,
+    '[{"name":7,%s}]' % BUCKETS, '[{"name_base64":"?",%s}]' % BUCKETS, '[{"name":"a","name":"b",%s}]' % BUCKETS,
+    '[{"name":"a",%s,%s}]' % (BUCKETS, BUCKETS), '[{"name":"a","buckets":[]}]',
+    '[{"name":"a","buckets":[{"start":0}]}]', '[{"name":"a","buckets":[{"value_string":"1"}]}]',
+    '[{"name":"a","buckets":[{"start":-1,"value_string":"1"}]}]',
+    '[{"name":"a","buckets":[{"start":0,"value_string":"=1"}]}]',
+    '[{"name":"a",%s},{"name":"b","buckets":[{"start":0,"value_string":"1"}]}]' % BUCKETS])
+def test_usage_prints_nothing_of_a_malformed_page(node, meters):
+    result = usage_of(node, meters)
+    assert (result.returncode, result.stdout) == (1, "") and "unexpected response" in result.stderr

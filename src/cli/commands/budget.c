@@ -277,6 +277,7 @@ static int ask_pages(const struct options *o, struct output *out, void *context)
     const struct budget_step *step = order->step;
     json_t *body = step->required ? body_of(o, order) : NULL;
     if (step->required && !body) return output_usage_error(out, "all arguments except the first name must be UTF-8");
+    struct client_link link = { 0 };
     struct question q = { .method = !step->writes                  ? "GET"
                                     : step->names == NAMES_SEVERAL ? "POST"
                                     : body                         ? "PUT"
@@ -286,6 +287,7 @@ static int ask_pages(const struct options *o, struct output *out, void *context)
                           .db = o->db,
                           .rows_member = rows_member_of(step),
                           .rows = &order->rows,
+                          .link = &link,
                           .indeterminate_hint = step->writes ? "repeat the command to learn its outcome" : NULL };
     int status = EXIT_OK;
     for (const char *cursor = NULL; status == EXIT_OK && (!cursor || *cursor);) {
@@ -298,6 +300,7 @@ static int ask_pages(const struct options *o, struct output *out, void *context)
             status = response ? ask_report_unexpected(out, &o->node) : EXIT_FAILED;
         cursor = next;
     }
+    client_link_close(&link);
     json_decref(body);
     return status;
 }

@@ -52,10 +52,11 @@ static void show_missing(const struct options *o, struct output *out, const char
 }
 
 /* After NOT_INTEGER: selects /v1/keys, if the counter or field holds a decimal. False after a message. */
-static bool switch_to_decimal(struct options *o, const struct output *out, const char *name)
+static bool switch_to_decimal(struct options *o, const struct output *out, struct client_link *link, const char *name)
 {
     o->types = DATA_TYPES_ALL;
-    const struct question q = question_about(o, name, "");
+    struct question q = question_about(o, name, "");
+    q.link = link;
     json_t *key = ask(o, out, &q);
     const char *value = ask_text(key, "value");
     const bool is_decimal = value && value_of_bytes(bytes_of_text(value)).form == VALUE_DECIMAL;
@@ -107,12 +108,14 @@ static int show_read(const struct options *o, struct output *out, const char *na
 }
 
 /* With a NULL sheet, prints only the value. */
-static int get_one(const struct options *o, struct output *out, const char *name, struct sheet *sheet)
+static int get_one(const struct options *o, struct output *out, struct client_link *link, const char *name,
+                   struct sheet *sheet)
 {
     bool missing = false, not_integer = false;
     struct question q = question_about(o, name, o->types && !o->hash ? "?limit=1" : "");
     q.not_integer = o->types ? NULL : &not_integer;
     q.missing = &missing;
+    q.link = link;
     json_t *counter = ask(o, out, &q);
     if (missing) show_missing(o, out, name);
     const int status = counter ? show_read(o, out, name, sheet, counter) : EXIT_FAILED;
@@ -128,14 +131,17 @@ int subcommand_get(const struct options *o, struct output *out)
     bool is_single = o->words_count == 1;
     int status = EXIT_OK;
     struct sheet sheet = { .titles = { "NAME", "VALUE", o->types && !o->hash ? "TYPE" : NULL } };
+    struct client_link link = { 0 };
     for (int i = 0; i < o->words_count; i++) {
         struct options own = *o;
-        int one = get_one(&own, out, o->words[i], is_single ? NULL : &sheet);
+        const char *name = o->words[i];
+        struct sheet *rows = is_single ? NULL : &sheet;
+        int one = get_one(&own, out, &link, name, rows);
         if (one == NOT_INTEGER)
-            one = switch_to_decimal(&own, out, o->words[i]) ? get_one(&own, out, o->words[i], is_single ? NULL : &sheet)
-                                                            : EXIT_FAILED;
+            one = switch_to_decimal(&own, out, &link, name) ? get_one(&own, out, &link, name, rows) : EXIT_FAILED;
         if (one != EXIT_OK) status = one;
     }
+    client_link_close(&link);
     if (!is_single) sheet_end(&sheet, out);
     return status;
 }
@@ -294,7 +300,7 @@ int subcommand_incr(const struct options *given, struct output *out)
     }
     const int status = incr_by(&o, out, delta, ttl);
     if (status != NOT_INTEGER) return status;
-    return switch_to_decimal(&o, out, o.words[0]) ? incr_by(&o, out, delta, ttl) : EXIT_FAILED;
+    return switch_to_decimal(&o, out, NULL, o.words[0]) ? incr_by(&o, out, delta, ttl) : EXIT_FAILED;
 }
 
 int subcommand_set(const struct options *given, struct output *out)
@@ -329,17 +335,27 @@ static bool is_unguarded(const struct options *o, const struct output *out, cons
 }
 
 /* Reads the key by the route that would delete it, which checks its type, the permission and its shard. */
-static bool can_delete(const struct options *o, const struct output *out, const char *name)
+static bool can_delete(const struct options *o, const struct output *out, struct client_link *link, const char *name)
 {
     bool passes = false;
     struct question q = question_about(o, name, strcmp(noun_of(o), "counter") == 0 ? "" : "?limit=1");
     q.missing = q.not_integer = &passes;
+    q.link = link;
     json_t *key = ask(o, out, &q);
     passes = (passes || key) && is_unguarded(o, out, name);
     char shown[NAME_SHOWN_BYTES];
     text_show(bytes_of_text(name), shown, sizeof shown);
     if (!passes) output_error(out, "cannot delete \"%s\", so nothing was deleted", shown);
     json_decref(key);
+    return passes;
+}
+
+static bool can_delete_all(const struct options *o, const struct output *out)
+{
+    struct client_link link = { 0 };
+    bool passes = true;
+    for (int i = 0; passes && i < o->words_count; i++) passes = can_delete(o, out, &link, o->words[i]);
+    client_link_close(&link);
     return passes;
 }
 
@@ -350,9 +366,7 @@ int subcommand_del(const struct options *o, struct output *out)
     for (int i = 0; i < o->words_count; i++) {
         if (!name_is_valid(out, o->words[i])) return EXIT_USAGE;
     }
-    for (int i = 0; o->words_count > 1 && !o->hash && i < o->words_count; i++) {
-        if (!can_delete(o, out, o->words[i])) return EXIT_FAILED;
-    }
+    if (o->words_count > 1 && !o->hash && !can_delete_all(o, out)) return EXIT_FAILED;
     for (int i = 0; i < o->words_count; i++) {
         bool missing = false;
         struct question q = question_about(o, o->words[i], "");

@@ -17,6 +17,7 @@
 struct list {
     const struct options *options;
     struct output *out;
+    struct client_link link;
     struct selector selector;
     bool lists_hashes;
     bool has_hash;                 /* a hash is selected, and not shown */
@@ -28,7 +29,7 @@ struct list {
 };
 
 /* Fetches the next page. NULL after a message; with ret_missing, a 404 sets that instead. */
-static json_t *ask_page(const struct list *l)
+static json_t *ask_page(struct list *l)
 {
     const struct options *o = l->options;
     struct buffer path = { 0 };
@@ -41,9 +42,11 @@ static json_t *ask_page(const struct list *l)
         data_types_write(&path, o->types);
     }
     if (l->cursor[0] != '\0') ask_parameter(&path, "cursor", l->cursor);
-    const struct question q = {
-        .db = o->db, .key = o->hash, .path = ask_path(&path), .type_hint = o->types ? NULL : TYPES_HINT
-    };
+    const struct question q = { .db = o->db,
+                                .key = o->hash,
+                                .path = ask_path(&path),
+                                .type_hint = o->types ? NULL : TYPES_HINT,
+                                .link = &l->link };
     json_t *page = ask(o, l->out, &q);
     buffer_release(&path);
     return page;
@@ -137,6 +140,7 @@ static int warn_of_hashes(const struct options *o, struct output *out, void *con
         has_more = page && !counters->has_hash && take_cursor(&l, page) && l.cursor[0] != '\0';
         json_decref(page);
     }
+    client_link_close(&l.link);
     return EXIT_OK;
 }
 
@@ -165,6 +169,7 @@ static int put_pages(const struct options *o, struct output *out, void *context)
         if (!print_rows(l, false)) status = EXIT_FAILED;
         if (status == EXIT_OK && l->cursor[0] != '\0') show_progress(l);
     } while (status == EXIT_OK && l->cursor[0] != '\0');
+    client_link_close(&l->link);
     return status;
 }
 

@@ -29,6 +29,7 @@ struct usage_command {
     int64_t timeout_ms, began_ms;
     bool has_fixed_end;   /* by --to or --month, and not at the present */
     int64_t last_days_ms; /* the length of --last, if it is in days of the time zone; otherwise 0 */
+    struct client_link link;
     struct buffer rows; /* the meters of the last page */
     struct report report;
     int64_t from_ms, to_ms;                   /* as the node has read them */
@@ -143,7 +144,9 @@ static json_t *ask_page(struct usage_command *u, const struct options *o, const 
     ask_parameter(&path, "round", u->flags->round);
     ask_parameter(&path, "cursor", cursor);
     buffer_clear(&u->rows);
-    const struct question q = { .db = o->db, .path = ask_path(&path), .rows_member = "meters", .rows = &u->rows };
+    const struct question q = {
+        .db = o->db, .path = ask_path(&path), .rows_member = "meters", .rows = &u->rows, .link = &u->link
+    };
     json_t *page = ask(o, u->out, &q);
     buffer_release(&path);
     return page;
@@ -167,7 +170,9 @@ static bool take_page(struct usage_command *u, const struct options *o, const js
     const bool has_range = ask_integer(page, "from", &u->from_ms) && ask_integer(page, "to", &u->to_ms) &&
                            (uint64_t)u->from_ms <= METER_TIME_MAX && (uint64_t)u->to_ms <= METER_TIME_MAX;
     const bool is_valid = !repeats && has_range && json_is_array(json_object_get(page, "meters"));
-    const enum err err = !is_valid ? ERR_INVALID : u->rows.failed ? ERR_NOMEM : report_add(&u->report, buffer_view(&u->rows));
+    const enum err err = !is_valid        ? ERR_INVALID
+                         : u->rows.failed ? ERR_NOMEM
+                                          : report_add(&u->report, buffer_view(&u->rows));
     if (err == ERR_NOMEM) output_error(u->out, "%s", err_text(err));
     if (err == ERR_INVALID) (void)ask_report_unexpected(u->out, &o->node);
     if (!is_complete)
@@ -202,6 +207,7 @@ static bool read_pages(struct usage_command *u, const struct options *o)
         page = next;
     } while (is_read && ask_text(page, "cursor") && !is_hopeless(u));
     json_decref(page);
+    client_link_close(&u->link);
     return is_read;
 }
 
@@ -313,6 +319,7 @@ int subcommand_usage(const struct options *o, struct output *out)
         output_error(out, "no meter matches; a pattern must match the whole name, as in 'usage:*'");
     const bool has_all_shards = u.unreachable.len == 0;
     report_release(&u.report);
+    client_link_close(&u.link);
     buffer_release(&u.rows);
     buffer_release(&u.unreachable);
     buffer_release(&file);
