@@ -42,6 +42,17 @@ def test_selected_rows_have_a_column_for_every_server():
     assert all(len(re.findall(r"\d \(\S+–\S+\)", line)) == 4 for line in lines)
 
 
+@pytest.mark.parametrize("row, unit", [("cost-connection", "CPU µs/connection"), ("cost-batch", "item / INCR"),
+                                       ("cost-metrics", "with customers / empty"), ("cost-dashboard", "% of a core")])
+def test_cost_rows_measure_single_requests(row, unit):
+    if row == "cost-dashboard":
+        needs("chromium")
+        node_js()
+    result = bench(row, "--runs", "1")
+    assert result.returncode == 0, result.stderr
+    assert re.search(rf"\| {unit} \| \d", result.stdout), result.stdout
+
+
 def test_bad_link_row_compares_with_the_healthy_cluster(network):  # noqa: F811 (skips without namespaces)
     result = bench("link-slow", "--runs", "1", "--seconds", "0.4")
     assert result.returncode == 0, result.stderr
