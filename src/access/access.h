@@ -10,8 +10,9 @@ typedef void login_done(void *context, enum err err, const struct user *user);
 
 struct access {
     const struct users *users;
-    /* Verifies off the event loops, and calls done on the caller's loop unless the returned handle was cancelled first.
-     * Name and password are copied, and wiped as early as possible. NULL: out of memory. */
+    /* Calls done on the caller's loop: before it returns if the login is cached, and otherwise after verifying it off
+     * the loops, unless the returned handle was cancelled first. Name and password are copied, and wiped as early as
+     * possible. NULL: out of memory. */
     void *(*log_in)(void *worker, struct bytes name, struct bytes password, login_done *done, void *context);
     void (*log_in_cancel)(void *handle);
 };

@@ -4,10 +4,14 @@
 #include "base/alloc.h"
 
 #include <crypt.h>
-#include <stdio.h>
+#include <gnutls/crypto.h>
+#include <gnutls/gnutls.h>
+#include <sys/mman.h>
+#include <sys/random.h>
 
 #define METHOD "$y$"
 #define DIGEST_CHARACTERS 43u /* 256 bits */
+#define HMAC_STACK_BYTES 8192u
 
 _Static_assert(PASSWORD_BYTES_MAX < CRYPT_MAX_PASSPHRASE_SIZE, "crypt takes it with its NUL");
 _Static_assert(PASSWORD_HASH_BYTES >= CRYPT_OUTPUT_SIZE, "any hash fits");
@@ -88,14 +92,49 @@ enum err password_hash(struct bytes password, const uint8_t *salt, char ret_hash
     return hash(password, setting, ret_hash);
 }
 
-enum err password_hash_quickly(struct bytes password, const char *salted, char ret_hash[PASSWORD_HASH_BYTES])
+/* The key has a page of its own, since that is the unit of madvise and mlock. */
+struct password_key {
+    uint8_t bytes[32];
+};
+
+enum err password_key_new(struct password_key **ret_key)
 {
-    struct bytes rest = bytes_of_text(salted), part, salt = { 0 };
-    char setting[64];
+    struct password_key *key = mmap(NULL, sizeof *key, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    if (key == MAP_FAILED) return ERR_NOMEM;
+    /* A sandbox or RLIMIT_MEMLOCK may refuse these, which must not keep the node from starting. */
+    (void)madvise(key, sizeof *key, MADV_DONTDUMP);
+    (void)mlock(key, sizeof *key);
+    REQUIRE(getentropy(key->bytes, sizeof key->bytes) == 0);
+    *ret_key = key;
+    return ERR_OK;
+}
+
+void password_key_free(struct password_key *key)
+{
+    if (!key) return;
+    secret_wipe(key, sizeof *key);
+    REQUIRE(munmap(key, sizeof *key) == 0);
+}
+
+/* Overwrites the frames of the functions that the caller has just called. */
+__attribute__((noinline)) static void wipe_stack(void)
+{
+    uint8_t frames[HMAC_STACK_BYTES];
+    explicit_bzero(frames, sizeof frames);
+}
+
+enum err password_digest(const struct password_key *key, struct bytes password, const char *salt,
+                         struct password_digest *ret_digest)
+{
+    uint8_t text[PASSWORD_HASH_BYTES + PASSWORD_BYTES_MAX];
+    const size_t salt_len = strlen(salt) + 1, len = salt_len + password.len;
     if (!is_well_formed(password)) return ERR_INVALID;
-    rest = bytes_of(rest.ptr + sizeof METHOD - 1, rest.len - (sizeof METHOD - 1));
-    REQUIRE(part_take(&rest, &part) && part_take(&rest, &salt)); /* checked by password_is_hash */
-    (void)snprintf(setting, sizeof setting, "$6$rounds=1000$%.*s$", salt.len < 16 ? (int)salt.len : 16,
-                   (const char *)salt.ptr);
-    return hash(password, setting, ret_hash);
+    REQUIRE(len <= sizeof text);
+    memcpy(text, salt, salt_len);
+    memcpy(text + salt_len, password.ptr, password.len);
+    const int err = gnutls_hmac_fast(GNUTLS_MAC_SHA256, key->bytes, sizeof key->bytes, text, len, ret_digest->bytes);
+    REQUIRE(err == 0); /* it fails only for an unknown algorithm */
+    secret_wipe(text, len);
+    wipe_stack(); /* HMAC leaves the padded key there */
+    return ERR_OK;
 }

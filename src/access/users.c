@@ -11,10 +11,10 @@
 #include <ctype.h>
 #include <xxhash.h>
 
-/* A fast hash of the last verified password, because thousands of clients reconnect at once after a restart. */
+/* The last verified password, because some clients connect for each request, and all reconnect after a restart. */
 struct login_cache {
     struct spinlock lock;
-    char hash[PASSWORD_HASH_BYTES]; /* empty: no login yet */
+    struct password_digest digest; /* zeroes: no login yet */
 };
 
 /* One allocation per user. */
@@ -31,6 +31,7 @@ struct users {
     struct account **list;
     uint32_t count;
     struct account *revoked;
+    struct password_key *key; /* of the login caches */
 };
 
 /* Nodes of different releases compare their fingerprints, so a role's number must never change. */
@@ -229,7 +230,8 @@ enum err users_parse(struct bytes text, struct users **ret_users, struct users_d
     struct users *u = mem_alloc_zero(1, sizeof *u);
     if (!u) return ERR_NOMEM;
     *ret_diagnostic = (struct users_diagnostic){ 0 };
-    const enum err err = add_accounts(u, text, ret_diagnostic);
+    enum err err = add_accounts(u, text, ret_diagnostic);
+    if (err == ERR_OK) err = password_key_new(&u->key);
     if (err == ERR_INVALID && lines_are_cr_only(text))
         *ret_diagnostic = (struct users_diagnostic){ .reason = LINES_CR_ERROR };
     if (err == ERR_OK)
@@ -248,6 +250,7 @@ void users_free(struct users *u)
         u->revoked = account->next_revoked;
         mem_free(account);
     }
+    password_key_free(u->key);
     mem_free(u->list);
     mem_free(u);
 }
@@ -290,6 +293,7 @@ uint32_t users_replace(struct users *u, struct users *replacement)
     u->count = replacement->count;
     spinlock_give(&u->lock);
     mem_free(old);
+    password_key_free(replacement->key);
     mem_free(replacement);
     return revoked;
 }
@@ -329,35 +333,29 @@ const struct user *users_find(const struct users *u, struct bytes name)
     return exists ? &account->user : NULL;
 }
 
-static void cache_login(struct login_cache *cache, const struct user *user, struct bytes password)
-{
-    char hash[PASSWORD_HASH_BYTES];
-    if (password_hash_quickly(password, user->hash, hash) != ERR_OK) return; /* the next login is slow too */
-    spinlock_take(&cache->lock);
-    memcpy(cache->hash, hash, strlen(hash) + 1);
-    spinlock_give(&cache->lock);
-}
-
 const struct user *users_log_in(const struct users *u, struct bytes name, struct bytes password)
 {
     bool exists;
     struct account *account = find_or_first(u, name, &exists);
-    const struct user *user = &account->user;
-    if (!password_verify(password, user->hash) || !exists) return NULL;
-    cache_login(&account->login_cache, user, password);
-    return user;
+    struct login_cache *cache = &account->login_cache;
+    struct password_digest digest;
+    if (!password_verify(password, account->user.hash) || !exists) return NULL;
+    REQUIRE(password_digest(u->key, password, account->user.hash, &digest) == ERR_OK);
+    spinlock_take(&cache->lock);
+    cache->digest = digest;
+    spinlock_give(&cache->lock);
+    return &account->user;
 }
 
 const struct user *users_log_in_cached(const struct users *u, struct bytes name, struct bytes password)
 {
     bool exists;
     struct account *account = find_or_first(u, name, &exists);
-    const struct user *user = &account->user;
     struct login_cache *cache = &account->login_cache;
-    char cached[PASSWORD_HASH_BYTES], hash[PASSWORD_HASH_BYTES];
-    if (password_hash_quickly(password, user->hash, hash) != ERR_OK) return NULL;
+    struct password_digest digest;
+    if (password_digest(u->key, password, account->user.hash, &digest) != ERR_OK) return NULL;
     spinlock_take(&cache->lock);
-    memcpy(cached, cache->hash, sizeof cached);
+    const bool matches = secret_is_equal(bytes_of(&cache->digest, sizeof digest), bytes_of(&digest, sizeof digest));
     spinlock_give(&cache->lock);
-    return exists && secret_is_equal(bytes_of_text(cached), bytes_of_text(hash)) ? user : NULL;
+    return exists && matches ? &account->user : NULL;
 }

@@ -74,8 +74,8 @@ const struct user *users_find(const struct users *u, struct bytes name);
 /* Returns the user if the password matches, else NULL. Takes tens of milliseconds and several megabytes, also for an
  * unknown name if all hashes have the same parameters. Any thread. */
 const struct user *users_log_in(const struct users *u, struct bytes name, struct bytes password);
-/* Takes under a millisecond, but succeeds only if the user has logged in with this password since startup. NULL is
- * inconclusive. */
+/* Takes about a microsecond, but succeeds only if the user has logged in with this password since startup. NULL is
+ * inconclusive. The caller must limit the rate of failures, or clients could guess at that speed. */
 const struct user *users_log_in_cached(const struct users *u, struct bytes name, struct bytes password);
 
 #endif

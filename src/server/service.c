@@ -197,6 +197,11 @@ bool server_answer_query(void *context, struct bytes question, struct buffer *ou
 static void *access_log_in(void *worker, struct bytes name, struct bytes password, login_done *done, void *context)
 {
     struct logins *logins = worker_server(worker)->logins;
+    const struct user *user = logins_recognize(logins, name, password);
+    if (user) {
+        done(context, ERR_OK, user);
+        return logins; /* a handle that is never cancelled */
+    }
     struct login *login = NULL;
     enum err err = logins_begin(logins, worker_loop(worker), name, password, done, context, &login);
     return err == ERR_OK ? login : NULL;

@@ -354,12 +354,12 @@ def test_a_user_hears_of_his_counters_only(node):
     listener.close()
 
 
-def memory_has(pid: int, secret: bytes) -> bool:
-    """Whether the process holds these bytes anywhere that it can write to."""
+def memory_has(pid: int, secret: bytes, excluded: int = 0) -> bool:
+    """Whether the process holds these bytes anywhere that it can write to, outside the mapping at that address."""
     with open(f"/proc/{pid}/mem", "rb", 0) as memory:
         for row in Path(f"/proc/{pid}/maps").read_text().splitlines():
             first, last = (int(part, 16) for part in row.split()[0].split("-"))
-            if "w" not in row.split()[1]:
+            if "w" not in row.split()[1] or first == excluded:
                 continue
             try:
                 memory.seek(first)
@@ -368,6 +368,22 @@ def memory_has(pid: int, secret: bytes) -> bool:
             except (OSError, ValueError):  # a part that cannot be read
                 continue
     return False
+
+
+def test_key_of_cached_logins_stays_out_of_core_dumps_and_swap(node):
+    if redis_as(node, "eve").info("memory")["mem_allocator"] != "jemalloc":
+        pytest.skip("a sanitizer ignores mlock")
+    for _ in range(2):  # verified in the pool, and then recognized by a worker
+        assert redis_as(node, "ann").ping()
+    maps = Path(f"/proc/{node.pid}/smaps").read_text()
+    mappings = re.findall(r"^(\w+)-\w+ .*?^VmFlags:(.*?)$", maps, re.MULTILINE | re.DOTALL)
+    [address] = [int(start, 16) for start, flags in mappings if {"lo", "dd"} <= set(flags.split())]
+    with open(f"/proc/{node.pid}/mem", "rb", 0) as memory:
+        memory.seek(address)
+        key = memory.read(32)
+    assert len(set(key)) > 16
+    for pad in 0, 0x36, 0x5c:  # of HMAC
+        assert not memory_has(node.pid, bytes(byte ^ pad for byte in key), excluded=address)
 
 
 def test_passwords_are_not_kept(node):

@@ -11,6 +11,8 @@
 #include <stdatomic.h>
 #include <sys/queue.h>
 
+#define MISS_PAUSE_MS 1u
+
 /* First come, first served. */
 struct queue {
     TAILQ_HEAD(, login) logins;
@@ -127,6 +129,7 @@ static bool try_cache(struct logins *all, struct login *login, struct bytes name
         set_result(login, ERR_OK, user);
         return true;
     }
+    uv_sleep(MISS_PAUSE_MS);
     set_result(login, ERR_FULL, NULL);
     uv_mutex_lock(&all->lock);
     const uint64_t wait_us = all->uncached.count * all->each_us / LOGINS_AT_ONCE;
@@ -175,6 +178,14 @@ static void after_work(uv_work_t *work, int status)
 }
 
 /* On the loop */
+
+const struct user *logins_recognize(struct logins *all, struct bytes name, struct bytes password)
+{
+    uv_mutex_lock(&all->lock);
+    const bool is_idle = all->threads == 0;
+    uv_mutex_unlock(&all->lock);
+    return is_idle ? identify(all, users_log_in_cached, name, password) : NULL;
+}
 
 static void on_closed(uv_handle_t *handle)
 {

@@ -10,7 +10,12 @@
  * password-guessing flood. One thread is always reserved for uncached logins, since rejected clients can retry at once
  * and would otherwise starve them. An uncached login that would wait longer than LOGINS_WAIT_MS_MAX fails
  * immediately. When its turn comes, it is compared with the cached login again, so a burst of identical valid logins
- * needs at most LOGINS_AT_ONCE full checks. Failures are never cached. */
+ * needs at most LOGINS_AT_ONCE full checks. Failures are never cached.
+ *
+ * While the pool has no logins, logins_recognize checks the cache on the loop, which saves two thread switches.
+ *
+ * A client can tell a cache miss from a hit without waiting for the full check, so misses must be slow too. A miss on
+ * the loop gives the pool work, which ends the checks there. A miss in the pool pauses its thread for a millisecond. */
 #ifndef QUIPU_SERVER_WORKER_LOGINS_H
 #define QUIPU_SERVER_WORKER_LOGINS_H
 
@@ -30,6 +35,8 @@ void logins_free(struct logins *all); /* after all loops have ended; NULL is fin
 /* For tests: how many logins have had a full check. */
 uint64_t logins_verified(struct logins *all);
 
+/* Any thread. NULL is inconclusive, and logins_begin must follow. */
+const struct user *logins_recognize(struct logins *all, struct bytes name, struct bytes password);
 /* done is called from loop, which stays alive until its logins complete. ERR_NOMEM. */
 MUST_USE enum err logins_begin(struct logins *all, uv_loop_t *loop, struct bytes name, struct bytes password,
                                login_done *done, void *context, struct login **ret_login);

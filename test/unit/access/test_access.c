@@ -313,6 +313,36 @@ static void test_successful_login_is_cached(void **state)
     users_free(users);
 }
 
+static struct password_digest digest_of(const struct password_key *key, struct bytes password, const char *salt)
+{
+    struct password_digest digest;
+    assert_ok(password_digest(key, password, salt, &digest));
+    return digest;
+}
+
+static void test_digest_depends_on_key_password_and_salt(void **state)
+{
+    (void)state;
+    struct password_key *key, *other_key;
+    char longest[PASSWORD_BYTES_MAX + 1];
+    memset(longest, 'x', sizeof longest);
+    const struct bytes password = bytes_of(longest, PASSWORD_BYTES_MAX), shorter = bytes_after(password, 1);
+    assert_ok(password_key_new(&key));
+    assert_ok(password_key_new(&other_key));
+    struct password_digest digest = digest_of(key, password, "salt");
+    const struct password_digest again = digest_of(key, password, "salt");
+    const struct password_digest others[] = { digest_of(other_key, password, "salt"), digest_of(key, shorter, "salt"),
+                                              digest_of(key, password, "pepper"), digest_of(key, shorter, "saltx") };
+    assert_memory_equal(&digest, &again, sizeof digest);
+    for (size_t i = 0; i < sizeof others / sizeof *others; i++)
+        assert_memory_not_equal(&digest, &others[i], sizeof digest);
+    assert_err(password_digest(key, bytes_of(longest, sizeof longest), "salt", &digest), ERR_INVALID);
+    assert_err(password_digest(key, bytes_of(NULL, 0), "salt", &digest), ERR_INVALID);
+    assert_err(password_digest(key, bytes_of("a\0b", 3), "salt", &digest), ERR_INVALID);
+    password_key_free(key);
+    password_key_free(other_key);
+}
+
 static void test_hash_depends_on_password_and_salt(void **state)
 {
     (void)state;
@@ -400,6 +430,7 @@ int main(void)
         cmocka_unit_test(test_login_needs_the_right_password),
         cmocka_unit_test(test_timing_does_not_reveal_user_names),
         cmocka_unit_test(test_successful_login_is_cached),
+        cmocka_unit_test(test_digest_depends_on_key_password_and_salt),
         cmocka_unit_test(test_hash_depends_on_password_and_salt),
         cmocka_unit_test(test_secrets_are_wiped),
         cmocka_unit_test(test_each_role_has_its_rights),

@@ -10,6 +10,7 @@
 
 #define AT_ONCE 500u /* enough to keep the threads busy even if the loop lags */
 #define CACHED_MAX 5000u
+#define POOL_THREADS 4u /* libuv's default */
 
 struct login_load {
     uv_loop_t loop;
@@ -101,11 +102,65 @@ static void test_identical_logins_share_a_success_but_not_a_failure(void **state
     users_free(users);
 }
 
+static const struct user *recognize(struct login_load *c, const char *name, const char *password)
+{
+    return logins_recognize(c->logins, bytes_of_text(name), bytes_of_text(password));
+}
+
+static void on_any(void *context, enum err err, const struct user *user)
+{
+    (void)context;
+    assert_true((err == ERR_OK) == (user != NULL));
+}
+
+static void occupy(uv_work_t *work)
+{
+    uv_sem_wait(work->data);
+}
+
+/* Otherwise a client could test guesses as fast as it can send them. */
+static void test_the_loop_checks_the_cache_only_while_the_pool_has_no_logins(void **state)
+{
+    (void)state;
+    struct login_load c = { 0 };
+    const struct access *access = access_stub_new();
+    const struct user *ann = users_find(access->users, bytes_of_text("ann"));
+    assert_int_equal(uv_loop_init(&c.loop), 0);
+    assert_int_equal(logins_new(access->users, &c.logins), ERR_OK);
+    assert_null(recognize(&c, "ann", "ann's"));
+    begin(&c, "ann's", on_any);
+    assert_int_equal(uv_run(&c.loop, UV_RUN_DEFAULT), 0);
+    assert_ptr_equal(recognize(&c, "ann", "ann's"), ann);
+    assert_ptr_equal(recognize(&c, "default", "ann.ann's"), ann);
+    assert_null(recognize(&c, "eve", "ann's"));
+    assert_null(recognize(&c, "ann", "a guess"));
+
+    uv_sem_t resume;
+    uv_work_t blockers[POOL_THREADS];
+    assert_int_equal(uv_sem_init(&resume, 0), 0);
+    for (uint32_t i = 0; i < POOL_THREADS; i++) {
+        blockers[i].data = &resume;
+        assert_int_equal(uv_queue_work(&c.loop, &blockers[i], occupy, NULL), 0);
+    }
+    begin(&c, "a guess", on_guess);
+    const struct user *during_guess = recognize(&c, "ann", "ann's");
+    for (uint32_t i = 0; i < POOL_THREADS; i++) uv_sem_post(&resume);
+    assert_int_equal(uv_run(&c.loop, UV_RUN_DEFAULT), 0);
+    assert_null(during_guess);
+    assert_int_equal(c.guesses, 1);
+    assert_ptr_equal(recognize(&c, "ann", "ann's"), ann);
+    uv_sem_destroy(&resume);
+    assert_int_equal(uv_loop_close(&c.loop), 0);
+    logins_free(c.logins);
+    access_end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_cached_logins_do_not_starve_uncached_ones),
         cmocka_unit_test(test_identical_logins_share_a_success_but_not_a_failure),
+        cmocka_unit_test(test_the_loop_checks_the_cache_only_while_the_pool_has_no_logins),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
