@@ -6,6 +6,8 @@
 #include "command/service.h"
 #include "node/meters.h"
 
+/* The total is exact. Its division comes from a sample, which is reused for up to a minute, unless the total or the
+ * tombstones have changed by over 1 % of the total. */
 struct memory_contents memory_report_contents(const struct service *service);
 /* For JSON and metrics. */
 const char *memory_kind_name(enum memory_kind kind);

@@ -5,6 +5,7 @@
 
 #include "command/atomic.h"
 #include "command/counter.h"
+#include "command/memory_report.h"
 #include "command/scan.h"
 
 #include <stdio.h>
@@ -170,6 +171,55 @@ static void test_atomic_section_is_refused_at_its_start_or_not_at_all(void **sta
     assert_false(keyspace_has_work(keyspace) || context.is_atomic);
 }
 
+static void delete_numbered(int from, int end)
+{
+    for (int i = from; i < end; i++) {
+        char name[16];
+        struct changed changed;
+        snprintf(name, sizeof name, "%d", i);
+        assert_ok(command_apply(&context, key(name), &deletion, &changed));
+    }
+}
+
+/* Also checks that the parts add up to the exact total. */
+static uint64_t reported_tombstone_bytes(void)
+{
+    const struct memory_contents contents = memory_report_contents(&fixture.service);
+    uint64_t total = 0;
+    for (enum memory_kind kind = 0; kind < MEMORY_KINDS; kind++) total += contents.bytes[kind];
+    assert_int_equal(total, keyspace_bytes(fixture.service.keyspace));
+    return contents.bytes[MEMORY_TOMBSTONES];
+}
+
+static uint64_t sampled_tombstone_bytes(void)
+{
+    const uint64_t bytes = keyspace_memory_contents(fixture.service.keyspace).bytes[MEMORY_TOMBSTONES];
+    assert_true(bytes > 0);
+    return bytes;
+}
+
+static void test_memory_is_sampled_again_after_a_minute_or_a_large_change(void **state)
+{
+    (void)state;
+    struct keyspace *keyspace = fixture.service.keyspace;
+    const uint64_t start_ms = keyspace_clock_ms(keyspace);
+    add_numbered(0, 20000);
+    assert_int_equal(reported_tombstone_bytes(), 0);
+
+    delete_numbered(0, 50);
+    keyspace_set_clock(keyspace, (start_ms + 59999) * 1000);
+    assert_int_equal(reported_tombstone_bytes(), 0);
+    keyspace_set_clock(keyspace, (start_ms + 60000) * 1000);
+    assert_int_equal(reported_tombstone_bytes(), sampled_tombstone_bytes());
+
+    delete_numbered(50, 2000);
+    assert_int_equal(reported_tombstone_bytes(), sampled_tombstone_bytes());
+    add_numbered(20000, 22000);
+    assert_int_equal(reported_tombstone_bytes(), sampled_tombstone_bytes());
+    add_numbered(22000, 22050);
+    assert_in_range(reported_tombstone_bytes(), sampled_tombstone_bytes() * 3 / 4, sampled_tombstone_bytes() * 5 / 4);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -179,6 +229,7 @@ int main(void)
         TEST(test_scan_filters_by_prefix_and_waits_for_deletions),
         TEST(test_every_operation_checks_access_and_records_its_commit),
         TEST(test_atomic_section_is_refused_at_its_start_or_not_at_all),
+        TEST(test_memory_is_sampled_again_after_a_minute_or_a_large_change),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
