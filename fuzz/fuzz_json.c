@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Compares the two JSON readers, and each writer with its reader. jansson must agree on whatever the plain reader
- * accepts, and written values must round-trip. */
+/* Compares the JSON readers, and each writer with its reader. jansson must agree on whatever the other readers
+ * accept, and written values must round-trip. */
 #include "http/json.h"
 #include "http/query.h"
 
@@ -38,6 +38,28 @@ static void check_body(struct bytes body)
     free(text);
     json_decref(again);
     json_decref(root);
+}
+
+static void check_batch(struct bytes body, bool quotes_reals)
+{
+    struct json_batch batch = { 0 };
+    struct buffer exact = { 0 };
+    json_t *root = NULL;
+    if (json_batch_read(&batch, body, quotes_reals) == ERR_OK) {
+        const char *detail;
+        (quotes_reals ? json_quote_reals : json_rewrite_integers)(body, &exact);
+        REQUIRE(json_read_tree(exact.len > 0 ? buffer_view(&exact) : body, &root, &detail) == ERR_OK);
+        REQUIRE(json_is_array(root) && json_array_size(root) == batch.count);
+    }
+    for (size_t at = 0; at < json_array_size(root); at++) {
+        struct json_object fast, slow;
+        json_batch_get(&batch, at, &fast);
+        REQUIRE(json_read_object(json_array_get(root, at), &slow) == ERR_OK);
+        require_same_object(&fast, &slow);
+    }
+    json_decref(root);
+    buffer_release(&exact);
+    json_batch_release(&batch);
 }
 
 /* Quoting changes nothing but the numbers that jansson would round, and the digits stay. */
@@ -180,6 +202,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct bytes input = fence_copy(0, bytes_of(data, size));
     check_body(input);
+    check_batch(input, false);
+    check_batch(input, true);
     check_quoting(input);
     check_integers(input);
     check_text(input);

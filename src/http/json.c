@@ -125,9 +125,21 @@ static void *tree_alloc(size_t bytes)
     return memory;
 }
 
-static void tree_setup(void)
+static void set_allocator(void)
 {
     json_set_alloc_funcs(tree_alloc, mem_free);
+}
+
+static void tree_setup(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    REQUIRE(pthread_once(&once, set_allocator) == 0);
+}
+
+json_t *json_new_map(void)
+{
+    tree_setup();
+    return json_object();
 }
 
 static const char not_json[] = "the body is not valid JSON";
@@ -159,8 +171,7 @@ const char *json_locate_error(struct bytes body, const char *detail, char room[J
 
 enum err json_read_tree(struct bytes body, json_t **ret_root, const char **ret_detail)
 {
-    static pthread_once_t setup_once = PTHREAD_ONCE_INIT;
-    REQUIRE(pthread_once(&setup_once, tree_setup) == 0);
+    tree_setup();
     const char *detail = tree_precheck(body);
     if (detail) {
         *ret_detail = detail;
@@ -500,4 +511,106 @@ static enum json_value take_value(struct reader *r, struct buffer *store, uint32
 enum json_value json_take_value(struct reader *r, struct buffer *store, struct bytes *ret_text)
 {
     return take_value(r, store, 0, ret_text);
+}
+
+/* Arrays of objects */
+
+struct batch_parser {
+    struct reader input;
+    struct json_batch *batch;
+    struct buffer store; /* for take_text */
+    bool quotes_reals;
+};
+
+/* No string grows when it is decoded. So the first one reserves room for all, and none moves afterwards. */
+static bool take_item_text(struct batch_parser *p, struct bytes *ret_text)
+{
+    struct buffer *decoded = &p->batch->decoded;
+    if (take_text(&p->input, &p->store, ret_text) != JSON_VALUE_TEXT || p->store.failed) return false;
+    if (ret_text->ptr != p->store.ptr) return true;
+    uint8_t *copy = buffer_reserve(decoded, ret_text->len + (decoded->len == 0 ? reader_left(&p->input) : 0));
+    if (!copy) return false;
+    ret_text->ptr = memcpy(copy, ret_text->ptr, ret_text->len);
+    decoded->len += ret_text->len;
+    return true;
+}
+
+static bool take_item_value(struct batch_parser *p, struct json_field *field)
+{
+    struct reader *r = &p->input;
+    const uint8_t first = json_peek(r), *const start = r->ptr;
+    if (first == '"') {
+        field->kind = JSON_KIND_TEXT;
+        return take_item_text(p, &field->text);
+    }
+    if (first == 't' || first == 'f') {
+        field->kind = JSON_KIND_BOOLEAN;
+        field->integer = first == 't';
+        return take_word(r, first == 't' ? "true" : "false");
+    }
+    if (!take_number(r)) return false;
+    const struct bytes number = bytes_of(start, (size_t)(r->ptr - start));
+    field->kind = JSON_KIND_INTEGER;
+    if (bytes_to_int64(number, &field->integer) == ERR_OK) return true;
+    if (!p->quotes_reals) return json_parse_integer(number, &field->integer);
+    field->kind = JSON_KIND_TEXT;
+    field->text = number;
+    return true;
+}
+
+static bool take_item(struct batch_parser *p)
+{
+    struct json_batch *batch = p->batch;
+    struct reader *r = &p->input;
+    struct json_object object;
+    object.count = 0;
+    if (batch->count == JSON_ITEMS_MAX || !json_take(r, '{')) return false;
+    for (bool more = json_peek(r) != '}'; more; more = json_take(r, ',')) {
+        if (object.count == JSON_FIELDS_MAX) return false;
+        struct json_field *field = &object.fields[object.count];
+        *field = (struct json_field){ 0 };
+        if (!plain_text(r, &field->key) || has_key(&object, field->key) || !json_take(r, ':')) return false;
+        if (!take_item_value(p, field)) return false;
+        object.count++;
+    }
+    buffer_bytes(&batch->fields, bytes_of(object.fields, object.count * sizeof *object.fields));
+    buffer_u32(&batch->ends, (uint32_t)(batch->fields.len / sizeof *object.fields));
+    batch->count++;
+    return json_take(r, '}');
+}
+
+enum err json_batch_read(struct json_batch *batch, struct bytes body, bool quotes_reals)
+{
+    struct batch_parser p = { .input = reader_of(body), .batch = batch, .quotes_reals = quotes_reals };
+    bool applies = json_take(&p.input, '[');
+    if (applies && json_peek(&p.input) != ']') {
+        do applies = take_item(&p);
+        while (applies && json_take(&p.input, ','));
+    }
+    const bool has_failed = p.store.failed || batch->fields.failed || batch->ends.failed || batch->decoded.failed;
+    buffer_release(&p.store);
+    if (has_failed) return ERR_NOMEM;
+    return applies && json_take(&p.input, ']') && json_is_at_end(&p.input) ? ERR_OK : ERR_INVALID;
+}
+
+static size_t fields_before(const struct json_batch *batch, size_t at)
+{
+    return at > 0 ? little_endian_load(batch->ends.ptr + (at - 1) * sizeof(uint32_t), sizeof(uint32_t)) : 0;
+}
+
+void json_batch_get(const struct json_batch *batch, size_t at, struct json_object *ret_object)
+{
+    REQUIRE(at < batch->count);
+    const size_t first = fields_before(batch, at), count = fields_before(batch, at + 1) - first;
+    const size_t each = sizeof *ret_object->fields;
+    if (count > 0) memcpy(ret_object->fields, batch->fields.ptr + first * each, count * each);
+    ret_object->count = (uint32_t)count;
+}
+
+void json_batch_release(struct json_batch *batch)
+{
+    buffer_release(&batch->fields);
+    buffer_release(&batch->ends);
+    buffer_release(&batch->decoded);
+    batch->count = 0;
 }

@@ -3,7 +3,8 @@
  *
  * A body is an object of integers, strings and booleans, or an array of such objects. Two parsers produce a
  * json_object: jansson, and json_read_plain, an allocation-free fast path for objects without escapes, nesting or
- * duplicate keys. The fast path leaves everything else to jansson, so that both agree on every body. */
+ * duplicate keys. json_batch_read is the fast path for an array. The fast paths leave everything else to jansson, which
+ * also finds every error, so that all agree on every body. */
 #ifndef QUIPU_HTTP_JSON_H
 #define QUIPU_HTTP_JSON_H
 
@@ -37,11 +38,28 @@ struct json_object {
 bool json_read_plain(struct bytes body, struct json_object *ret_object);
 /* Parses the body into a tree, for json_decref. ERR_INVALID with the reason in *ret_detail; ERR_NOMEM. */
 MUST_USE enum err json_read_tree(struct bytes body, json_t **ret_root, const char **ret_detail);
+/* An empty object, for json_decref. NULL without memory. */
+json_t *json_new_map(void);
 /* Returns the detail from json_read_tree, with the position if it is a syntax error. */
 #define JSON_DETAIL_BYTES 128
 const char *json_locate_error(struct bytes body, const char *detail, char room[JSON_DETAIL_BYTES]);
 /* The result has views into the tree. ERR_INVALID: not an object, or more than JSON_FIELDS_MAX fields. */
 MUST_USE enum err json_read_object(json_t *value, struct json_object *ret_object);
+
+/* The objects of an array, without a tree. Zero-initialize it. */
+struct json_batch {
+    size_t count;
+    struct buffer fields;  /* of all objects, as struct json_field */
+    struct buffer ends;    /* for each object, the number of fields up to its end, as uint32_t */
+    struct buffer decoded; /* the strings that are not plain ASCII; the others are views into the body */
+};
+
+/* Reads what jansson would after json_quote_reals, or else after json_rewrite_integers, if all values are strings,
+ * booleans or integers then. ERR_INVALID means only that the fast path does not apply. ERR_NOMEM. Release the batch
+ * in any case. */
+MUST_USE enum err json_batch_read(struct json_batch *batch, struct bytes body, bool quotes_reals);
+void json_batch_get(const struct json_batch *batch, size_t at, struct json_object *ret_object);
+void json_batch_release(struct json_batch *batch);
 
 /* Copies JSON, with quotes around each number that is not a 64-bit integer. jansson would round those to doubles. */
 void json_quote_reals(struct bytes json, struct buffer *out);

@@ -5,19 +5,35 @@
 
 bool http_batch_read(struct exchange *x, bool quotes_reals, struct http_batch *ret_batch)
 {
-    json_t *items = exchange_read_tree(x, x->request->body, quotes_reals);
-    *ret_batch = (struct http_batch){ .exchange = x, .items = items };
-    if (!items || !exchange_check_key(x)) return false;
-    if (!json_is_array(items)) return exchange_refuse(x, "the body must be a JSON array");
+    struct http_batch *batch = ret_batch;
+    *batch = (struct http_batch){ .exchange = x };
+    const enum err err = json_batch_read(&batch->items, x->request->body, quotes_reals);
+    if (err == ERR_NOMEM) return exchange_fail(x, FAULT_MEMORY, NULL);
+    if (err != ERR_OK) {
+        json_batch_release(&batch->items);
+        batch->tree = exchange_read_tree(x, x->request->body, quotes_reals);
+        if (!batch->tree) return false;
+    }
+    if (!exchange_check_key(x)) return false;
+    if (batch->tree && !json_is_array(batch->tree)) return exchange_refuse(x, "the body must be a JSON array");
+    batch->count = batch->tree ? json_array_size(batch->tree) : batch->items.count;
     if (x->request->key.state != KEY_VALID) return true;
-    ret_batch->counts = json_object();
-    ret_batch->occurrences = mem_alloc_zero(json_array_size(items) + 1, sizeof *ret_batch->occurrences);
-    return (ret_batch->counts && ret_batch->occurrences) || exchange_fail(x, FAULT_MEMORY, NULL);
+    batch->counts = json_new_map();
+    batch->occurrences = mem_alloc_zero(batch->count + 1, sizeof *batch->occurrences);
+    return (batch->counts && batch->occurrences) || exchange_fail(x, FAULT_MEMORY, NULL);
+}
+
+enum err http_batch_get_item(const struct http_batch *batch, size_t at, struct json_object *ret_object)
+{
+    if (batch->tree) return json_read_object(json_array_get(batch->tree, at), ret_object);
+    json_batch_get(&batch->items, at, ret_object);
+    return ERR_OK;
 }
 
 void http_batch_release(struct http_batch *batch)
 {
-    json_decref(batch->items);
+    json_batch_release(&batch->items);
+    json_decref(batch->tree);
     json_decref(batch->counts);
     mem_free(batch->occurrences);
 }
@@ -51,7 +67,7 @@ void http_batch_apply(const struct http_batch *batch, void (*apply_item)(const s
 {
     struct buffer *body = &batch->exchange->answer->body;
     buffer_text(body, "{\"results\":[");
-    for (size_t at = 0; at < json_array_size(batch->items); at++) {
+    for (size_t at = 0; at < batch->count; at++) {
         if (at > 0) buffer_u8(body, ',');
         apply_item(batch, at);
     }

@@ -11,7 +11,9 @@
 
 struct http_batch {
     struct exchange *exchange;
-    json_t *items;
+    size_t count;
+    struct json_batch items;
+    json_t *tree;          /* instead of `items`, for a body that the fast path leaves to jansson */
     json_t *counts;        /* with a valid Idempotency-Key: an object from a key to its items so far */
     uint32_t *occurrences; /* likewise; by position */
 };
@@ -19,6 +21,8 @@ struct http_batch {
 /* quotes_reals is as in exchange_read_tree. Call http_batch_release also after false. */
 bool http_batch_read(struct exchange *x, bool quotes_reals, struct http_batch *ret_batch);
 void http_batch_release(struct http_batch *batch);
+/* ERR_INVALID: as for json_read_object, and the item is in `tree`. */
+MUST_USE enum err http_batch_get_item(const struct http_batch *batch, size_t at, struct json_object *ret_object);
 /* Call one of these for each item, in order. The first authorizes its key, and the second returns false. */
 bool http_batch_accept_item(struct http_batch *batch, size_t at, struct bytes name, bool derives_id);
 bool http_batch_refuse_item(const struct http_batch *batch, size_t at, const char *error);

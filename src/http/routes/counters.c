@@ -159,10 +159,10 @@ void route_increment(struct exchange *x)
 
 #define BY_OCCURRENCE UINT64_MAX /* part of the ids that peers and data directories hold */
 
-static bool item_read(json_t *item, struct request_body *ret_args)
+static bool item_read(const struct http_batch *batch, size_t at, struct request_body *ret_args)
 {
     struct json_object object;
-    if (json_read_object(item, &object) == ERR_OK) return request_body_parse(&object, MEMBERS_ITEM, ret_args);
+    if (http_batch_get_item(batch, at, &object) == ERR_OK) return request_body_parse(&object, MEMBERS_ITEM, ret_args);
     snprintf(ret_args->error, sizeof ret_args->error, "must be a JSON object with known fields only");
     return false;
 }
@@ -177,7 +177,7 @@ static void batch_read_item(const struct http_batch *batch, size_t at, struct re
 {
     const struct exchange *x = batch->exchange;
     struct increment_id id = exchange_header_id(x);
-    REQUIRE(item_read(json_array_get(batch->items, at), ret_args));
+    REQUIRE(item_read(batch, at, ret_args));
     if (derives_id(x, ret_args))
         id.value = request_id_derive(request_id_derive(id.value, BY_OCCURRENCE), batch->occurrences[at]);
     REQUIRE(request_body_default_id(ret_args, id));
@@ -188,10 +188,9 @@ static bool batch_check(struct http_batch *batch)
 {
     struct exchange *x = batch->exchange;
     bool uses_values = false;
-    for (size_t at = 0; at < json_array_size(batch->items); at++) {
+    for (size_t at = 0; at < batch->count; at++) {
         struct request_body args;
-        if (!item_read(json_array_get(batch->items, at), &args) ||
-            !request_body_default_id(&args, exchange_header_id(x)))
+        if (!item_read(batch, at, &args) || !request_body_default_id(&args, exchange_header_id(x)))
             return http_batch_refuse_item(batch, at, args.error);
         if (!http_batch_accept_item(batch, at, name_view(&args.name), derives_id(x, &args))) return false;
         uses_values |= has_condition(&args);
@@ -213,9 +212,9 @@ static void apply_item(const struct http_batch *batch, size_t at)
 static enum err batch_preflight(void *context, struct write_limits limits)
 {
     const struct http_batch *batch = context;
-    for (size_t at = 0; at < json_array_size(batch->items); at++) {
+    for (size_t at = 0; at < batch->count; at++) {
         struct request_body args;
-        REQUIRE(item_read(json_array_get(batch->items, at), &args));
+        REQUIRE(item_read(batch, at, &args));
         const struct bytes name = name_view(&args.name);
         if (limits.refuses_ttls && args.given & MEMBER_TTL_MS) return ERR_SKEWED;
         if (limits.refuses_new_keys && command_would_create(batch->exchange->context, name)) return ERR_NOMEM;
@@ -227,7 +226,7 @@ static enum err batch_preflight(void *context, struct write_limits limits)
 static bool batch_meets_preconditions(const struct http_batch *batch)
 {
     struct exchange *x = batch->exchange;
-    for (size_t at = 0; at < json_array_size(batch->items); at++) {
+    for (size_t at = 0; at < batch->count; at++) {
         struct request_body args;
         struct read_result reading;
         batch_read_item(batch, at, &args);

@@ -171,13 +171,20 @@ void route_record(struct exchange *x)
 
 /* Batches */
 
+static const char *read_batch_item(const struct http_batch *batch, size_t at, struct item *item)
+{
+    struct json_object object;
+    if (http_batch_get_item(batch, at, &object) == ERR_OK) return read_item(&object, true, item);
+    return read_tree_item(json_array_get(batch->tree, at), true, item);
+}
+
 /* Every item is validated before any is applied. False: the exchange was answered or deferred. */
 static bool check_batch(struct http_batch *batch)
 {
     struct exchange *x = batch->exchange;
-    for (size_t at = 0; at < json_array_size(batch->items); at++) {
+    for (size_t at = 0; at < batch->count; at++) {
         struct item item;
-        const char *error = read_tree_item(json_array_get(batch->items, at), true, &item);
+        const char *error = read_batch_item(batch, at, &item);
         if (error) return http_batch_refuse_item(batch, at, error);
         if (!permits_event(x, &item)) return false;
         if (!http_batch_accept_item(batch, at, name_view(&item.name), uses_header_id(x, &item))) return false;
@@ -196,7 +203,7 @@ static void apply_item(const struct http_batch *batch, size_t at)
     struct item item;
     struct record_result result;
     const char *detail;
-    REQUIRE(!read_tree_item(json_array_get(batch->items, at), true, &item));
+    REQUIRE(!read_batch_item(batch, at, &item));
     if (uses_header_id(x, &item)) /* such ids are stored, so their derivation must not change */
         take_header_id(&item, request_id_derive(x->request->key.id, batch->occurrences[at]));
     const enum fault fault = record(x, &item, &result, &detail);

@@ -145,6 +145,131 @@ static void test_plain_reader_agrees_with_jansson_on_mutations(void **state)
     assert_in_range(taken, 10000, 39999);
 }
 
+/* Batches */
+
+static enum err read_batch(const char *body, bool quotes_reals)
+{
+    struct json_batch batch = { 0 };
+    struct fenced fenced = fenced_copy(bytes_of_text(body));
+    const enum err err = json_batch_read(&batch, fenced.bytes, quotes_reals);
+    json_batch_release(&batch);
+    fenced_release(&fenced);
+    return err;
+}
+
+static void expect_field(const struct json_batch *batch, size_t at, uint32_t index, const char *key,
+                         struct json_field expected)
+{
+    struct json_object object;
+    json_batch_get(batch, at, &object);
+    assert_true(index < object.count);
+    const struct json_field *field = &object.fields[index];
+    assert_true(bytes_equal(field->key, bytes_of_text(key)) && bytes_equal(field->text, expected.text));
+    assert_int_equal(field->kind, expected.kind);
+    assert_int_equal(field->integer, expected.integer);
+}
+
+static struct json_field text_field(struct bytes text)
+{
+    return (struct json_field){ .kind = JSON_KIND_TEXT, .text = text };
+}
+
+static void test_batch_has_the_values_of_its_items(void **state)
+{
+    (void)state;
+    static const char body[] = " [{\"a\":\"x\\/\\u0000\",\"b\":-7, \"c\" : true} ,{},\n"
+                               "{\"a\":\"\xc3\xa9\\ud83d\\ude00\",\"b\":8.0e2,\"c\":false,\"d\":\"\"}] ";
+    for (int quotes_reals = 0; quotes_reals < 2; quotes_reals++) {
+        struct json_batch batch = { 0 };
+        struct json_object empty;
+        assert_ok(json_batch_read(&batch, bytes_of_text(body), quotes_reals));
+        assert_int_equal(batch.count, 3);
+        expect_field(&batch, 0, 0, "a", text_field(bytes_of("x/\0", 3)));
+        expect_field(&batch, 0, 1, "b", (struct json_field){ .kind = JSON_KIND_INTEGER, .integer = -7 });
+        expect_field(&batch, 0, 2, "c", (struct json_field){ .kind = JSON_KIND_BOOLEAN, .integer = 1 });
+        json_batch_get(&batch, 1, &empty);
+        assert_int_equal(empty.count, 0);
+        expect_field(&batch, 2, 0, "a", text_field(bytes_of_text("\xc3\xa9\xf0\x9f\x98\x80")));
+        expect_field(&batch, 2, 1, "b",
+                     quotes_reals ? text_field(bytes_of_text("8.0e2"))
+                                  : (struct json_field){ .kind = JSON_KIND_INTEGER, .integer = 800 });
+        expect_field(&batch, 2, 2, "c", (struct json_field){ .kind = JSON_KIND_BOOLEAN });
+        expect_field(&batch, 2, 3, "d", text_field(bytes_of_text("")));
+        json_batch_release(&batch);
+    }
+}
+
+static void test_unusual_batches_are_left_to_jansson(void **state)
+{
+    (void)state;
+    static const char *const bodies[] = {
+        "",
+        "{}",
+        "[",
+        "[{}",
+        "[{},]",
+        "[,]",
+        "[{}]x",
+        "[{} {}]",
+        "[1]",
+        "[[]]",
+        "[{\"a\":1,}]",
+        "[{\"a\":1,\"a\":1}]",
+        "[{\"a\":null}]",
+        "[{\"a\":{}}]",
+        "[{\"a\":01}]",
+        "[{\"a\":1.}]",
+        "[{\"a\":tru}]",
+        "[{\"a\":truex}]",
+        "[{\"a\":\"\\ud83d\"}]",
+        "[{\"a\":\"\xc3\"}]",
+        "[{\"a\":\"\t\"}]",
+        "[{\"a\":\"\\",
+        "[{\"\\u0061\":1}]",
+    };
+    for (size_t i = 0; i < sizeof bodies / sizeof *bodies; i++) {
+        assert_err(read_batch(bodies[i], false), ERR_INVALID);
+        assert_err(read_batch(bodies[i], true), ERR_INVALID);
+    }
+    assert_ok(read_batch("[]", false));
+    assert_ok(read_batch("[{\"a\":0.5}]", true));
+    assert_err(read_batch("[{\"a\":0.5}]", false), ERR_INVALID);
+    assert_err(read_batch("[{\"a\":9223372036854775808}]", false), ERR_INVALID);
+}
+
+static void test_batch_has_a_limit_and_keeps_its_strings_as_it_grows(void **state)
+{
+    (void)state;
+    struct buffer body = { 0 };
+    struct json_batch batch = { 0 };
+    for (uint32_t i = 0; i < JSON_ITEMS_MAX; i++) buffer_printf(&body, "%c{\"a\":\"\\n%u\"}", i > 0 ? ',' : '[', i);
+    buffer_u8(&body, ']');
+    assert_ok(json_batch_read(&batch, buffer_view(&body), false));
+    for (uint32_t i = 0; i < JSON_ITEMS_MAX; i++) {
+        char text[16];
+        snprintf(text, sizeof text, "\n%u", i);
+        expect_field(&batch, i, 0, "a", text_field(bytes_of_text(text)));
+    }
+    json_batch_release(&batch);
+    body.len--;
+    buffer_text(&body, ",{}]");
+    assert_err(json_batch_read(&batch, buffer_view(&body), false), ERR_INVALID);
+    json_batch_release(&batch);
+    buffer_release(&body);
+}
+
+static enum err read_batch_once(void *body)
+{
+    return read_batch(body, false);
+}
+
+static void test_batch_reports_failed_allocations(void **state)
+{
+    (void)state;
+    char body[] = "[{\"name\":\"\\u00fc\"},{\"name\":\"\\u00e4\",\"delta\":2}]";
+    assert_true(each_allocation_fails(read_batch_once, body) >= 4);
+}
+
 static void test_object_size_is_limited(void **state)
 {
     (void)state;
@@ -281,6 +406,10 @@ int main(void)
         cmocka_unit_test(test_everything_else_is_left_to_jansson),
         cmocka_unit_test(test_nul_byte_is_invalid_json),
         cmocka_unit_test(test_plain_reader_agrees_with_jansson_on_mutations),
+        cmocka_unit_test(test_batch_has_the_values_of_its_items),
+        cmocka_unit_test(test_unusual_batches_are_left_to_jansson),
+        cmocka_unit_test(test_batch_has_a_limit_and_keeps_its_strings_as_it_grows),
+        cmocka_unit_test(test_batch_reports_failed_allocations),
         cmocka_unit_test(test_object_size_is_limited),
         cmocka_unit_test(test_texts_are_escaped),
         cmocka_unit_test(test_utf8_validation),
