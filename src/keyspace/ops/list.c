@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/ops/list.h"
 
+#include "base/force.h"
 #include "keyspace/feed.h"
 #include "keyspace/keys/open_key.h"
 #include "keyspace/store/cell_name.h"
+#include "keyspace/store/cell_prefetch.h"
 
 static void listed_set(struct listed *l, cell_ref cell, const struct name_parts *parts,
                        const struct read_result *reading)
@@ -20,19 +22,6 @@ static bool list_matches(const struct key_list *list, uint32_t db, struct bytes 
 {
     return db == list->db && key.len >= list->prefix.len &&
            bytes_equal(bytes_of(key.ptr, list->prefix.len), list->prefix);
-}
-
-static void list_counter(void *context, const struct visit *visit)
-{
-    struct key_list *list = context;
-    const struct name_parts parts = name_decode(visit->name);
-    if (parts.kind != NAME_COUNTER || !list_matches(list, parts.db, parts.key)) return;
-    const struct read_result reading = { .value = visit->value,
-                                         .exists = visit->exists,
-                                         .form = visit->form,
-                                         .expires_ms = visit->expires_ms,
-                                         .commit = visit->commit };
-    listed_set(&list->keys[list->count++], visit->cell, &parts, &reading);
 }
 
 /* These two return false if the number is unused. */
@@ -54,10 +43,36 @@ static bool read_counter(const struct keyspace *k, struct stripe *s, uint32_t nu
 {
     if (number > s->cells.used || cell_is_free(stripe_cell(s, number))) return false;
     const struct name_parts parts = cell_name_parts(s, stripe_cell(s, number));
+    if (parts.kind != NAME_COUNTER) return false;
     struct read_result reading;
     stripe_read(k, s, number, keyspace_view(k, s), &reading);
     listed_set(ret_listed, cell_ref_of(k, s, number), &parts, &reading);
-    return parts.kind == NAME_COUNTER;
+    return true;
+}
+
+/* Returns the positions that it has used, as keyspace_walk counts them. Unlike that, it does not read the members of
+ * collections, which can be nearly all cells. */
+static uint32_t list_next_counters(struct keyspace *k, struct walk *walk, uint32_t cells_max, struct key_list *list)
+{
+    struct stripe *s = &k->stripes[walk->stripe];
+    spinlock_take(&s->lock);
+    const uint32_t left = s->cells.used > walk->cell ? s->cells.used - walk->cell : 0;
+    const uint32_t count = left < cells_max ? left : cells_max, first = walk->cell + 1;
+    for (uint32_t i = count; i < left && i < 2 * count; i++) cell_prefetch(stripe_cell(s, first + i));
+    for (uint32_t i = 0; i < count && stripe_uses_much_heap(s); i++) {
+        if (!cell_is_in_collection(stripe_cell(s, first + i))) cell_prefetch_heap(s, stripe_cell(s, first + i));
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        struct listed *l = &list->keys[list->count];
+        if (!cell_is_in_collection(stripe_cell(s, first + i)) && read_counter(k, s, first + i, l))
+            list->count += list_matches(list, l->db, bytes_of(l->name, l->name_len));
+    }
+    spinlock_give(&s->lock);
+    WORK(VISIT, count);
+    walk->cell += count;
+    if (count == cells_max) return count;
+    *walk = (struct walk){ .stripe = walk->stripe + 1 };
+    return count + 1;
 }
 
 static void list_next_collection(struct keyspace *k, struct walk *walk, struct key_list *list)
@@ -78,8 +93,9 @@ bool keyspace_list(struct keyspace *k, struct walk *walk, uint32_t cells_max, st
     list->count = 0;
     if (walk->cell & CELL_IS_COLLECTION) {
         for (; cells_max > 0 && walk->stripe < k->count; cells_max--) list_next_collection(k, walk, list);
-    } else if (!keyspace_walk(k, walk, cells_max, list_counter, list) && keyspace_has_collections(k)) {
-        *walk = WALK_FIRST_COLLECTION;
+    } else {
+        while (cells_max > 0 && walk->stripe < k->count) cells_max -= list_next_counters(k, walk, cells_max, list);
+        if (walk->stripe >= k->count && keyspace_has_collections(k)) *walk = WALK_FIRST_COLLECTION;
     }
     return walk->stripe < k->count;
 }
