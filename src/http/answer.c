@@ -262,7 +262,7 @@ static bool is_typical(const struct answer *a, const struct answer_frame *frame)
 {
     const bool is_plain = a->status == 200 && a->media == media_json && !a->is_endless && !a->allow && !a->retry_after;
     return is_plain && !a->page && a->origin.len == 0 && !frame->close && !frame->old_version && !frame->without_body &&
-           !a->ignored_key && a->limit_fields.len == 0;
+           !a->ignored_key && a->limit_fields.len == 0 && a->scan_us == 0;
 }
 
 /* no-cache makes browsers revalidate each time, so that after an upgrade no old page talks to a new node. */
@@ -312,6 +312,7 @@ void answer_write(const struct answer *a, const struct answer_frame *frame, stru
     buffer_bytes(out, buffer_view(&a->limit_fields));
     if (a->consistency) field_write(out, "Quipu-Consistency", a->consistency);
     if (a->ignored_key) field_write(out, "Quipu-Idempotency", "ignored");
+    if (a->scan_us > 0) buffer_printf(out, "Server-Timing: scan;dur=%.3f\r\n", (double)a->scan_us / 1000);
     if (a->status == 307) location_write(a, out);
     if (a->status == 401) field_write(out, "WWW-Authenticate", "Basic realm=\"quipu\", charset=\"UTF-8\"");
     if (a->origin.len > 0) origin_write(a, out);

@@ -30,6 +30,7 @@ struct answer {
     bool close;                 /* close the connection, for example if a body may be unread */
     const struct page *page;    /* the page whose headers to send, also with a 304; or NULL */
     struct buffer limit_fields; /* the header lines of rate limits (limit_json.h); usually empty */
+    uint64_t scan_us;           /* for Server-Timing: the time spent on scanning keys; 0: no such header */
     struct buffer body;
     uint64_t body_follows; /* further body bytes that are streamed later */
 };

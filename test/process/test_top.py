@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Who is busy and who is limited: the metric, GET /v1/top and quipu top."""
 import json
+import re
 import select
 import socket
 from operator import itemgetter
@@ -135,6 +136,13 @@ def test_scans_rank_all_keys_of_every_type(cluster):
     assert names(node, "sort=name&types=set,string") == ["x:set", "x:text"]
     assert top(node, "sort=name&match=*99&match=x:h*&limit=1")["matched"] == 122
     assert top(node, "sort=name&db=1") == {"matched": 0, "keys": []}
+
+
+def test_only_a_scan_reports_its_duration(cluster):
+    node = cluster.new().start()
+    node.increment(1, "visits")
+    assert re.fullmatch(r"scan;dur=\d+\.\d{3}", node.http.get("/v1/top?sort=name").headers["Server-Timing"])
+    assert "Server-Timing" not in node.http.get("/v1/top?sort=requests").headers
 
 
 def test_slow_scan_serves_others_and_ends_with_its_client(cluster):

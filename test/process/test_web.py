@@ -619,6 +619,24 @@ def test_rankings_cover_all_keys_and_all_nodes(cluster, browser):
     browser.sees(f"do not include {peer.id}", "#more")
 
 
+@pytest.mark.parametrize("scan_ms, is_repeated", [(0.1, True), (3000, False)])
+def test_pause_between_scans_follows_their_cost(cluster, browser, scan_ms, is_repeated):
+    node = cluster.new().start()
+    node.increment(5, "visits")
+    browser("fresh()")
+    browser("(page.scans = 0, page.route(/sort=largest/, async (route) => (page.scans++, route.fulfill("
+            "{ response: await route.fetch(), headers: { 'Server-Timing': % } }))).then(() => null))",
+            f"scan;dur={scan_ms}")
+    browser("page.goto(%).then(() => null)", f"http://{node.id}/")
+    browser.sees("5", row("visits"))
+    for _ in range(4):
+        browser("page.waitForResponse(/metrics/).then(() => null)")
+    eventually(lambda: (browser("page.scans") > 1) == is_repeated, 15)
+    node.increment(1, "visits")
+    browser.sees("6", row("visits"))
+    browser("page.unrouteAll({ behavior: 'ignoreErrors' })")
+
+
 def test_prefixes_cover_all_keys_and_leave_room_on_a_phone(cluster, browser):
     node = cluster.new("--data-dir", "none").start()
     sizes = {"page:": 2100, "rate:": 600, **{f"tenant-{number}:": 130 for number in range(6)}}

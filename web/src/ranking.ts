@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-/* ranking: one order of GET /v1/top, asked for again and again. Ranking a million keys takes the node a while, so the
- * pause grows with the time that the last answer took. */
+/* ranking: one order of GET /v1/top, asked for again and again. The pause grows with the time that the last answer
+ * took, and much more with the time that the node spent on scanning its keys, since that costs it CPU. */
 import type { Entry } from './key';
-import { Failure, ask, inDatabase } from './wire';
+import { Failure, inDatabase, parse, send, textOf } from './wire';
 
 export const ROWS_MAX = 1000;
 const PAUSE_FACTOR = 10;
+const SCAN_PAUSE_FACTOR = 80;
 const ANSWER_MS_MAX = 60_000;
 
 export interface Ranked extends Entry {
@@ -25,6 +26,12 @@ interface Answer {
   matched?: number;
   omitted?: number;
   missing_nodes?: string[];
+}
+
+async function askRanking(query: string, signal: AbortSignal): Promise<Answer & { scanMs: number }> {
+  const response = await send(inDatabase(`v1/top?${query}&limit=${ROWS_MAX}`), { signal });
+  const scanMs = Number(response.headers.get('Server-Timing')?.match(/\bscan;dur=([\d.]+)/)?.[1] ?? 0);
+  return { ...parse<Answer>(await textOf(response)), scanMs };
 }
 
 export class Ranking {
@@ -47,15 +54,16 @@ export class Ranking {
     if (this.request || askedAt < this.dueAt) return;
     const request = (this.request = new AbortController());
     const signal = AbortSignal.any([request.signal, AbortSignal.timeout(ANSWER_MS_MAX)]);
-    const result = await ask<Answer>(inDatabase(`v1/top?${this.query}&limit=${ROWS_MAX}`), { signal })
-      .catch((failure: unknown) => {
-        if (failure instanceof Failure) return failure;
-        throw failure;
-      });
+    const result = await askRanking(this.query, signal).catch((failure: unknown) => {
+      if (failure instanceof Failure) return failure;
+      throw failure;
+    });
     if (request.signal.aborted) return;
     const now = performance.now();
     this.request = undefined;
-    this.dueAt = result instanceof Failure ? 0 : now + Math.min(PAUSE_FACTOR * (now - askedAt), this.pauseMsMax);
+    const pauseMs = result instanceof Failure ? 0
+      : Math.max(PAUSE_FACTOR * (now - askedAt), SCAN_PAUSE_FACTOR * result.scanMs);
+    this.dueAt = now + Math.min(pauseMs, this.pauseMsMax);
     this.error = result instanceof Failure ? result.message : '';
     if (!(result instanceof Failure)) this.answer = result;
     this.onAnswer(result instanceof Failure ? [] : result.keys, askedAt);

@@ -159,11 +159,14 @@ export async function send(path: string, request: Request = {}): Promise<Respons
   return answer;
 }
 
-export async function askText(path: string, request: Request = {}): Promise<string> {
-  const answer = await send(path, request);
+export function textOf(answer: Response): Promise<string> {
   return answer.text().catch(() => {
     throw noAnswer();
   });
+}
+
+export async function askText(path: string, request: Request = {}): Promise<string> {
+  return textOf(await send(path, request));
 }
 
 export async function ask<T>(path: string, request: Request = {}): Promise<T> {

@@ -43,7 +43,7 @@ struct top {
     struct key_ranking scan;
     struct ranking ranking;
     bool counts_prefixes, omits_budgets;
-    uint64_t omitted;
+    uint64_t omitted, scan_us;
     struct name parent;
     struct prefix_counts prefixes;
     uint32_t slices, next_row, rows_written;
@@ -198,12 +198,15 @@ static void write_prefixes(struct buffer *body, struct prefix_counts *counts)
 static void scan_slice(struct exchange *x)
 {
     struct top *t = x->task->state;
+    const uint64_t began_us = x->service->ops->wall_us(x->service->server);
     const enum err err = command_rank_keys(x->context, &t->scan);
+    t->scan_us += greater(x->service->ops->wall_us(x->service->server), began_us) - began_us;
     if (err == ERR_PARTIAL && ++t->slices % SLICES_PER_CHECK == 0 && command_client_has_closed(x->context)) {
         answer_fail(x->answer, FAULT_CLOSING, "the scan was cancelled, because the client closed the connection");
     } else if (err == ERR_PARTIAL) {
         exchange_yield(x, scan_slice);
     } else if (exchange_succeeded(x, err) && exchange_succeeded(x, ranking_sort(&t->ranking))) {
+        x->answer->scan_us = greater(t->scan_us, 1);
         buffer_printf(&x->answer->body, "{\"matched\":%" PRIu64 ",", t->ranking.offered);
         if (t->counts_prefixes) write_prefixes(&x->answer->body, &t->prefixes);
         buffer_text(&x->answer->body, "\"keys\":[");
