@@ -328,6 +328,12 @@ def test_list_rows_report_ratios(row, ratios):
     assert len(re.findall(r"/ (small|PostgreSQL's) \| \d", result.stdout)) == ratios, result.stdout
 
 
+def test_rows_on_sketches_and_sets_compare_with_redis():
+    result = bench("pfcount-add-small", "pfcount-30-large-3", "pfmerge", "?intercard", "--runs", "1")
+    assert result.returncode == 0, result.stderr
+    assert len(re.findall(r"\| CPU µs/request (?:\| \S+ \S+ ){2}\|", result.stdout)) == 5, result.stdout
+
+
 def test_limit_rows_compare_with_a_script():
     result = bench("cloud-limit*", "limit-rejected*", "memory-limit")
     assert result.returncode == 0, result.stderr
