@@ -209,6 +209,21 @@ uint32_t cell_set_next_visible(const struct cell_set *set, uint32_t after)
     return next & CELL_SET_HIDDEN ? 0 : next;
 }
 
+uint32_t cell_set_copy_visible(const struct cell_set *set, uint32_t after, uint32_t count_max, uint32_t *ret_numbers)
+{
+    if (cell_set_runs(set) == 0 || after >= CELL_SET_HIDDEN) {
+        *ret_numbers = cell_set_next_visible(set, after);
+        return *ret_numbers > 0;
+    }
+    const struct cell_run *run = run_at(set, run_find(set, after + 1));
+    uint32_t count = 0;
+    for (uint32_t at = run_rank(run, after + 1); at < run->count && count < count_max; at++) {
+        if (run->cells[at] & CELL_SET_HIDDEN) break;
+        ret_numbers[count++] = run->cells[at];
+    }
+    return count;
+}
+
 uint32_t cell_set_next(const struct cell_set *set, uint32_t after)
 {
     const uint32_t visible = cell_set_next_visible(set, after);

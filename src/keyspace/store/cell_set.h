@@ -45,6 +45,8 @@ uint32_t cell_set_at(const struct cell_set *set, uint32_t rank);
 /* The lowest number above `after`, or 0. */
 uint32_t cell_set_next(const struct cell_set *set, uint32_t after);
 uint32_t cell_set_next_visible(const struct cell_set *set, uint32_t after);
+/* Copies that number and some of the visible ones that follow it, at most count_max > 0. Returns how many. */
+uint32_t cell_set_copy_visible(const struct cell_set *set, uint32_t after, uint32_t count_max, uint32_t *ret_numbers);
 
 /* For a visible number. The only number of a set is never hidden. After ERR_NOMEM, these two have changed nothing. */
 MUST_USE enum err cell_set_hide(struct cell_set *set, uint32_t number);

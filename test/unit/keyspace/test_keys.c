@@ -105,6 +105,17 @@ static void check_and_release(struct fixture *f)
     fixture_release(f);
 }
 
+static void assert_copies_are_the_visible_numbers(const struct cell_set *set, uint32_t count_max)
+{
+    uint32_t copies[64], last = 0;
+    for (uint32_t count; (count = cell_set_copy_visible(set, last, count_max, copies)) > 0;) {
+        assert_true(count <= count_max);
+        for (uint32_t i = 0; i < count; i++) assert_int_equal(copies[i], last = cell_set_next_visible(set, last));
+    }
+    assert_int_equal(cell_set_next_visible(set, last), 0);
+    assert_int_equal(cell_set_copy_visible(set, UINT32_MAX, count_max, copies), 0);
+}
+
 static void test_a_cell_set_matches_a_bitmap(void **state)
 {
     (void)state;
@@ -130,6 +141,7 @@ static void test_a_cell_set_matches_a_bitmap(void **state)
             count += has[i];
         }
         assert_int_equal(cell_set_next_visible(&set, visible), 0);
+        assert_copies_are_the_visible_numbers(&set, 1 + step / 100 % 64);
         assert_int_equal(cell_set_next(&set, CELL_SET_HIDDEN), 0);
         if (count > 0) assert_true(has[cell_set_at(&set, count - 1)]);
         assert_int_equal(cell_set_count(&set), count);
