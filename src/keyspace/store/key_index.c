@@ -183,6 +183,7 @@ void index_remove_cell(struct stripe *s, uint32_t number)
         const struct derived_index *index = member_row(stripe_cell(s, number))->index;
         if (index) index->forget(x, coll, number);
         x->heap_bytes -= cell_set_bytes(&coll->members);
+        s->members_freed++;
         cell_set_remove(&coll->members, number);
         x->heap_bytes += cell_set_bytes(&coll->members);
         if (cell_set_count(&coll->members) == 0 && coll->head > 0) gc_queue_add(s, coll->head);

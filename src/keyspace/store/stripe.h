@@ -54,10 +54,10 @@ struct stripe {
     _Alignas(2 * LINE_BYTES) struct table table;
     struct slab cells;
     struct pending_pool pending_pool;
-    struct table old_table; /* while the table grows */
-    uint32_t moved;         /* the slots of `old_table` below this have been migrated */
-    uint32_t zeroed;        /* the slots of `table` below this are initialized */
-    uint32_t cells_free;
+    struct table old_table;             /* while the table grows */
+    uint32_t moved;                     /* the slots of `old_table` below this have been migrated */
+    uint32_t zeroed;                    /* the slots of `table` below this are initialized */
+    uint32_t cells_free, members_freed; /* the second wraps; while it is unchanged, no member gets another cell */
     struct arena arena;
     const struct keyspace *keyspace;
 };
