@@ -91,7 +91,7 @@ EXPIRY_MUTANTS = (
     Mutant(
         "deleted_set_nx_counts",
         "a DEL hides earlier SET NX values",
-        "src/crdt/contents.c",
+        "src/crdt/held_value.h",
         "a->created > 0 ? a->created <= reset_at :",
         "a->created > 0 ? reset_at == UINT64_MAX :",
         scenario="SIM-80h"),

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "crdt/contents.h"
 
+#include "crdt/held_value.h"
 #include "crdt/legacy/legacy_ttl.h"
 
 struct replica_entry *view_find(struct counter_view view, uint32_t replica)
@@ -119,15 +120,10 @@ static inline bool take_part(const struct contents *c, uint32_t index, struct ho
 
 static inline bool take_value(const struct contents *c, struct holding *ret_holding)
 {
-    const struct replica_entry *writer = &c->view.entries[c->entry_index];
-    if (!writer->entry.extras || !writer->entry.extras->assigned.has_value) return false;
-    const struct assignment *a = &writer->entry.extras->assigned;
-    const uint64_t reset_at = c->latest_reset ? c->latest_reset->entry.extras->assigned.timestamp.time : 0;
-    if (a->created > 0 ? a->created <= reset_at : writer != c->latest_reset) return false;
+    const struct assignment *a = held_value_of(&c->view.entries[c->entry_index], c->latest_reset);
+    if (!a) return false;
     *ret_holding = (struct holding){ .kind = HOLDING_VALUE, .entry_index = c->entry_index, .amount = a->value };
-    ret_holding->generation = a->generation == GENERATION_UNRECORDED
-                                  ? legacy_value_generation(c->view.entries, c->view.count, a->timestamp.time)
-                                  : a->generation;
+    ret_holding->generation = held_value_generation(c->view, a);
     return true;
 }
 
