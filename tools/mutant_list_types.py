@@ -164,8 +164,8 @@ TYPE_MUTANTS = (
         "sketch_reads_ended_chunks",
         "registers expire with their generation",
         "src/keyspace/hyperloglog/sketch.c",
-        "if (lifetime_is_live(&lifetime, chunks.holding.generation))",
-        "if (lifetime.now_ms > 0)",
+        "!lifetime_is_live(&lifetime, generation))",
+        "lifetime.now_ms == 0)",
         scenario="SIM-81"),
     Mutant(
         "score_index_misses_peers",

@@ -93,14 +93,24 @@ static inline bool cursor_seek(struct cursor *c, uint32_t index)
 
 /* Reading */
 
+static inline void merge_items(struct cursor c, struct chunk_span span, uint8_t *ranks)
+{
+    size_t index = 0;
+#pragma GCC unroll 4
+    for (; c.at < c.len; c.at += ITEM_BYTES) {
+        const uint32_t item = cursor_item(&c);
+        index += item >> HLL_RANK_BITS;
+        if (index >= span.count) return;
+        hll_raise(&ranks[index], item & HLL_RANK_MAX);
+    }
+}
+
 /* `ranks` are those of the span. */
 static void merge_into(struct bytes chunk, struct chunk_span span, uint8_t *ranks)
 {
     if (form_of(chunk, span) == CHUNK_DENSE) hll_merge_packed(ranks, span.count, chunk.ptr + 1);
     if (form_of(chunk, span) == CHUNK_NARROW) hll_merge_narrow(ranks, span.count, chunk.ptr + 1);
-    for (struct cursor c = cursor_of(chunk, span); c.at < c.len && cursor_index(&c) - span.first < span.count;
-         cursor_step(&c))
-        hll_raise(&ranks[cursor_index(&c) - span.first], cursor_rank(&c));
+    merge_items(cursor_of(chunk, span), span, ranks);
 }
 
 void chunk_read(struct bytes chunk, struct chunk_span span, struct hll *h)
@@ -183,6 +193,14 @@ static size_t write_sparse(struct bytes chunk, struct chunk_span span, struct re
     return w.len <= CHUNK_BYTES_MAX ? w.len : 0;
 }
 
+/* Returns the register's 4 bits. They are 0 for a rank that is too high, which becomes a sparse item. */
+static inline uint32_t narrow_or_put(struct sparse_writer *w, uint32_t at, uint32_t rank)
+{
+    if (rank <= NARROW_RANK_MAX) return rank;
+    put_register(w, at, rank);
+    return 0;
+}
+
 /* Re-encodes a leaf, as narrow if that fits. */
 static size_t rewrite_leaf(struct bytes chunk, struct chunk_span span, struct register_list list, uint8_t *ret_chunk)
 {
@@ -190,12 +208,9 @@ static size_t rewrite_leaf(struct bytes chunk, struct chunk_span span, struct re
     merge_into(chunk, span, ranks);
     for (uint32_t i = 0; i < list.count; i++) hll_raise(&ranks[list.items[i].index - span.first], list.items[i].rank);
     struct sparse_writer w = { ret_chunk, NARROW_BYTES_MIN, 0 };
-    memset(ret_chunk, 0, NARROW_BYTES_MIN);
-    for (uint32_t at = 0; at < CHUNK_LEAF_REGISTERS; at++) {
-        if (ranks[at] > NARROW_RANK_MAX)
-            put_register(&w, at, ranks[at]);
-        else
-            narrow_raise(ret_chunk, at, ranks[at]);
+    for (uint32_t at = 0; at < CHUNK_LEAF_REGISTERS; at += 2) {
+        const uint32_t low = narrow_or_put(&w, at, ranks[at]), high = narrow_or_put(&w, at + 1, ranks[at + 1]);
+        ret_chunk[1 + at / 2] = (uint8_t)(low | high << 4);
     }
     ret_chunk[0] = w.len < CHUNK_BYTES_MAX ? CHUNK_NARROW : CHUNK_DENSE;
     if (ret_chunk[0] == CHUNK_NARROW) return w.len;

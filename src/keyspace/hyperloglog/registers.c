@@ -6,6 +6,17 @@
 #define HASH_SEED 0xadc83b19u
 #define RANK_HASH_BITS (64 - HLL_INDEX_BITS)   /* q in the paper */
 #define ALPHA_INFINITY 0.721347520444481703680 /* 1 / (2 ln 2) */
+#define BLOCK_REGISTERS 256u
+
+/* Sixteen registers. Every x86-64 and arm64 processor has vectors of this size. */
+typedef uint8_t rank_vector __attribute__((vector_size(16)));
+
+static inline rank_vector vector_load(const uint8_t *from)
+{
+    rank_vector v;
+    memcpy(&v, from, sizeof v);
+    return v;
+}
 
 static uint64_t murmur64a(struct bytes data, uint64_t seed)
 {
@@ -61,16 +72,27 @@ static double tau(double x)
     return sum / 3;
 }
 
+static uint32_t count_in_block(const uint8_t *block, uint8_t rank)
+{
+    rank_vector lanes = { 0 };
+#pragma GCC unroll 16
+    for (size_t at = 0; at < BLOCK_REGISTERS; at += sizeof lanes)
+        lanes -= (rank_vector)(vector_load(block + at) == rank); /* a match is -1 */
+    uint64_t halves[2];
+    memcpy(halves, &lanes, sizeof halves);
+    const uint64_t each_byte = UINT64_C(0x0101010101010101); /* the product's top byte is the sum, at most 128 */
+    return (uint32_t)((halves[0] * each_byte >> 56) + (halves[1] * each_byte >> 56));
+}
+
+/* One pass for each rank, up to a block's highest. That is about a dozen, and faster than counting single registers. */
 static void count_ranks(const struct hll *h, uint32_t counts[HLL_RANK_MAX + 1])
 {
-    static const uint8_t empty[16];
-    for (const uint8_t *at = h->ranks; at < h->ranks + HLL_REGISTERS; at += sizeof empty) {
-        if (memcmp(at, empty, sizeof empty) == 0) {
-            counts[0] += sizeof empty;
-            continue;
+    for (const uint8_t *block = h->ranks; block < h->ranks + HLL_REGISTERS; block += BLOCK_REGISTERS) {
+        for (uint32_t rank = 0, left = BLOCK_REGISTERS; left > 0 && rank <= HLL_RANK_MAX; rank++) {
+            const uint32_t count = count_in_block(block, (uint8_t)rank);
+            counts[rank] += count;
+            left -= count;
         }
-#pragma GCC unroll 16
-        for (size_t i = 0; i < sizeof empty; i++) counts[at[i]]++;
     }
 }
 
@@ -119,13 +141,20 @@ void hll_merge_packed(uint8_t *ranks, uint32_t count, const uint8_t *packed)
     }
 }
 
+static inline void vector_raise(uint8_t *ranks, rank_vector to)
+{
+    const rank_vector old = vector_load(ranks), is_higher = (rank_vector)(to > old);
+    const rank_vector raised = (to & is_higher) | (old & ~is_higher);
+    memcpy(ranks, &raised, sizeof raised);
+}
+
 void hll_merge_narrow(uint8_t *ranks, uint32_t count, const uint8_t *narrow)
 {
-    for (uint32_t i = 0; i < count; i += 8, narrow += 4) {
-        uint64_t x = little_endian_load(narrow, 4);
-        x = (x | x << 16) & 0x0000ffff0000ffff;
-        x = (x | x << 8) & 0x00ff00ff00ff00ff;
-        x = (x | x << 4) & 0x0f0f0f0f0f0f0f0f;
-        little_endian_store(ranks + i, bytewise_max(x, little_endian_load(ranks + i, 8)), 8);
+    for (uint32_t i = 0; i < count; i += 32) {
+        const rank_vector pairs = vector_load(narrow + i / 2), even = pairs & 15, odd = pairs >> 4;
+        vector_raise(ranks + i,
+                     __builtin_shufflevector(even, odd, 0, 16, 1, 17, 2, 18, 3, 19, 4, 20, 5, 21, 6, 22, 7, 23));
+        vector_raise(ranks + i + 16,
+                     __builtin_shufflevector(even, odd, 8, 24, 9, 25, 10, 26, 11, 27, 12, 28, 13, 29, 14, 30, 15, 31));
     }
 }

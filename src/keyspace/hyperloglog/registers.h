@@ -25,9 +25,10 @@ struct hll_register {
 
 struct hll_register hll_register_of(struct bytes element);
 
+/* It always stores, because a branch on random ranks is mispredicted. */
 static inline void hll_raise(uint8_t *rank, uint32_t to)
 {
-    if (to > *rank) *rank = (uint8_t)to;
+    *rank = (uint8_t)(to > *rank ? to : *rank);
 }
 
 static inline void hll_add(struct hll *h, struct bytes element)
@@ -42,7 +43,7 @@ int64_t hll_estimate(const struct hll *h);
 void hll_pack(const uint8_t *ranks, uint32_t count, uint8_t *ret_packed);
 void hll_merge_packed(uint8_t *ranks, uint32_t count, const uint8_t *packed);
 
-/* The same for registers of 4 bits. */
+/* The same for registers of 4 bits. `count` is a multiple of 32. */
 void hll_merge_narrow(uint8_t *ranks, uint32_t count, const uint8_t *narrow);
 
 static inline uint8_t hll_packed_rank(const uint8_t *packed, uint32_t index)

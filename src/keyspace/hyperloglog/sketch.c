@@ -2,41 +2,46 @@
 #include "keyspace/hyperloglog/sketch.h"
 
 #include "base/alloc.h"
+#include "crdt/held_value.h"
 #include "keyspace/hyperloglog/redis_format.h"
+#include "keyspace/keys/member_scan.h"
 
 #define GENERATION_BYTES sizeof(generation_id)
 #define MEMBER_NAME_BYTES (GENERATION_BYTES + 1)
 
 /* The chunks that the replicas hold of one member. Large: do not initialize it. */
 struct held_chunks {
-    struct contents contents;
-    struct holding holding; /* of the last chunk */
+    struct counter_view view;
+    const struct replica_entry *latest_reset;
+    uint32_t next;    /* entry */
+    uint32_t replica; /* of the last chunk, like its assignment */
+    const struct assignment *assigned;
     struct counter_room room;
 };
 
-static void held_chunks_init(struct held_chunks *c, const struct open_key *o, uint32_t cell)
+static inline void held_chunks_init(struct held_chunks *c, const struct open_key *o, uint32_t cell)
 {
-    c->contents = contents_of(o->by.replicas, stripe_view(o->s, cell, &c->room));
+    c->view = stripe_view(o->s, cell, &c->room);
+    c->latest_reset = entries_latest_reset(o->by.replicas, c->view.entries, c->view.count);
+    c->next = 0;
 }
 
-static const struct replica_entry *held_chunks_entry(const struct held_chunks *c)
+static inline bool held_chunks_next(struct held_chunks *c, struct bytes *ret_chunk)
 {
-    return &c->contents.view.entries[c->holding.entry_index];
-}
-
-static const struct assignment *held_chunks_assignment(const struct held_chunks *c)
-{
-    return &held_chunks_entry(c)->entry.extras->assigned;
-}
-
-static bool held_chunks_next(struct held_chunks *c, struct bytes *ret_chunk)
-{
-    while (contents_next(&c->contents, &c->holding)) {
-        if (c->holding.kind != HOLDING_VALUE) continue;
-        *ret_chunk = assignment_value(held_chunks_assignment(c)).text;
+    while (c->next < c->view.count) {
+        const struct replica_entry *writer = &c->view.entries[c->next++];
+        c->replica = writer->replica;
+        c->assigned = held_value_of(writer, c->latest_reset);
+        if (!c->assigned) continue;
+        *ret_chunk = assignment_value(c->assigned).text;
         return true;
     }
     return false;
+}
+
+static generation_id held_chunks_generation(const struct held_chunks *c)
+{
+    return held_value_generation(c->view, c->assigned);
 }
 
 static const struct groups *groups_of(const struct open_key *o)
@@ -52,22 +57,35 @@ static bool group_is_live_sketch(const struct group *g)
 
 /* Reading */
 
-void sketch_read(const struct open_key *o, struct hll *h)
+/* Merges the chunks of one group into *h, or with NULL those of all. */
+static void read_chunks(const struct open_key *o, const struct group *only, struct hll *h)
 {
     if (o->collection == 0) return;
     struct counter_room head_room;
     const struct lifetime lifetime = collection_lifetime(o->s, key_collection(o), o->by, &head_room);
+    generation_id last_live = 0; /* most sketches have only one */
+    struct member_scan scan;
+    member_scan_init(&scan, o, KEY_HYPERLOGLOG);
     struct key_member m;
-    for (uint32_t cursor = 0; key_member_next(o, &cursor, &m);) {
+    for (uint32_t cursor = 0; member_scan_next(&scan, &cursor, &m);) {
         struct chunk_span span;
         struct held_chunks chunks;
         if (m.type != KEY_HYPERLOGLOG || m.name.len != MEMBER_NAME_BYTES) continue;
+        if (only && sketch_member_generation(m.name) != only->generation) continue;
         if (!chunk_span_parse(m.name.ptr[GENERATION_BYTES], &span)) continue;
         held_chunks_init(&chunks, o, m.cell);
         for (struct bytes chunk; held_chunks_next(&chunks, &chunk);) {
-            if (lifetime_is_live(&lifetime, chunks.holding.generation)) chunk_read(chunk, span, h);
+            const generation_id generation = held_chunks_generation(&chunks);
+            if (generation != last_live && !lifetime_is_live(&lifetime, generation)) continue;
+            last_live = generation;
+            chunk_read(chunk, span, h);
         }
     }
+}
+
+void sketch_read(const struct open_key *o, struct hll *h)
+{
+    read_chunks(o, NULL, h);
 }
 
 enum err sketch_format(const struct open_key *o, struct buffer *text)
@@ -117,11 +135,11 @@ static struct generation_timestamps timestamps_of(const struct open_key *o, gene
     for (uint32_t cursor = 0; next_of_generation(o, generation, &cursor, &m);) {
         struct held_chunks chunks;
         held_chunks_init(&chunks, o, m.cell);
-        const struct replica_entry *reset = chunks.contents.latest_reset;
+        const struct replica_entry *reset = chunks.latest_reset;
         if (reset && reset->entry.extras->assigned.timestamp.time > timestamps.deleted)
             timestamps.deleted = reset->entry.extras->assigned.timestamp.time;
         for (struct bytes chunk; held_chunks_next(&chunks, &chunk);) {
-            const uint64_t created = held_chunks_assignment(&chunks)->created;
+            const uint64_t created = chunks.assigned->created;
             if (created > 0 && created < timestamps.oldest) timestamps.oldest = created;
         }
     }
@@ -145,12 +163,12 @@ static enum err delete_older_chunks(struct open_key *o, struct key_member *m, ui
     bool has_older = false;
     held_chunks_init(&chunks, o, m->cell);
     for (struct bytes chunk; held_chunks_next(&chunks, &chunk);) {
-        const uint64_t created = held_chunks_assignment(&chunks)->created;
+        const uint64_t created = chunks.assigned->created;
         has_older |= created > 0 && created <= deleted;
-        if (created <= deleted || held_chunks_entry(&chunks)->replica != own) continue;
+        if (created <= deleted || chunks.replica != own) continue;
         if (chunk.len == 0 || chunk.len > sizeof copy) continue;
         later.value.text = bytes_of(memcpy(copy, chunk.ptr, chunk.len), chunk.len);
-        later.generation = chunks.holding.generation;
+        later.generation = held_chunks_generation(&chunks);
         later.time = created;
     }
     if (!has_older) return ERR_OK;
@@ -195,9 +213,9 @@ static void place_find(struct place *p, const struct open_key *o, generation_id 
     held_chunks_init(&chunks, o, p->member.cell);
     for (struct bytes chunk; held_chunks_next(&chunks, &chunk);) {
         p->holds_chunks = true;
-        if (held_chunks_entry(&chunks)->replica == own) {
+        if (chunks.replica == own) {
             p->own = chunk;
-            p->own_created = held_chunks_assignment(&chunks)->created;
+            p->own_created = chunks.assigned->created;
         }
         if (list) chunk_filter(chunk, span, list);
         if (list && list->count == 0) return;
@@ -233,49 +251,55 @@ static void filter_by_group(const struct open_key *o, const struct group *g, str
 
 /* Writing */
 
+/* One write to a generation, which may take many chunks. */
+struct chunk_writer {
+    struct open_key *o;
+    generation_id generation;
+    uint64_t created; /* the shared timestamp; 0 until a chunk needs it, since finding it visits every member */
+};
+
 /* ERR_TOO_LONG if the own chunk has no room. */
-static enum err place_write(struct place *p, struct open_key *o, generation_id generation, struct register_list list)
+static enum err place_write(struct place *p, struct chunk_writer *w, struct register_list list)
 {
     uint8_t chunk[CHUNK_BYTES_MAX];
     const size_t len = chunk_write(p->own, p->span, list, chunk);
     if (len == 0) return ERR_TOO_LONG;
-    const uint64_t created =
-        p->own_created > 0 ? p->own_created : shared_timestamp(timestamps_of(o, generation), generation);
+    if (p->own_created == 0 && w->created == 0)
+        w->created = shared_timestamp(timestamps_of(w->o, w->generation), w->generation);
+    const uint64_t created = p->own_created > 0 ? p->own_created : w->created;
     const struct assign_request request = { .kind = ASSIGN_IF_ABSENT,
                                             .value = { .form = VALUE_TEXT, .text = bytes_of(chunk, len) },
-                                            .generation = generation,
+                                            .generation = w->generation,
                                             .time = created };
-    return key_member_assign(o, &p->member, &request);
+    return key_member_assign(w->o, &p->member, &request);
 }
 
-static enum err write_span(struct open_key *o, generation_id generation, struct chunk_span span,
-                           struct register_list list)
+static enum err write_span(struct chunk_writer *w, struct chunk_span span, struct register_list list)
 {
     struct place place;
-    place_find(&place, o, generation, span, NULL);
-    return place_write(&place, o, generation, list);
+    place_find(&place, w->o, w->generation, span, NULL);
+    return place_write(&place, w, list);
 }
 
-static enum err write_branch(struct open_key *o, generation_id generation, struct chunk_span span,
-                             struct register_list list)
+static enum err write_branch(struct chunk_writer *w, struct chunk_span span, struct register_list list)
 {
-    enum err err = write_span(o, generation, span, list);
+    enum err err = write_span(w, span, list);
     if (err != ERR_TOO_LONG) return err;
     for (err = ERR_OK; err == ERR_OK && list.count > 0;) {
         const struct register_list leaf = take_span(&list, CHUNK_LEAF, &span);
-        err = write_span(o, generation, span, leaf);
+        err = write_span(w, span, leaf);
     }
     return err;
 }
 
-static enum err write_root(struct open_key *o, generation_id generation, struct register_list list)
+static enum err write_root(struct chunk_writer *w, struct register_list list)
 {
     struct chunk_span span = chunk_span_of(CHUNK_ROOT, 0);
-    enum err err = write_span(o, generation, span, list);
+    enum err err = write_span(w, span, list);
     if (err != ERR_TOO_LONG) return err;
     for (err = ERR_OK; err == ERR_OK && list.count > 0;) {
         const struct register_list branch = take_span(&list, CHUNK_BRANCH, &span);
-        err = write_branch(o, generation, span, branch);
+        err = write_branch(w, span, branch);
     }
     return err;
 }
@@ -308,7 +332,7 @@ static enum err raise_one(struct open_key *o, const struct group *g, struct regi
     if (levels == 1 && !path[CHUNK_ROOT].holds_chunks) return ERR_TOO_LONG;
     enum err err = ERR_TOO_LONG;
     for (uint32_t level = deepest; level < levels && err == ERR_TOO_LONG; level++)
-        err = place_write(&path[level], o, g->generation, list);
+        err = place_write(&path[level], &(struct chunk_writer){ .o = o, .generation = g->generation }, list);
     *ret_changed = err == ERR_OK;
     return err;
 }
@@ -324,11 +348,17 @@ static enum err make_up_repair(struct open_key *o)
     return err;
 }
 
-enum err sketch_raise(struct open_key *o, struct register_list list, bool may_grow, bool *ret_changed)
+/* Where a write goes. */
+struct destination {
+    const struct group *joined; /* NULL if the generation has no chunks yet */
+    generation_id generation;   /* unless it creates the sketch */
+    bool creates;
+};
+
+static enum err find_destination(struct open_key *o, struct destination *ret_destination)
 {
-    *ret_changed = false;
-    const enum err repair_err = make_up_repair(o);
-    if (repair_err != ERR_OK) return repair_err;
+    const enum err err = make_up_repair(o);
+    if (err != ERR_OK) return err;
     const struct group *joined = group_to_join(o);
     const bool creates = !joined;
     generation_id generation = joined ? joined->generation : 0;
@@ -336,34 +366,65 @@ enum err sketch_raise(struct open_key *o, struct register_list list, bool may_gr
         generation = stripe_joined_generation(o->s, key_collection(o), generation, o->by);
         if (generation != joined->generation) joined = NULL;
     }
-    if (joined && joined == groups_first(groups_of(o)) && !groups_next(groups_of(o), joined) && list.count == 1 &&
-        may_grow && !key_collection(o)->is_ungrouped) {
-        const enum err err = raise_one(o, joined, list, ret_changed);
+    *ret_destination = (struct destination){ joined, generation, creates };
+    return ERR_OK;
+}
+
+/* The list has only registers that the joined group lacks. */
+static enum err write_missing(struct open_key *o, struct destination to, struct register_list list, bool may_grow,
+                              bool *ret_changed)
+{
+    if (to.joined && list.count == 0) return ERR_OK;
+    if (!may_grow || (o->collection > 0 && key_collection(o)->is_ungrouped)) return ERR_NOMEM;
+    if (to.creates) to.generation = stripe_next_generation(o->s, key_collection(o), o->by);
+    const enum err err = write_root(&(struct chunk_writer){ .o = o, .generation = to.generation }, list);
+    FOR_EACH_GROUP (groups_of(o), g) {
+        if (group_is_live_sketch(g) && g->generation != to.generation) filter_by_group(o, g, &list);
+    }
+    *ret_changed = to.creates || list.count > 0;
+    return err;
+}
+
+enum err sketch_raise(struct open_key *o, struct register_list list, bool may_grow, bool *ret_changed)
+{
+    struct destination to;
+    *ret_changed = false;
+    enum err err = find_destination(o, &to);
+    if (err != ERR_OK) return err;
+    if (to.joined && to.joined == groups_first(groups_of(o)) && !groups_next(groups_of(o), to.joined) &&
+        list.count == 1 && may_grow && !key_collection(o)->is_ungrouped) {
+        err = raise_one(o, to.joined, list, ret_changed);
         if (err != ERR_TOO_LONG) return err;
     }
-    if (joined) filter_by_group(o, joined, &list);
-    if (joined && list.count == 0) return ERR_OK;
-    if (!may_grow || (o->collection > 0 && key_collection(o)->is_ungrouped)) return ERR_NOMEM;
-    if (creates) generation = stripe_next_generation(o->s, key_collection(o), o->by);
-    const enum err err = write_root(o, generation, list);
-    FOR_EACH_GROUP (groups_of(o), g) {
-        if (group_is_live_sketch(g) && g->generation != generation) filter_by_group(o, g, &list);
+    if (to.joined) filter_by_group(o, to.joined, &list);
+    return write_missing(o, to, list, may_grow, ret_changed);
+}
+
+/* Appends the registers that are higher in *h than in *known. */
+static void list_higher(const struct hll *h, const struct hll *known, struct register_list *list)
+{
+    const uint64_t high_bits = UINT64_C(0x8080808080808080); /* no rank has them, so they take each byte's borrow */
+    for (uint32_t from = 0; from < HLL_REGISTERS; from += 8) {
+        const uint64_t ranks = little_endian_load(h->ranks + from, 8), old = little_endian_load(known->ranks + from, 8);
+        for (uint64_t higher = ~((old | high_bits) - ranks) & high_bits; higher != 0; higher &= higher - 1) {
+            const uint32_t index = from + (uint32_t)__builtin_ctzll(higher) / 8;
+            list->items[list->count++] = (struct hll_register){ (uint16_t)index, h->ranks[index] };
+        }
     }
-    *ret_changed = creates || list.count > 0;
-    return err;
 }
 
 enum err sketch_merge(struct open_key *o, const struct hll *h, bool may_grow, bool *ret_changed)
 {
+    struct destination to;
+    *ret_changed = false;
+    enum err err = find_destination(o, &to);
+    if (err != ERR_OK) return err;
     struct register_list list = { mem_alloc(HLL_REGISTERS * sizeof *list.items), 0 };
     if (!list.items) return ERR_NOMEM;
-    for (uint32_t from = 0; from < HLL_REGISTERS; from += 8) {
-        if (little_endian_load(h->ranks + from, 8) == 0) continue;
-        for (uint32_t i = from; i < from + 8; i++) {
-            if (h->ranks[i] > 0) list.items[list.count++] = (struct hll_register){ (uint16_t)i, h->ranks[i] };
-        }
-    }
-    const enum err err = sketch_raise(o, list, may_grow, ret_changed);
+    struct hll known = { 0 };
+    if (to.joined) read_chunks(o, to.joined, &known);
+    list_higher(h, &known, &list);
+    err = write_missing(o, to, list, may_grow, ret_changed);
     mem_free(list.items);
     return err;
 }

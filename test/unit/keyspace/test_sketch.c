@@ -9,6 +9,8 @@
 #include "keyspace/keys/field_order.h"
 #include "keyspace/set/set.h"
 
+#include <math.h>
+
 #define SECOND_US UINT64_C(1000000)
 
 static struct cluster cluster;
@@ -154,6 +156,32 @@ static void test_saturated_registers_have_an_estimate(void **state)
     assert_int_equal(previous, INT64_MAX);
 }
 
+/* Where every register is in use and none is saturated, the estimate is a harmonic mean. */
+static void test_the_estimate_counts_every_register(void **state)
+{
+    (void)state;
+    struct random random;
+    random_init(&random, 1);
+    for (uint32_t lowest = 1; lowest <= 25; lowest += 6) {
+        for (uint32_t spread = 1; spread <= 12; spread++) {
+            struct hll h;
+            double sum = 0;
+            for (uint32_t i = 0; i < HLL_REGISTERS; i++) {
+                h.ranks[i] = (uint8_t)(lowest + (i / 700 % 2 == 0 ? random_below(&random, spread) : 0));
+                sum += ldexp(1, -h.ranks[i]);
+            }
+            const double expected = 0.721347520444481703680 * HLL_REGISTERS * HLL_REGISTERS / sum;
+            assert_int_equal(hll_estimate(&h), llround(expected));
+        }
+    }
+    for (uint32_t index = 0; index < HLL_REGISTERS; index += 17) {
+        struct hll h = { 0 };
+        h.ranks[index] = (uint8_t)(1 + index % HLL_RANK_MAX);
+        h.ranks[index ^ 1] = 1;
+        assert_int_equal(hll_estimate(&h), 2);
+    }
+}
+
 static void test_partitioned_nodes_converge_to_the_union(void **state)
 {
     (void)state;
@@ -182,6 +210,38 @@ static void test_the_cached_count_follows_each_add(void **state)
         if (i % 8 == 0) assert_everywhere(&all);
     }
     assert_everywhere(&all);
+}
+
+/* True if the sketch has changed. */
+static bool pfmerge(struct node *n, const struct hll *sketch)
+{
+    const struct key_ref key = key_on(n, "k");
+    struct read_result reading;
+    bool has_changed;
+    assert_ok(keyspace_hll_write(n->keyspace, &key, &(struct hll_write){ .sketch = sketch }, &has_changed, &reading));
+    return has_changed;
+}
+
+static void test_a_merge_writes_only_the_higher_registers(void **state)
+{
+    (void)state;
+    struct random random;
+    random_init(&random, 1);
+    struct hll all = { 0 };
+    for (uint32_t turn = 0; turn < 15; turn++) {
+        struct hll more = { 0 };
+        for (uint32_t i = 0; i < 2u << turn; i++) {
+            const uint64_t index = random_below(&random, HLL_REGISTERS);
+            more.ranks[index] = (uint8_t)(1 + random_below(&random, i % 50 == 0 ? HLL_RANK_MAX : 15));
+        }
+        for (uint32_t i = 0; i < HLL_REGISTERS; i++) hll_raise(&all.ranks[i], more.ranks[i]);
+        assert_true(pfmerge(&cluster.nodes[turn % 3], &more));
+        assert_everywhere(&all);
+        const uint64_t entries = a->seq + b->seq + c->seq;
+        for (struct node *n = a; n <= c; n++) assert_false(pfmerge(n, &more) || pfmerge(n, &all));
+        cluster_sync(&cluster);
+        assert_int_equal(a->seq + b->seq + c->seq, entries);
+    }
 }
 
 static int64_t digest(struct node *n)
@@ -223,6 +283,10 @@ static void test_a_late_extension_revives_an_expired_sketch(void **state)
     for (uint32_t i = 0; i < HLL_REGISTERS; i++) hll_raise(&all.ranks[i], recreated.ranks[i]);
     assert_everywhere(&all);
     assert_false(pfadd(b, 55, 56, 1, &extended)); /* but it now lasts as long as the key */
+    struct hll merged = { 0 };
+    hll_add(&merged, bytes_of(&(uint32_t){ 57 }, sizeof(uint32_t)));
+    hll_add(&extended, bytes_of(&(uint32_t){ 57 }, sizeof(uint32_t)));
+    assert_false(pfmerge(b, &merged)); /* likewise */
     cluster.now_us += 3 * SECOND_US;
     assert_everywhere(&extended);
     cluster.now_us += 4 * SECOND_US;
@@ -402,8 +466,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_chunk_holds_the_maximum_of_the_written_ranks),
         cmocka_unit_test(test_saturated_registers_have_an_estimate),
+        cmocka_unit_test(test_the_estimate_counts_every_register),
         WITH_CLUSTER(test_partitioned_nodes_converge_to_the_union),
         WITH_CLUSTER(test_the_cached_count_follows_each_add),
+        WITH_CLUSTER(test_a_merge_writes_only_the_higher_registers),
         WITH_CLUSTER(test_the_digest_covers_the_values_of_all_replicas),
         WITH_CLUSTER(test_a_late_extension_revives_an_expired_sketch),
         WITH_CLUSTER(test_an_add_after_an_unseen_deletion_brings_nothing_back),
