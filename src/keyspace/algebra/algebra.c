@@ -9,6 +9,7 @@
 #include "base/alloc.h"
 #include "keyspace/algebra/replacement.h"
 #include "keyspace/keys/copy_intent.h"
+#include "keyspace/keys/member_scan.h"
 #include "keyspace/sorted_set/open_set.h"
 #include "keyspace/sorted_set/range_snapshot.h"
 #include "keyspace/store/memory_usage.h"
@@ -22,6 +23,18 @@ struct source {
     double weight;
     uint32_t length, stored; /* when the command began: members that exist, and those with the deleted ones */
     uint32_t position;       /* in its arguments */
+    uint64_t opened_in;      /* the step during which the following fields are valid */
+    struct open_key open;
+    const struct collection *collection;
+    enum key_type type;
+    bool is_readable; /* it exists, and has an accepted type */
+};
+
+/* The size of an intersection, found without storing its members. */
+struct tally {
+    uint32_t count;
+    uint32_t members_freed; /* of the scanned source's stripe, in the last step */
+    enum key_type type;     /* of that source, likewise */
 };
 
 struct combiner {
@@ -31,11 +44,13 @@ struct combiner {
     struct buffer keys;      /* the names of the sources and the target */
     struct stripe **stripes; /* of those, each once and in the order of locking */
     uint32_t stripes_count;
+    uint64_t steps; /* that have begun */
 
     uint32_t scanned;                /* how many of the sources */
     uint32_t source, cursor;         /* the position of the scan */
     struct range_snapshot *snapshot; /* replaces the scan of a source that has a range */
     struct member_table result, excluded;
+    struct tally tally; /* replaces the result while what.only_counts is set */
     bool is_ordered;
 
     struct key_ref target;
@@ -50,8 +65,9 @@ struct step {
     uint64_t commit;
 };
 
-static struct step step_begin(const struct combiner *c, int64_t budget)
+static struct step step_begin(struct combiner *c, int64_t budget)
 {
+    c->steps++;
     for (uint32_t i = 0; i < c->stripes_count; i++) spinlock_take(&c->stripes[i]->lock);
     return (struct step){ keyspace_view(c->k, c->stripes[0]), budget, 0 };
 }
@@ -62,13 +78,24 @@ static void step_end(const struct combiner *c, const struct step *step, uint64_t
     if (step->commit > *commit) *commit = step->commit;
 }
 
-static struct open_key step_open(const struct combiner *c, struct step *step, const struct key_ref *key,
-                                 struct read_result *ret_reading)
+static struct read_result source_open(const struct combiner *c, struct step *step, struct source *source)
 {
-    const struct open_key o = key_open(c->k, key, step->by);
-    key_read(&o, ret_reading);
-    if (ret_reading->commit > step->commit) step->commit = ret_reading->commit;
-    return o;
+    struct read_result key;
+    source->opened_in = c->steps;
+    source->open = key_open(c->k, &source->key, step->by);
+    key_read(&source->open, &key);
+    if (key.commit > step->commit) step->commit = key.commit;
+    source->collection = key_collection(&source->open);
+    source->type = key.type;
+    source->is_readable = key.exists && combination_accepts(&c->what, key.type);
+    return key;
+}
+
+/* Opens it on its first use in a step. */
+static bool source_is_readable(const struct combiner *c, struct step *step, struct source *source)
+{
+    if (source->opened_in != c->steps) (void)source_open(c, step, source);
+    return source->is_readable;
 }
 
 /* Gathering the result */
@@ -84,29 +111,34 @@ static double aggregate(enum score_aggregate how, double so_far, double score)
     return (how == AGGREGATE_MIN ? score < so_far : score > so_far) ? score : so_far;
 }
 
-/* False if the member does not exist. */
-static bool read_score(const struct open_key *o, const struct key_member *m, struct step *step, double *ret_score)
+/* False if the member does not exist. If its score is not needed and the reply has no write to wait for, the member's
+ * group tells that, as it does for the length of the collection. */
+static bool read_score(const struct combiner *c, struct step *step, const struct source *source, uint32_t cell,
+                       double *ret_score)
 {
-    if (m->cell == 0 || !member_score(o->s, m->cell, o->by, ret_score, &step->commit)) return false;
-    if (m->type == KEY_SET) *ret_score = 1;
-    return true;
+    if (cell == 0) return false;
+    const struct cell *member = stripe_cell(source->open.s, cell);
+    const bool needs_score = source->type == KEY_SORTED_SET && (c->is_ordered || c->page);
+    const bool exists = needs_score || member->pending || source->collection->is_ungrouped
+                            ? member_score(source->open.s, cell, step->by, ret_score, &step->commit)
+                            : collection_group(source->collection, member).state < GROUP_ENDED;
+    if (!needs_score) *ret_score = 1;
+    return exists;
 }
 
-static bool look_up(const struct combiner *c, struct step *step, const struct source *source, struct bytes name,
+static bool look_up(const struct combiner *c, struct step *step, struct source *source, struct bytes name,
                     double *ret_score)
 {
-    struct read_result key;
-    const struct open_key o = step_open(c, step, &source->key, &key);
     step->budget--;
-    if (!key.exists || !combination_accepts(&c->what, key.type)) return false;
-    const struct key_member m = key_member_find(&o, key.type, name);
-    return read_score(&o, &m, step, ret_score);
+    if (!source_is_readable(c, step, source)) return false;
+    const struct key_member m = key_member_find(&source->open, source->type, name);
+    return read_score(c, step, source, m.cell, ret_score);
 }
 
 /* Whether the sources that are not scanned leave the member in the result. */
 static bool passes_lookups(const struct combiner *c, struct step *step, struct bytes name, double *score)
 {
-    for (const struct source *source = c->sources + c->scanned; source < c->sources + c->what.count; source++) {
+    for (struct source *source = c->sources + c->scanned; source < c->sources + c->what.count; source++) {
         double other = 0;
         const bool is_found = look_up(c, step, source, name, &other);
         if (is_found != (c->what.kind == COMBINE_INTERSECTION)) return false;
@@ -117,31 +149,54 @@ static bool passes_lookups(const struct combiner *c, struct step *step, struct b
 
 static enum err take_member(struct combiner *c, struct step *step, struct bytes name, double score)
 {
-    if (c->excluded.by_name.count > 0 && member_table_find(&c->excluded, name)) return ERR_OK;
+    double *so_far;
+    if (member_table_has(&c->excluded, name)) return ERR_OK;
     if (c->what.kind == COMBINE_DIFFERENCE && c->source + 1 < c->scanned)
-        return member_table_add(&c->excluded, name, 0);
+        return member_table_add(&c->excluded, name, 0, &so_far);
     score = zero_if_nan(score * c->sources[c->source].weight);
     if (!passes_lookups(c, step, name, &score)) return ERR_OK;
-    double *so_far = member_table_find(&c->result, name);
-    if (!so_far) return member_table_add(&c->result, name, score);
-    if (c->what.kind == COMBINE_UNION) *so_far = aggregate(c->what.aggregate, *so_far, score);
-    return ERR_OK;
+    if (c->what.only_counts) {
+        c->tally.count++;
+        return ERR_OK;
+    }
+    const enum err err = member_table_add(&c->result, name, score, &so_far);
+    if (so_far && c->what.kind == COMBINE_UNION) *so_far = aggregate(c->what.aggregate, *so_far, score);
+    return err;
+}
+
+static uint32_t result_count(const struct combiner *c)
+{
+    return c->tally.count + member_table_count(&c->result);
 }
 
 static bool is_gathered(const struct combiner *c)
 {
     const uint64_t max = c->what.members_max;
-    return c->source == c->scanned || (max > 0 && member_table_count(&c->result) >= max);
+    return c->source == c->scanned || (max > 0 && result_count(c) >= max);
+}
+
+/* A member that is removed and added again between two steps can get a later cell, and be scanned twice. If that is
+ * possible, the scan starts again and stores the names, which finds such duplicates. */
+static void validate_tally(struct combiner *c, const struct source *scanned)
+{
+    const struct tally now = { c->tally.count, scanned->open.s->members_freed, scanned->type };
+    const bool is_valid = c->cursor == 0 || (now.members_freed == c->tally.members_freed && now.type == c->tally.type);
+    c->tally = now;
+    if (is_valid) return;
+    c->what.only_counts = false;
+    c->tally.count = c->cursor = 0;
 }
 
 static enum err scan_source(struct combiner *c, struct step *step)
 {
-    struct read_result key;
-    const struct open_key o = step_open(c, step, &c->sources[c->source].key, &key);
-    const bool is_readable = key.exists && combination_accepts(&c->what, key.type);
-    for (struct key_member m; is_readable && key_member_scan(&o, &c->cursor, &m);) {
+    struct source *source = &c->sources[c->source];
+    const bool is_readable = source_is_readable(c, step, source);
+    if (c->what.only_counts) validate_tally(c, source);
+    struct member_scan scan;
+    member_scan_init(&scan, &source->open, source->type);
+    for (struct key_member m; is_readable && member_scan_next(&scan, &c->cursor, &m);) {
         double score;
-        const bool exists = m.type == key.type && read_score(&o, &m, step, &score);
+        const bool exists = m.type == source->type && read_score(c, step, source, m.cell, &score);
         if (exists && take_member(c, step, m.name, score) != ERR_OK) return ERR_NOMEM;
         if (--step->budget <= 0 || is_gathered(c)) return ERR_OK;
     }
@@ -156,8 +211,9 @@ static enum err scan_snapshot(struct combiner *c, struct step *step)
     enum err err = c->snapshot->has_failed ? ERR_NOMEM : ERR_OK;
     for (; err == ERR_OK && step->budget > 0 && range_snapshot_has_more(c->snapshot); step->budget--) {
         struct order_item item;
+        double *existing;
         if (range_snapshot_take(c->snapshot, &item))
-            err = member_table_add(&c->result, cell_stored_bytes(stripe_cell(s, item.id)), item.score);
+            err = member_table_add(&c->result, cell_stored_bytes(stripe_cell(s, item.id)), item.score, &existing);
     }
     if (!range_snapshot_has_more(c->snapshot)) c->source++;
     return err;
@@ -180,12 +236,11 @@ static enum err survey_sources(struct combiner *c, const struct combination *wha
 {
     *ret_found = 0;
     for (struct source *source = c->sources; source < c->sources + what->count; source++) {
-        struct read_result key;
-        const struct open_key o = step_open(c, step, &source->key, &key);
+        const struct read_result key = source_open(c, step, source);
         *ret_found += key.exists;
         if (key.exists && !combination_accepts(what, key.type)) return ERR_WRONG_TYPE;
         source->length = key.exists ? (uint32_t)key.value : 0;
-        source->stored = key.exists ? cell_set_count(&key_collection(&o)->members) : 0;
+        source->stored = key.exists ? cell_set_count(&source->collection->members) : 0;
     }
     return ERR_OK;
 }
@@ -244,6 +299,7 @@ static struct combiner *combiner_new(struct keyspace *k, const struct combinatio
 {
     REQUIRE(what->count > 0 && (what->type == KEY_SORTED_SET || what->type == KEY_SET));
     REQUIRE(!what->range || (what->count == 1 && what->type == KEY_SORTED_SET));
+    REQUIRE(!what->only_counts || (what->kind == COMBINE_INTERSECTION && !target));
     struct combiner *c = mem_alloc(sizeof *c);
     if (!c) return NULL;
     *c = (struct combiner){ .k = k, .what = *what, .result.k = k, .excluded.k = k };
@@ -310,7 +366,7 @@ enum err combiner_step(struct combiner *c, uint64_t *commit)
 uint32_t combiner_count(const struct combiner *c)
 {
     REQUIRE(is_gathered(c));
-    return member_table_count(&c->result);
+    return result_count(c);
 }
 
 struct member_value combiner_member(const struct combiner *c, uint32_t index)

@@ -29,6 +29,7 @@ struct combination {
     uint32_t count;                   /* at least 1 */
     uint64_t members_max;             /* of the result; 0: no limit */
     const struct sorted_range *range; /* unless NULL, the part to take of the only source, which is a sorted set */
+    bool only_counts;                 /* for reading an intersection: the caller does not need its members */
 };
 
 static inline bool combination_accepts(const struct combination *what, enum key_type type)
@@ -46,10 +47,11 @@ struct combine_outcome {
 
 struct combiner;
 
-/* Begins. The combiner copies what it needs of *what. With is_ordered, its result is by score and then by name. */
+/* Begins. The combiner copies what it needs of *what. With is_ordered, its result is by score and then by name;
+ * otherwise its scores mean nothing. */
 MUST_USE enum err keyspace_combine(struct keyspace *k, const struct combination *what, bool is_ordered,
                                    struct combine_outcome *ret_outcome, struct combiner **ret_combiner);
-/* About a millisecond of work; raises *commit. ERR_PARTIAL: call again. ERR_OK: the result is complete. */
+/* Up to about a millisecond of work; raises *commit. ERR_PARTIAL: call again. ERR_OK: the result is complete. */
 MUST_USE enum err combiner_step(struct combiner *c, uint64_t *commit);
 /* Of a complete result. The name is a view of the combiner. */
 uint32_t combiner_count(const struct combiner *c);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* member_table: distinct names with scores, outside any stripe. It is indexed by trees, which unlike a hash table never
- * pause to grow. Private to this folder. */
+/* member_table: distinct names with scores, outside any stripe. It finds names by linear hashing, which adds one bucket
+ * with each member, and so never pauses to rehash them all. Private to this folder. */
 #ifndef QUIPU_KEYSPACE_ALGEBRA_MEMBER_TABLE_H
 #define QUIPU_KEYSPACE_ALGEBRA_MEMBER_TABLE_H
 
@@ -11,7 +11,7 @@
 struct member_table {
     const struct keyspace *k; /* for its seeded hash function */
     struct buffer rows, names;
-    struct order_tree by_name;  /* with a hash code in place of the score */
+    uint32_t count;
     struct order_tree by_score; /* the rows that member_table_sort has reached */
 };
 
@@ -19,13 +19,13 @@ void member_table_release(struct member_table *t);
 
 static inline uint32_t member_table_count(const struct member_table *t)
 {
-    return t->by_name.count;
+    return t->count;
 }
 
-/* The member's score, or NULL. The caller may change it until the next addition, unless sorting has begun. */
-double *member_table_find(const struct member_table *t, struct bytes name);
-/* The name is not in the table, and the score is not NaN. */
-MUST_USE enum err member_table_add(struct member_table *t, struct bytes name, double score);
+bool member_table_has(const struct member_table *t, struct bytes name);
+/* Adds the member unless the table has its name. The score is not NaN. *ret_existing is NULL for a new member, or else
+ * the score in the table, which the caller may change until the next addition. */
+MUST_USE enum err member_table_add(struct member_table *t, struct bytes name, double score, double **ret_existing);
 /* Sorts up to members_max more by score and name. ERR_PARTIAL: call again. */
 MUST_USE enum err member_table_sort(struct member_table *t, uint32_t members_max);
 /* In the sorted order, or else in that of addition. The name is valid until the next addition. */

@@ -15,7 +15,7 @@ static enum err clear_target(struct replacement *r, struct open_key *target, uin
 {
     enum err err = key_assign(target, &(struct assign_request){ .kind = ASSIGN_DELETE });
     for (struct key_member m; err == ERR_OK && key_member_next(target, &r->cursor, &m);) {
-        if (m.type != r->type || !member_table_find(r->members, m.name)) err = key_member_delete(target, &m);
+        if (m.type != r->type || !member_table_has(r->members, m.name)) err = key_member_delete(target, &m);
         if (--*budget == 0) return err;
     }
     r->phase = REPLACEMENT_WRITING;

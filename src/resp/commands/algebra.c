@@ -152,6 +152,7 @@ static void combine(struct resp_session *s, const struct request *q, enum combin
     struct command_context *context = &s->context;
     const bool is_set = q->command->categories & CATEGORY_SET;
     struct call call = { .combination = { .kind = kind, .type = is_set ? KEY_SET : KEY_SORTED_SET } };
+    call.combination.only_counts = only_counts;
     call.output = only_counts ? OUTPUT_SIZE : is_set ? OUTPUT_SET : OUTPUT_ORDERED;
     if (q->command->traits & TRAIT_STORES_RESULT) call.output = OUTPUT_STORED;
     if (!read_count(s, q, &call)) return;

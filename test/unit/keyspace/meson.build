@@ -14,6 +14,7 @@ unit_tests = {
   'order_tree': { 'link': keyspace, 'threaded': false },
   'budget_index': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'sorted_set': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
+  'algebra': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'partitions': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'values': { 'link': [keyspace_cluster, keyspace], 'threaded': false, 'needs': counts_allocations },
   'gate': { 'link': keyspace, 'threaded': true },
