@@ -141,3 +141,19 @@ def test_large_meters_share_a_page(cluster):
             assert http.post("/v1/records", events).status == 200
     pages = pages_of(http, f"/v1/meters?from={start}")
     assert [[meter["total"] for meter in page["meters"]] for page in pages] == [[17_000] * 3]
+
+
+def test_keys_with_a_prefix_are_found_among_members_and_other_databases(cluster):
+    node = cluster.start(1, "--data-dir", "none")[0]
+    client = node.redis()
+    for i in range(40):
+        client.hset(f"a:hash:{i}", mapping={f"a:{field}": 1 for field in range(30)})
+        client.mset({f"a:{i}": i, f"b:{i}": "text"})
+    client.delete("a:0", "a:hash:0")
+    node.redis(db=1).mset({"a:other": 1})
+    node.redis(db=1).hset("a:hash:other", "f", 1)
+    counters, hashes = ({f"{prefix}{i}".encode() for i in range(1, 40)} for prefix in ("a:", "a:hash:"))
+    assert sorted(client.keys("a:*")) == sorted(client.scan_iter("a:*", count=7)) == sorted(counters | hashes)
+    assert sorted(client.keys("a:h[a]sh:*")) == sorted(hashes)
+    assert client.keys("a:39") == [b"a:39"]
+    assert sorted(node.redis(db=1).keys("a:*")) == [b"a:hash:other", b"a:other"]

@@ -63,9 +63,11 @@ static uint32_t list_next_counters(struct keyspace *k, struct walk *walk, uint32
         if (!cell_is_in_collection(stripe_cell(s, first + i))) cell_prefetch_heap(s, stripe_cell(s, first + i));
     }
     for (uint32_t i = 0; i < count; i++) {
-        struct listed *l = &list->keys[list->count];
-        if (!cell_is_in_collection(stripe_cell(s, first + i)) && read_counter(k, s, first + i, l))
-            list->count += list_matches(list, l->db, bytes_of(l->name, l->name_len));
+        const struct cell *c = stripe_cell(s, first + i);
+        if (cell_is_free(c) || cell_is_in_collection(c)) continue;
+        const struct name_parts parts = cell_name_parts(s, c);
+        if (list_matches(list, parts.db, parts.key))
+            list->count += read_counter(k, s, first + i, &list->keys[list->count]);
     }
     spinlock_give(&s->lock);
     WORK(VISIT, count);
@@ -78,12 +80,15 @@ static uint32_t list_next_counters(struct keyspace *k, struct walk *walk, uint32
 static void list_next_collection(struct keyspace *k, struct walk *walk, struct key_list *list)
 {
     struct stripe *s = &k->stripes[walk->stripe];
-    struct listed *l = &list->keys[list->count];
     spinlock_take(&s->lock);
-    if ((walk->cell & ~CELL_IS_COLLECTION) >= stripe_index(k, s)->used)
+    const struct key_index *x = stripe_index(k, s);
+    if ((walk->cell & ~CELL_IS_COLLECTION) >= x->used) {
         *walk = (struct walk){ walk->stripe + 1, CELL_IS_COLLECTION };
-    else if (read_collection(k, s, ++walk->cell, l))
-        list->count += list_matches(list, l->db, bytes_of(l->name, l->name_len));
+    } else {
+        const struct collection *coll = index_at(x, ++walk->cell & ~CELL_IS_COLLECTION);
+        if (coll && list_matches(list, coll->db, collection_key(coll).name))
+            list->count += read_collection(k, s, walk->cell, &list->keys[list->count]);
+    }
     spinlock_give(&s->lock);
 }
 

@@ -3,6 +3,7 @@
 #include "resp/commands/scan.h"
 
 #include "base/random.h"
+#include "command/glob.h"
 #include "command/listing.h"
 #include "command/scan.h"
 #include "resp/commands/sets.h"
@@ -310,7 +311,7 @@ void scan_zscan(struct resp_session *s, const struct request *q)
 static bool keys_slice(struct resp_session *s)
 {
     struct incremental *c = &s->incremental;
-    struct key_scan keys = { .cursor = c->walk, .cells_left = SLICE_CELLS };
+    struct key_scan keys = { .cursor = c->walk, .prefix = glob_prefix(c->filter.pattern), .cells_left = SLICE_CELLS };
     const bool has_more = match_names(s, &keys, INT64_MAX, TYPE_ANY);
     c->walk = keys.cursor;
     if (has_more && !glob_filter_has_failed(&c->filter)) return false;
