@@ -82,6 +82,30 @@ def test_meters_round_trip_twice(node, load):
     assert b"retention" in too_old.stderr and usage() == before
 
 
+def test_meters_that_are_read_together_keep_their_own_buckets_and_ids(node, load):
+    client, now_ms = node.redis(), int(time.time() * 1000)
+    events = {f"m{i}": 6000 if i in (7, 8) else 1 + i % 3 for i in range(200)}  # two need several pages of ids
+
+    def record_all():
+        pipeline = client.pipeline(transaction=False)
+        for name, count in events.items():
+            for i in range(count):
+                pipeline.execute_command("QUIPU.RECORD", name, name[1:], "AT", now_ms - i * 60000, "ID", f"{name}-{i}")
+        pipeline.execute()
+
+    def totals():
+        return dict(line.split("\t") for line in out("usage", "--last", "7d", node=node).splitlines())
+
+    record_all()
+    text = out("export", node=node).encode()
+    client.flushall()
+    assert load(text).stderr == b""
+    expected = {name: str(int(name[1:]) * count) for name, count in events.items()}
+    assert totals() == expected
+    record_all()
+    assert totals() == expected
+
+
 def test_types_narrow_an_export(node):
     client = node.redis()
     fill(client)

@@ -3,6 +3,7 @@
 
 #define GROUP_FIELDS 1000
 #define MEMBER_MEMORY_BYTES_MAX 2048 /* Redis's memory for a member of NAME_BYTES_MAX, with a margin */
+#define METER_BYTES_PER_FIELD 256    /* no command counts a meter's fields, so its memory stands for them */
 #define FIELD_WITHOUT_TTL (-1)
 #define SKIP_LONG_FIELD "hash with a field name over 1024 bytes"
 #define SKIP_LONG_MEMBER "set or sorted set with a member over 1024 bytes"
@@ -43,11 +44,16 @@ static int64_t read_length(struct pipeline *p)
     return reply && reply->type == REDIS_REPLY_INTEGER ? reply->integer : -1;
 }
 
+static bool asks_memory(const struct collection_reader *r)
+{
+    return !r->is_quipu || r->type == DATA_METER;
+}
+
 static void request_size(const struct collection_reader *r, const struct scanned_collection *key)
 {
     struct pipeline *p = r->server;
     if (commands[r->type].length) pipeline_key_command(p, commands[r->type].length, 1, key->name);
-    if (r->is_quipu) return;
+    if (!asks_memory(r)) return;
     pipeline_command(p, "MEMORY", 4);
     pipeline_text(p, "USAGE");
     pipeline_bytes(p, key->name);
@@ -60,7 +66,8 @@ static void request_size(const struct collection_reader *r, const struct scanned
 static void read_size(const struct collection_reader *r, struct scanned_collection *key)
 {
     key->length = commands[r->type].length ? read_length(r->server) : -1;
-    key->bytes = r->is_quipu ? 0 : read_length(r->server);
+    key->bytes = asks_memory(r) ? read_length(r->server) : 0;
+    if (r->type == DATA_METER && key->bytes >= 0) key->length = 1 + key->bytes / METER_BYTES_PER_FIELD;
     if (r->may_evict && r->type != DATA_HASH && key->length >= 0 && key->bytes > REPLY_BYTES_WANTED &&
         (key->bytes - REPLY_BYTES_WANTED) / MEMBER_MEMORY_BYTES_MAX > key->length)
         skip(key, SKIP_HUGE_MEMBER);

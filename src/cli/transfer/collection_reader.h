@@ -32,7 +32,7 @@ struct scanned_collection {
     int64_t longest_ttl_ms; /* of the fields that expire */
 
     int64_t length;    /* in members; -1: not known */
-    int64_t bytes;     /* in the memory of Redis; -1: not known */
+    int64_t bytes;     /* in the server's memory; -1: not known */
     redisReply *reply; /* the field names, then the current page */
 };
 
