@@ -18,7 +18,8 @@
 #define SCAN_CELLS_MAX 16384u /* per SCAN, regardless of COUNT and of how few keys it finds */
 
 #define SCAN_REPLY_BYTES (4u << 20) /* a member scan stops once its reply is this large */
-/* A scan reads each member twice, including those that are deleted or do not match. */
+#define BATCHED_REPLY_BYTES (64u << 10)
+/* A scan may read each member twice, including those that are deleted or do not match. */
 #define SCAN_READ_MEMBERS_MAX (3 * SCAN_CELLS_MAX)
 #define SCAN_READ_BYTES_MAX (3 * SCAN_REPLY_BYTES)
 #define WHOLE_MEMBERS_MAX 128 /* Redis returns a collection of this size whole, whatever the COUNT */
@@ -200,7 +201,15 @@ struct scan_format {
     enum err (*match_all)(struct resp_session *s, struct key key);
 };
 
-/* Reads a large collection one member at a time, so that it can stop when a slow pattern has used up the slice. */
+/* One member at a time lets a scan stop when a slow pattern has used up the slice, or the reply is large. Without a
+ * pattern, it starts with batches: each holds at most a slice of text, so the reply hardly exceeds its limit. */
+static uint32_t members_to_read(const struct glob_filter *filter, int64_t left)
+{
+    const bool reads_batch =
+        bytes_equal(filter->pattern, bytes_of_text("*")) && filter->found.len < BATCHED_REPLY_BYTES;
+    return reads_batch ? (uint32_t)lesser((uint64_t)left, WHOLE_MEMBERS_MAX) : 1;
+}
+
 static enum err match_members(struct resp_session *s, struct key key, const struct scan *scan,
                               const struct scan_format *format, bool is_whole)
 {
@@ -211,7 +220,8 @@ static enum err match_members(struct resp_session *s, struct key key, const stru
     if (err != ERR_OK) return err;
     do {
         struct read_result reading;
-        err = command_scan_members(&s->context, key, format->type, is_whole ? WHOLE_MEMBERS_MAX : 1, &page, &reading);
+        const uint32_t count = is_whole ? WHOLE_MEMBERS_MAX : members_to_read(filter, left);
+        err = command_scan_members(&s->context, key, format->type, count, &page, &reading);
         for (struct member_value member; err == ERR_OK && member_page_next(&page, &member); left--)
             format->match(filter, &member);
     } while (err == ERR_OK && page.cursor > 0 && page.count > 0 && left > 0 && !glob_filter_must_yield(filter) &&
