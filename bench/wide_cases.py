@@ -143,6 +143,34 @@ BACKUPS = Input("backups", "counters, and as many hashes", (1_000, 100_000), [
     Case("SELECT 1; SET only 1; FLUSHDB; SELECT 0", count_max=100),
 ])
 
+MEMBERS = Input("members", "hashes of 50 fields beside one counter", (100, 10_000), [
+    "HSET user:{i}" + "".join(f" field-{field} {{r}}" for field in range(50)), "SET rare:1 1"], [
+    Case("KEYS rare:*", LINEAR),
+    Case("GET /v1/counters", LINEAR, peer="KEYS rare:*"),
+    Case("$ quipu list --types all", LINEAR, peer=REDIS_CLI + " --scan", expect="rare:1"),
+    Case("RANDOMKEY"),
+])
+
+DELETED = Input("deleted", "keys and members that were just deleted", (500, 50_000), [
+    "SET gone:{i} 1; DEL gone:{i}", "HSET h gone:{i} 1 kept 1; HDEL h gone:{i}",
+    "SADD s gone:{i} kept; SREM s gone:{i}", "ZADD z {i} gone:{i} 0 kept; ZREM z gone:{i}"], [
+    Case("RANDOMKEY"),
+    Case("HGETALL h"),
+    Case("HRANDFIELD h"),
+    Case("SRANDMEMBER s"),
+    Case("ZRANGE z 0 -1"),
+    Case("KEYS *"),
+])
+
+LONG_NAMES = Input("long-names", "bytes in a name", (10, 1_000), ["INCR {text}", "HINCRBY h {text} 1"], [
+    Case("GET {text}", LINEAR),
+    Case("INCR {r}{text}", LINEAR),
+    Case("HINCRBY h {r}{text} 1", LINEAR),
+    Case("HINCRBY h{text} {r} 1", LINEAR),
+    Case("QUIPU.LIMIT l{r}{text} 1000000 1h", LINEAR, peer=f"EVAL {LIMITER} 1 l{{r}}{{text}}", expect=ADMITTED),
+    Case("GET /v1/counters/{text}", LINEAR, peer="GET {text}"),
+])
+
 BATCHES = Input("batches", "items in a request", (10, 1_000), [
     "SET k:{i} {r}", "HSET h f{i} {r}", "ZADD z {r} m{i}", "SADD s m{i}"], [
     Case("MGET <<k:{j}>>", LINEAR),
@@ -167,6 +195,9 @@ BATCHES = Input("batches", "items in a request", (10, 1_000), [
     Case('POST /v1/increments [<<{"name":"k:{j}","delta":2}>>]', LINEAR, peer="<<INCRBY k:{j} 2;>>"),
     Case('POST /v1/records [<<{"name":"m:{j}","amount":{amount},"id":"e{i}-{j}"}>>]', LINEAR,
          peer="<<QUIPU.RECORD m:{j} {amount} ID e{i}-{j};>>"),
+    Case('POST /v1/records [<<{"name":"late:{i}","amount":{amount},"at":{past},"id":"e{j}"}>>]', LINEAR,
+         peer="<<QUIPU.RECORD late:{i} {amount} AT {past} ID e{j};>>"),
+    Case("MULTI; <<QUIPU.LIMIT l:{j} 1000000 1h;>> EXEC", LINEAR, peer="<<QUIPU.LIMIT l:{j} 1000000 1h;>>"),
     Case('POST /v1/redis/pipeline [<<["INCR","k:{j}"]>>]', LINEAR, peer="<<INCR k:{j};>>"),
     Case('POST /v1/redis/multi-exec [<<["INCR","k:{j}"]>>]', LINEAR, peer="MULTI; <<INCR k:{j};>> EXEC"),
     Case('POST /v1/keys/s:{i}/members {"type":"set","members":[<<"m{j}">>]}', LINEAR, peer="SADD s:{i} <<m{j}>>"),
@@ -266,8 +297,14 @@ SETS = Input("sets", "members in a set or HyperLogLog", (200, 20_000), [
     Case("QUIPU.PFDUMP monday", peer="GET monday"),
 ])
 
+FILL = "$ redis-cli -e -h 127.0.0.1 -p {peer_port} -i 0.003"  # each request opens a bucket, in another millisecond
+
 LIMITS = Input("limits", "clients of a rate limit, and requests of one client", (1_000, 100_000), [
-    "QUIPU.LIMIT client:{i} 1000000 1h", "QUIPU.LIMIT busy 1000000000 1h", "QUIPU.LIMIT full {n} 1h COST {n}"], [
+    "QUIPU.LIMIT client:{i} 1000000 1h", "QUIPU.LIMIT busy 1000000000 1h", "QUIPU.LIMIT full {n} 1h COST {n}",
+    FILL + " -r 9 QUIPU.LIMIT filled 10000000 1h COST 1000000",
+    FILL + " -r 22 QUIPU.LIMIT crowded 10 1h FORCE"], [
+    Case("QUIPU.LIMIT filled 10000000 1h", peer=f"EVAL {LIMITER} 1 filled", expect=ADMITTED),
+    Case("QUIPU.LIMIT crowded 10 1h", peer=f"EVAL {LIMITER} 1 crowded", expect=r"\*3\r\n:0"),
     Case("QUIPU.LIMIT client:{r} 1000000 1h", peer=f"EVAL {LIMITER} 1 client:{{r}}", expect=ADMITTED),
     Case("QUIPU.LIMIT new:{i} 100 1m", peer=f"EVAL {LIMITER} 1 new:{{i}}", expect=ADMITTED),
     Case("QUIPU.LIMIT busy 1000000000 1h", peer=f"EVAL {LIMITER} 1 busy", expect=ADMITTED),
@@ -324,6 +361,7 @@ BUDGET_STEPS = [
     Case("QUIPU.BUDGET INFO b"),
     Case("QUIPU.BUDGET HISTORY b LIMIT 50", LOG),
     Case("$ quipu budget get b"),
+    Case("$ quipu budget history b", LINEAR),
     Case("$ quipu export", LINEAR, expect="b:sums"),
     Case(CHARGE, LOG, expect="charged", count_max=100),
     Case(f"{RESERVE}; {SETTLE}", LOG, expect="settled", count_max=100),
@@ -359,6 +397,9 @@ BUDGET_EXPIRED = Input("budget-expired", "holds of a budget that have expired wi
 BUDGET_TOPUPS = Input("budget-topups", "top-ups of a budget with an allowance, each followed by a charge", (50, 5_000),
                       ["QUIPU.BUDGET SET b 10 month TZ Europe/Berlin", f"{TOPUP}; {CHARGE}", CREDIT], BUDGET_STEPS)
 
+BUDGET_EXPIRING = Input("budget-expiring", "top-ups of a budget that have a TTL", (10, 100),
+                        [CREDIT, "QUIPU.BUDGET TOPUP b promotion-{i} 1000 TTL_MS 86400{i}00"], BUDGET_STEPS)
+
 CUSTOMER = ("QUIPU.BUDGET SET c:{i} 1000000 month TZ Europe/Berlin; QUIPU.BUDGET TOPUP c:{i} first 50; "
             "QUIPU.BUDGET CHARGE c:{i} first-use {amount}")
 
@@ -375,6 +416,10 @@ BUDGETS = Input("budgets", "budgets", (100, 10_000), [CUSTOMER], [
     Case("QUIPU.BUDGET CHARGE c:{r} charge-{i} {amount}", expect="charged"),
     Case('PUT /v1/budgets/c:{r} {"allowance":1000{i},"period":"month"}', peer="QUIPU.BUDGET SET c:{r} 1000{i} month"),
     Case('POST /v1/budgets/new:{i}/import {"balance":5}', peer="QUIPU.BUDGET IMPORT new:{i} BALANCE 5", count_max=50),
+    Case("QUIPU.BUDGET CHARGE c:0 shared-{i} 1" + "".join(f" BUDGET c:{other}" for other in range(1, 16)),
+         peer="; ".join(f"QUIPU.BUDGET CHARGE c:{each} single-{{i}} 1" for each in range(16)), expect="charged"),
+    Case("$ quipu budget delete --match 'old{i}:*'", LINEAR, before="<<QUIPU.BUDGET TOPUP old{i}:{j} first 5;>>",
+         count_max=1),
     Case("QUIPU.BUDGET DELETE c:{i}", LOG, before=CUSTOMER, count_max=50),
     Case("DELETE /v1/budgets/c:{i}", LOG, before=CUSTOMER, peer="QUIPU.BUDGET DELETE c:{i}", count_max=50),
 ])
@@ -416,11 +461,12 @@ FILES = Input("files", "rows in a file", (500, 50_000), [], [
     Case("$ quipu record --file events.csv --name 'fixed-{i}' --replace --from {month_ago}", LINEAR,
          peer="$ quipu record --file events.csv --name 'plain-{i}'"),
     Case("$ quipu budget import budgets.csv --dry-run", LINEAR),
+    Case("$ quipu record --file events.csv --name 'each-{i}:{Id}'", LINEAR),
 ], files=(
     File("counters.csv", "name,value", "hits:{i},{r}"),
     File("counters.jsonl", "", '{"name":"hits:{i}","value":{r}}'),
     File("counters.txt", "", "INCRBY hits:{i} {r}"),
-    File("events.csv", "Customer,amount,time,id", "acme,{amount},{past},event-{i}"),
+    File("events.csv", "Customer,amount,time,Id", "acme,{amount},{past},event-{i}"),
     File("events.jsonl", "", '{"name":"usage:{r}","amount":{amount},"time":{past},"id":"event-{i}"}'),
     File("budgets.csv", "name,allowance,period,tz,balance", "c:{i},1000,month,Europe/Berlin,{amount}"),
 ))
@@ -490,9 +536,9 @@ SENTINEL = Input("sentinel", "counters on a node that serves Sentinel clients", 
     Case("GET /readyz/primary", peer="PING"),
 ], flags=("--sentinel", "counters"))
 
-INPUTS = [COUNTERS, BACKUPS, BATCHES, STRINGS, HASHES, SORTED_SETS, SETS, LIMITS, METER, METERS, BUDGET_CHARGES,
-          BUDGET_HOLDS, BUDGET_EXPIRED, BUDGET_TOPUPS, BUDGETS, LEDGER, LEDGER_BUSY, FILES, SUBSCRIBERS, PATTERNS,
-          WATCHERS, CLUSTER, ROUTING, SENTINEL]
+INPUTS = [COUNTERS, BACKUPS, MEMBERS, DELETED, LONG_NAMES, BATCHES, STRINGS, HASHES, SORTED_SETS, SETS, LIMITS, METER,
+          METERS, BUDGET_CHARGES, BUDGET_HOLDS, BUDGET_EXPIRED, BUDGET_TOPUPS, BUDGET_EXPIRING, BUDGETS, LEDGER,
+          LEDGER_BUSY, FILES, SUBSCRIBERS, PATTERNS, WATCHERS, CLUSTER, ROUTING, SENTINEL]
 
 # What has no case, and why. test_bench_wide.py requires a case for every other command group, route and subcommand.
 EXCLUDED = {
