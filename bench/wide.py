@@ -25,6 +25,7 @@ GROWTH_LIMIT = 2  # times the expected growth
 PEER_LIMIT = 3
 PIPELINE, SETUP_PIPELINE = 32, 200
 ROUNDS, ROUND_S = 3, 0.005  # a round repeats the request until it has taken this much CPU time
+ROUNDS_S_MAX = 0.25
 QUIET_S, QUIET_SHARE, QUIET_TRIES = 0.004, 0.1, 500
 FAILURES = (BenchError, OSError, http.client.HTTPException, subprocess.TimeoutExpired)
 
@@ -107,13 +108,16 @@ def time_round(client: Client, case: Case, request: str, count: int) -> float:
 
 
 def time_request(client: Client, case: Case, request: str) -> float:
-    """CPU seconds for one request: the median of some rounds, or a single round if that is long."""
+    """CPU seconds for one request: the median of some rounds, or of fewer if they are long."""
     client.reconnect()
     count = 1
-    while (seconds := time_round(client, case, request, count)) < ROUND_S and count < case.count_max:
-        count = min(case.count_max, math.ceil(count * 2 * ROUND_S / max(seconds, ROUND_S / 50)))
-    others = [time_round(client, case, request, count) for _ in range(ROUNDS - 1) if seconds < 50 * ROUND_S]
-    return median([seconds, *others]) / count
+    rounds: list[float] = []
+    while len(rounds) < ROUNDS and sum(rounds) < ROUNDS_S_MAX:
+        rounds.append(time_round(client, case, request, count))
+        if rounds[-1] < ROUND_S and count < case.count_max:  # also after a first request that was slower than the rest
+            count = min(case.count_max, math.ceil(count * 2 * ROUND_S / max(rounds[-1], ROUND_S / 50)))
+            rounds.clear()
+    return median(rounds) / count
 
 
 def measure(clients: Clients, case: Case) -> Cost:

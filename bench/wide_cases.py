@@ -328,7 +328,7 @@ METER = Input("meter", "events of a meter in 30 days", (200, 20_000), [
     Case("QUIPU.USAGE m {today} {tomorrow}", LOG),
     Case("QUIPU.USAGE m {month_ago} {tomorrow} STEP day", LINEAR),
     Case("QUIPU.USAGE m {month_ago} {tomorrow} STEP hour TZ Europe/Berlin", LINEAR),
-    Case("QUIPU.BUCKETS m 0 COUNT 100"),
+    Case("QUIPU.BUCKETS m 0", LINEAR),
     Case('POST /v1/meters/m/record {"amount":{amount}}', peer="QUIPU.RECORD m {amount}"),
     Case(f"GET /v1/meters/m?{MONTH}&step=hour", LINEAR, peer="QUIPU.USAGE m {month_ago} {tomorrow} STEP hour"),
     Case("DELETE /v1/meters/old:{i}", LINEAR, before="COPY m old:{i}", count_max=20),

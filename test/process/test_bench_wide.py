@@ -5,6 +5,7 @@ import json
 import re
 import subprocess
 import sys
+from types import SimpleNamespace
 
 import pytest
 
@@ -76,6 +77,17 @@ def test_a_failing_case_is_an_error_without_a_figure(wide, products, capsys, req
     ((4, 1), (4, 4), 1, ["peer"]), ((1, 1), (300, 50), 100, ["growth", "peer"])])
 def test_a_case_is_marked_for_each_limit_that_it_exceeds(wide, small, large, expected, limits):
     assert wide.exceeded_limits(wide.Cost(*small), wide.Cost(*large), expected) == limits
+
+
+def test_a_slow_first_request_does_not_end_the_calibration(wide, monkeypatch):
+    first_costs = [0.02]
+
+    def time_round(client, case, request, count):
+        return 0.001 + count * 0.00001 + (first_costs.pop() if first_costs else 0)
+
+    monkeypatch.setattr(wide, "time_round", time_round)
+    seconds = wide.time_request(SimpleNamespace(reconnect=lambda: None), wide.Case("PING"), "PING")
+    assert seconds == pytest.approx(0.00001, rel=0.25)
 
 
 def bench(*arguments):
