@@ -12,6 +12,7 @@ from bulk_events import EVENT_ROWS
 from cloud import CLOUD_ROWS
 from event_replication import EVENT_REPLICATION_ROWS
 from expired_holds import HOLD_ROWS
+from full_meters import FULL_METER_ROWS
 from ledger_export import LEDGER_ROWS
 from meters import METER_ROWS
 from mixed_traffic import TRAFFIC_ROWS
@@ -129,6 +130,7 @@ ROWS: list[Workload] = [
     Memory("memory-ttl", "counters with a TTL", setup=WITH_TTL),
     Memory("memory-cluster", "counters written on 3 nodes", CLUSTER),
     *METER_ROWS,
+    *FULL_METER_ROWS,
     *EVENT_REPLICATION_ROWS,
     *LIMIT_ROWS,
     FullSketches("memory-sketches", "large HyperLogLogs"),
