@@ -3,6 +3,7 @@ base_sources = files(
   'alloc.c',
   'alloc_array.c',
   'alloc_guard.c',
+  'bit_table.c',
   'bytes.c',
   'err.c',
   'lock.c',
