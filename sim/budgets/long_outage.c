@@ -21,7 +21,7 @@
 #define RETURN_MS 30000u
 #define ID_WINDOW_MS 5000u
 #define ID_MEMORY_BYTES (256u << 10)
-#define EVENT_METERS 10u
+#define EVENT_METERS 600u
 #define EVENT_ROUNDS 20u
 #define SPARE_BYTES (320u << 10) /* mostly for the pending writes of the largest commit, which a node keeps */
 
@@ -231,16 +231,17 @@ void scenario_ledger_in_long_outage(uint64_t seed, struct tally *tally)
 
 /* --- Events outside steps --- */
 
-/* The node may refuse these, since it cannot drop their ids. Each meter gets one in every minute of the last hour. */
+/* The node may refuse these, since it cannot drop their ids. Each meter gets only one in an hour, because
+ * neighbouring buckets would be packed into too little memory to reach the limit. */
 static void record_events(struct outage_run *r)
 {
     const uint32_t node = sweeper_of(r);
     struct keyspace *k = node_keyspace(sim_node(r->sim, node));
     while (!sim_admits_others(r->sim, node)) sim_run_ms(r->sim, 1);
     sim_tick_clock(r->sim, node);
-    for (uint32_t i = 0; i < 60 * EVENT_METERS; i++) {
+    for (uint32_t i = 0; i < EVENT_METERS; i++) {
         char name[16];
-        snprintf(name, sizeof name, "events%u", i / 60);
+        snprintf(name, sizeof name, "events%u", i);
         const uint64_t at_ms = keyspace_clock_ms(k) - i % 60 * MINUTE_MS;
         const struct key_ref key = { .name = bytes_of_text(name), .hash = keyspace_hash_key(k, bytes_of_text(name)) };
         const struct meter_event event = { DECIMAL_ONE, at_ms, .has_id = true, .id.low = ++r->events };
