@@ -3,7 +3,7 @@
 
 #include "crdt/replicas.h"
 #include "keyspace/store/encoding.h"
-#include "keyspace/store/table.h"
+#include "keyspace/store/key_index.h"
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -12,17 +12,18 @@ cell_ref cell_of(const struct keyspace *k, struct bytes name)
 {
     const uint64_t hash = keyspace_hash(k, name);
     const struct stripe *s = keyspace_stripe(k, hash);
-    const uint32_t number = table_find(s, hash, name);
-    return number > 0 ? cell_ref_of(k, s, number) : 0;
+    const uint32_t number = stripe_find(s, hash, name);
+    return number > 0 ? cell_ref_of(k, s, stripe_address(s, number)) : 0;
 }
 
 uint32_t cell_entries(const struct keyspace *k, struct bytes name, const struct replica_entry **ret_entries)
 {
-    const cell_ref ref = cell_of(k, name);
-    const struct cell *c = ref > 0 ? stripe_cell(&k->stripes[ref >> 32], (uint32_t)ref) : NULL;
-    if (!c || cell_is_inline(c)) return 0;
+    const uint64_t hash = keyspace_hash(k, name);
+    const struct stripe *s = keyspace_stripe(k, hash);
+    const uint32_t number = stripe_find(s, hash, name);
+    if (number == 0 || (!number_is_packed(number) && cell_is_inline(stripe_cell(s, number)))) return 0;
     static struct counter_room room;
-    const struct counter_view view = cell_view(&k->stripes[ref >> 32], c, &room);
+    const struct counter_view view = stripe_view(s, number, &room);
     *ret_entries = view.entries;
     return view.count;
 }

@@ -100,7 +100,8 @@ COMMAND_LAYER_ONLY = re.compile(
 # --- Only the store knows how counters are encoded.
 
 STORE = "src/keyspace/store/"
-ENCODING_HEADER = re.compile(r"keyspace/store/(cell|encoding|expanded|slab|serialized|in_place|arena|versions)\.h")
+ENCODING_HEADER = re.compile(
+    r"keyspace/store/(cell|encoding|expanded|slab|serialized|in_place|arena|versions|packed)\.h")
 ENCODING_NAME = (r"\b(?:expanded|serialized|slab|arena)_\w+(?=\s*\()"
                  r"|\bstruct (?:expanded|serialized\w*|counter_summary)\b"
                  r"|\b(?:cell_is_(?:inline|serialized|expanded|sum)|net_stored"

@@ -203,8 +203,8 @@ MUTANTS = (
         "flush_passes_over_zero",
         "FLUSHALL deletes each counter that exists, whatever its value",
         "src/keyspace/ops/bulk_reset.c",
-        "if (cell_exists(c)) err",
-        "if (reading.value != 0) err"),
+        "err = cell_exists(c) ?",
+        "err = reading.value != 0 ?"),
 
     # --- Conditions
 

@@ -138,7 +138,7 @@ bool billing_has_ids(struct billing *b, uint32_t node, enum id_level first)
         struct key_member m;
         struct id_block block;
         for (uint32_t cursor = 0; key_member_next(&o, &cursor, &m);)
-            has_ids |= id_block_decode(&m, &block) && block.level >= first && cell_exists(stripe_cell(o.s, m.cell));
+            has_ids |= id_block_decode(&m, &block) && block.level >= first && stripe_holds(o.s, m.cell);
         key_unlock(&o);
     }
     return has_ids;
@@ -169,8 +169,7 @@ bool billing_is_consistent(struct billing *b, uint32_t node, uint64_t minutes_fr
         struct key_member m;
         struct bucket bucket;
         for (uint32_t cursor = 0; meter_next(&o, &cursor, &m, &bucket);)
-            is_consistent &=
-                bucket_start_ms(bucket) >= limits.ms[bucket.resolution] || !cell_exists(stripe_cell(o.s, m.cell));
+            is_consistent &= bucket_start_ms(bucket) >= limits.ms[bucket.resolution] || !stripe_holds(o.s, m.cell);
         is_consistent &= periods_agree(&o, RESOLUTION_MINUTE) && periods_agree(&o, RESOLUTION_HOUR);
         key_unlock(&o);
     }

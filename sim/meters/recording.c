@@ -26,6 +26,7 @@ struct billing recording_begin(struct run *run, uint64_t seed, enum remembered_e
     b.from_ms = floor_round_down(RESOLUTION_DAY, sim_wall_ms(b.sim, 0)) - BILLED_DAYS * DAY_MS;
     for (uint32_t node = 0; node < options.nodes; node++) billing_start(b.sim, node);
     forces_draw(run);
+    run->one_in[FORCE_SCAN_SPLIT] = seed % 2 ? 8 : 0;
     forces_begin(run);
     return b;
 }

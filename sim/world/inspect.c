@@ -71,8 +71,8 @@ uint64_t sim_bytes_to_fill(struct sim *s, uint32_t node)
     struct full_scan *scan = scan_everything(sim_node(s, node));
     uint64_t bytes = 0;
     bool walked = false, done = false;
-    while (!walked) REQUIRE(full_scan_walk(scan, UINT32_MAX, &walked) == ERR_OK);
     while (!done) {
+        while (!full_scan_is_walked(scan)) REQUIRE(full_scan_walk(scan, UINT32_MAX, &walked) == ERR_OK);
         struct buffer body = { 0 };
         REQUIRE(full_scan_write_delta(scan, FRAME_BODY_BYTES_GOAL, &body, &done) == ERR_OK);
         bytes += body.len;

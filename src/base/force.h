@@ -29,7 +29,10 @@
     X(HANDSHAKE_REFUSED, "an incoming connection is closed")                                                           \
     X(PROBE_EARLY, "a member is probed early")                                                                         \
     X(NEW_REPLICA_ID, "a node takes a new replica id")                                                                 \
-    X(RELEASE_EARLY, "a commit is sent before its sync, as for a lock request")
+    X(RELEASE_EARLY, "a commit is sent before its sync, as for a lock request")                                        \
+    X(PACK, "a run of buckets is packed early, with those that are still open")                                        \
+    X(UNPACK, "a bucket is unpacked, as by a stale entry")                                                             \
+    X(SCAN_SPLIT, "a full scan exceeds its memory, and walks again for the rest")
 
 #define X(name, text) FORCE_##name,
 enum force { FORCE_LIST(X) FORCE_COUNT };

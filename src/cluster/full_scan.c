@@ -2,24 +2,27 @@
 #include "cluster/full_scan.h"
 
 #include "base/alloc.h"
+#include "base/force.h"
 #include "cluster/backlog.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "keyspace/replica.h"
 
 #define PREFETCH_POSITIONS 16u
-#define RUN_POSITIONS 4096u /* sorted in well under a millisecond */
+#define POSITIONS_MIN (1u << 16) /* that a walk may keep under any memory limit */
+#define RUN_POSITIONS 4096u      /* sorted in well under a millisecond */
 
 /* Sorted once it is full or the walk has ended; then read from `next` on. */
 struct run {
     struct backlog_position *positions;
-    uint32_t count, next;
+    uint32_t count, next, cap;
     uint64_t next_seq; /* a copy of that position's seq, which saves a cache miss in heap comparisons */
 };
 
 /* The runs of one replica. During the merge they form a min-heap by next_seq. */
 struct gathered {
     struct full_scan_range range;
+    uint64_t covered; /* the runs have the seqs up to this; later ones wait for another walk */
     struct run *runs;
     uint32_t runs_count, runs_cap;
     bool is_merging;
@@ -33,7 +36,8 @@ struct full_scan {
     enum err err;     /* of a visit */
     uint32_t current; /* all earlier ranges have been sent */
     uint32_t count;
-    uint16_t *index; /* by replica: 1 + its index in `gathered`; 0: not requested */
+    uint64_t positions; /* that this walk has gathered and kept */
+    uint16_t *index;    /* by replica: 1 + its index in `gathered`; 0: not requested */
     uint32_t index_count;
     struct backlog_position spare[RUN_POSITIONS]; /* for sorting */
     struct gathered gathered[];
@@ -60,7 +64,7 @@ enum err full_scan_new(struct keyspace *keyspace, const struct replicas *replica
     s->keyspace = keyspace;
     s->replicas = replicas;
     s->count = count;
-    for (uint32_t i = 0; i < count; i++) s->gathered[i].range = ranges[i];
+    for (uint32_t i = 0; i < count; i++) s->gathered[i] = (struct gathered){ ranges[i], .covered = ranges[i].to };
     if (index_ranges(s) != ERR_OK) {
         full_scan_free(s);
         return ERR_NOMEM;
@@ -75,6 +79,7 @@ static void gathered_release(struct gathered *g)
     mem_free(g->runs);
     g->runs = NULL;
     g->runs_count = g->runs_cap = 0;
+    g->is_merging = false;
 }
 
 void full_scan_free(struct full_scan *s)
@@ -95,10 +100,45 @@ const struct full_scan_range *full_scan_current(const struct full_scan *s)
     return &s->gathered[s->current].range;
 }
 
+bool full_scan_is_walked(const struct full_scan *s)
+{
+    return s->is_walked;
+}
+
+/* Begins another walk if the current range goes beyond what the last one has kept. */
+static void walk_again_if_used_up(struct full_scan *s)
+{
+    const struct gathered *current = &s->gathered[s->current];
+    if (current->range.from < current->covered || current->covered == current->range.to) return;
+    for (struct gathered *g = s->gathered + s->current; g < s->gathered + s->count; g++) {
+        gathered_release(g);
+        g->covered = g->range.to;
+    }
+    s->walk = (struct walk){ 0 };
+    s->positions = 0;
+    s->is_walked = false;
+}
+
+static uint64_t count_positions(const struct gathered *g)
+{
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < g->runs_count; i++) count += g->runs[i].count;
+    return count;
+}
+
+/* The walk gathers nothing more for it. */
+static void gathered_drop(struct full_scan *s, struct gathered *g)
+{
+    s->positions -= s->is_walked ? 0 : count_positions(g);
+    gathered_release(g);
+    g->covered = g->range.from;
+}
+
 bool full_scan_skip(struct full_scan *s)
 {
     REQUIRE(s->current < s->count);
-    gathered_release(&s->gathered[s->current++]);
+    gathered_drop(s, &s->gathered[s->current++]);
+    if (s->current < s->count) walk_again_if_used_up(s);
     return s->current == s->count;
 }
 
@@ -158,21 +198,22 @@ static enum err run_add(struct gathered *g)
     if (mem_reserve(&g->runs, &g->runs_cap, g->runs_count + 1, sizeof *g->runs) != ERR_OK) return ERR_NOMEM;
     struct backlog_position *positions = mem_alloc(RUN_POSITIONS * sizeof *positions);
     if (!positions) return ERR_NOMEM;
-    g->runs[g->runs_count++] = (struct run){ .positions = positions };
+    g->runs[g->runs_count++] = (struct run){ .positions = positions, .cap = RUN_POSITIONS };
     return ERR_OK;
 }
 
 static enum err gather(struct full_scan *s, struct gathered *g, uint64_t seq, cell_ref cell)
 {
-    if (seq <= g->range.from || seq > g->range.to) return ERR_OK;
+    if (seq <= g->range.from || seq > g->covered) return ERR_OK;
     struct run *last = g->runs_count > 0 ? &g->runs[g->runs_count - 1] : NULL;
-    if (!last || last->count == RUN_POSITIONS) {
+    if (!last || last->count == last->cap) {
         if (last) run_sort(last, s->spare);
         enum err err = run_add(g);
         if (err != ERR_OK) return err;
         last = &g->runs[g->runs_count - 1];
     }
     last->positions[last->count++] = (struct backlog_position){ seq, cell };
+    s->positions++;
     return ERR_OK;
 }
 
@@ -202,9 +243,64 @@ static void visit_counter(void *context, const struct visit *visit)
     }
 }
 
+/* Of a sorted run. */
+static uint32_t run_count_up_to(const struct run *r, uint64_t seq)
+{
+    uint32_t low = 0, high = r->count;
+    while (low < high) {
+        const uint32_t middle = low + (high - low) / 2;
+        if (r->positions[middle].seq <= seq)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+/* Keeps about the lower half of its positions, and at least one. */
+static void gathered_halve(struct full_scan *s, struct gathered *g)
+{
+    run_sort(&g->runs[g->runs_count - 1], s->spare);
+    uint128 medians = 0;
+    for (uint32_t i = 0; i < g->runs_count; i++) medians += g->runs[i].positions[(g->runs[i].count - 1) / 2].seq;
+    g->covered = (uint64_t)(medians / g->runs_count);
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < g->runs_count; i++) {
+        struct run r = g->runs[i];
+        r.count = run_count_up_to(&r, g->covered);
+        s->positions -= g->runs[i].count - r.count;
+        if (r.count == 0) {
+            mem_free(r.positions);
+            continue;
+        }
+        struct backlog_position *smaller = mem_resize(r.positions, r.count * sizeof *smaller);
+        if (!smaller) mem_tolerate_failure(); /* the larger array still works */
+        g->runs[kept++] = (struct run){ smaller ? smaller : r.positions, r.count, .cap = r.count };
+    }
+    g->runs_count = kept;
+}
+
+/* Leaves the last replicas to a later walk, and then the higher seqs of the current one. */
+static void limit_memory(struct full_scan *s)
+{
+    const uint64_t limit = keyspace_bytes_limit(s->keyspace);
+    const bool fits = limit == 0 || s->positions <= greater(limit / 2 / sizeof(struct backlog_position), POSITIONS_MIN);
+    if (s->positions == 0 || (fits && !FORCE(SCAN_SPLIT))) return;
+    struct gathered *g = &s->gathered[s->count - 1];
+    for (; g > &s->gathered[s->current] && g->runs_count == 0; g--) gathered_drop(s, g);
+    if (g > &s->gathered[s->current])
+        gathered_drop(s, g);
+    else
+        gathered_halve(s, g);
+}
+
 enum err full_scan_walk(struct full_scan *s, uint32_t cells_max, bool *ret_walked)
 {
-    if (!s->is_walked && !keyspace_walk(s->keyspace, &s->walk, cells_max, visit_counter, s)) s->is_walked = true;
+    if (!s->is_walked && cells_max > 0) {
+        const bool has_more = keyspace_walk(s->keyspace, &s->walk, cells_max, visit_counter, s);
+        if (s->err == ERR_OK) limit_memory(s);
+        s->is_walked = !has_more;
+    }
     if (s->err == ERR_OK) *ret_walked = s->is_walked;
     return s->err;
 }
@@ -268,7 +364,7 @@ enum err full_scan_write_delta(struct full_scan *s, uint32_t bytes_goal, struct 
     size_t start = out->len;
     block_begin(&writer, out, &header);
     uint64_t incarnation_end = incarnations_end_after(replicas_history(s->replicas, g->range.replica), header.from);
-    if (incarnation_end > g->range.to) incarnation_end = g->range.to;
+    if (incarnation_end > g->covered) incarnation_end = g->covered;
     uint64_t to = header.from;
     bool is_full = false;
     while (!is_full && g->runs_count > 0 && g->runs[0].next_seq <= incarnation_end) {
@@ -282,6 +378,7 @@ enum err full_scan_write_delta(struct full_scan *s, uint32_t bytes_goal, struct 
     if (!is_full || g->runs_count == 0 || g->runs[0].next_seq > incarnation_end) to = incarnation_end;
     block_end(&writer, to);
     g->range.from = to;
+    if (to < g->range.to) walk_again_if_used_up(s);
     const bool done = to == g->range.to && full_scan_skip(s);
     enum err err = buffer_end(out);
     if (err == ERR_OK) *ret_done = done;

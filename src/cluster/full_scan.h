@@ -7,8 +7,9 @@
  *
  * A delta holds the writes of one incarnation, so each incarnation in the range takes at least one.
  *
- * The scan needs 16 bytes per missing entry while it runs. An entry that is superseded meanwhile is skipped, since its
- * newer version lies beyond the scan's range. */
+ * The scan needs 16 bytes per missing entry while it runs, which can be more than a packed bucket takes. So it keeps
+ * only the lowest seqs that fit in half of the memory limit, and walks again once it has sent those. An entry that is
+ * superseded meanwhile is skipped, since its newer version lies beyond the scan's range. */
 #ifndef QUIPU_CLUSTER_FULL_SCAN_H
 #define QUIPU_CLUSTER_FULL_SCAN_H
 
@@ -36,8 +37,10 @@ void full_scan_free(struct full_scan *s); /* accepts NULL */
 const struct full_scan_range *full_scan_current(const struct full_scan *s);
 /* Whether some of the replica's entries remain to be sent. */
 bool full_scan_is_pending(const struct full_scan *s, uint32_t replica);
-/* Scans up to cells_max more cells. Once *ret_walked is true, full_scan_write_delta may be called. */
+/* Scans up to cells_max more cells. *ret_walked is the following, which full_scan_write_delta requires. */
 MUST_USE enum err full_scan_walk(struct full_scan *s, uint32_t cells_max, bool *ret_walked);
+/* Becomes false again when a delta or a skip has used up what the walk has found. */
+bool full_scan_is_walked(const struct full_scan *s);
 /* Writes the next DELTA block to out, of about bytes_goal; *ret_done is true if it was the last of all. */
 MUST_USE enum err full_scan_write_delta(struct full_scan *s, uint32_t bytes_goal, struct buffer *out, bool *ret_done);
 /* Skips the rest of the current range. True if it was the last one. */

@@ -131,15 +131,18 @@ MUST_USE enum err keyspace_set_all(struct keyspace *k, const struct named_amount
 
 /* FLUSHALL: deletes every counter, in slices, while other clients are served. A counter that is created meanwhile may
  * survive. Start from zeroes, and call keyspace_flush until has_ended. Only the first call can be refused, and it may
- * have a cells_max of 0. Under a memory limit it pauses for commits, except in a section. */
+ * have a cells_max of 0. Under a memory limit it pauses for commits, and for GC to free deleted buckets
+ * (store/packing.h), except in a section. ERR_NOMEM if GC does not. */
 struct flush {
     uint32_t spared_dbs; /* one bit for each database to keep */
     bool takes_reserved; /* it deletes the reserved keys (crdt/name.h) instead of the others */
     /* Unless it is NULL, it decides on each key that may be a budget's. It runs with no stripe locked. */
     bool (*spares)(const void *context, uint32_t db, struct bytes key);
     const void *context;
-    uint32_t stripe, cell, end;
-    uint32_t uncommitted; /* cells visited since a commit last took the deletions */
+    uint32_t stripe, address;
+    uint32_t cells_end, runs_end; /* the stripe's size when the flush reached it */
+    uint64_t waiting_since_ms;    /* for GC */
+    uint32_t uncommitted;         /* cells visited since a commit last took the deletions */
     bool is_under_way, has_ended;
     bool has_deleted_meter;
     uint64_t commit; /* the reply waits for it */

@@ -11,6 +11,13 @@
 
 /* In a cell_ref, the bits below this one are the number of a collection. */
 #define CELL_IS_COLLECTION (1u << 31)
+/* The numbers of cells are below this. From here on, a cell_ref has the address of a meter's bucket (store/runs.h). */
+#define BUCKET_ADDRESS_FIRST (1u << 30)
+
+static inline bool address_is_of_bucket(uint32_t address)
+{
+    return address >= BUCKET_ADDRESS_FIRST;
+}
 
 struct keyspace;
 

@@ -23,7 +23,7 @@ struct metadata_hooks {
     /* How many items the key has outside its members. */
     uint32_t (*count)(const struct open_key *from);
     /* Copies those, before each slice of the members after this cell. ERR_PARTIAL: call it again first. */
-    enum err (*copy)(void **state, const struct open_key *from, struct open_key *to, uint32_t after_cell);
+    enum err (*copy)(void **state, const struct open_key *from, struct open_key *to, uint32_t cursor);
     void (*free)(void *state); /* unless it is still NULL */
     /* ERR_NOT_FOUND for a member that is a value. */
     enum err (*copy_member)(const struct open_key *from, const struct key_member *m, struct open_key *to);

@@ -12,7 +12,7 @@
  *      is that number, or that of an unpublished commit that has taken the change. Only a proposal can be aborted.
  *  (5) Several commits may be in flight; they are published in order.
  *  (6) One commit takes all that is written under one hold of a stripe's lock, or inside the commit gate (section.h).
- * A counter keeps its cell, so a cell reference is valid while the counter is stored. Any thread may call these
+ * A counter keeps its location, so a cell reference is valid while the counter is stored. Any thread may call these
  * functions; those for the node thread are in replica.h. */
 #ifndef QUIPU_KEYSPACE_KEYSPACE_H
 #define QUIPU_KEYSPACE_KEYSPACE_H
@@ -96,7 +96,7 @@ uint64_t keyspace_unsynced_commit(const struct keyspace *k);
 /* The same for a reply that shows only the key with this hash (struct key_ref). The commit may be synced already. */
 uint64_t keyspace_unsynced_commit_of(const struct keyspace *k, uint64_t hash);
 
-/* The location of a counter: its stripe and cell. */
+/* The location of a counter: its stripe, and its cell or a bucket's address (store/runs.h). */
 typedef uint64_t cell_ref;
 #define CELL_REF_NONE ((cell_ref)0) /* cells are numbered from 1 */
 
@@ -121,6 +121,7 @@ struct visit {
     enum value_form form;
     uint64_t expires_ms, commit; /* as in struct read_result */
     const struct before_images *images;
+    uint32_t number;           /* under which those are stored */
     const struct value *whole; /* NULL for an integer */
 };
 typedef void keyspace_visitor(void *context, const struct visit *visit);

@@ -14,7 +14,7 @@ void keyspace_set_own(struct keyspace *k, uint32_t replica);
 struct batch_item {
     int128 net; /* with seq, of the entry that the commit wrote */
     uint64_t seq;
-    cell_ref cell;
+    cell_ref cell; /* publishing replaces it with the location, for keyspace_put_entry */
     /* after publishing: the seq of the replaced version, unless it is kept as a before-image; or 0 */
     uint64_t superseded;
     bool is_tombstone;
@@ -72,6 +72,12 @@ MUST_USE enum err keyspace_merge_with_images(struct keyspace *k, uint32_t replic
 /* Expires up to cells_max counters, so that statistics no longer count them. Reads do not depend on this. Returns true
  * if there may be more. */
 MUST_USE bool keyspace_expire(struct keyspace *k, uint32_t cells_max);
+/* Packs the meters' closed buckets (store/packing.h), for under a millisecond. *pass starts as zeroes. Returns false
+ * once it has visited all of them, and the next call then starts again. */
+struct packing_pass {
+    uint32_t stripe, run;
+};
+MUST_USE bool keyspace_pack(struct keyspace *k, struct packing_pass *pass);
 /* After the time has stepped back: makes keyspace_expire count and schedule the keys that are live again. */
 void keyspace_rewind_expiry(struct keyspace *k);
 

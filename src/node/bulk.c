@@ -8,6 +8,8 @@
 #define REPAYMENT_DIVISOR 8u
 #define REPAYMENT_SLICES_MAX 8u
 #define BACKLOG_SLICES 12u
+#define PACKING_SLICE_PAUSE_MS 50u
+#define PACKING_PASS_PAUSE_MS 2000u
 
 struct debt {
     uint64_t entries; /* that have been accounted for */
@@ -17,6 +19,8 @@ struct debt {
 struct bulk {
     struct bulk_gate gate;
     struct debt debts[DEBTORS];
+    struct packing_pass packing;
+    uint64_t packing_at_ms;
     bool may_run;
 };
 
@@ -57,6 +61,15 @@ void bulk_forgive(struct node *n, enum debtor debtor)
     n->bulk->debts[debtor] = (struct debt){ .entries = replicas_entries_added(n->replicas) };
 }
 
+/* Packing keeps up with new buckets by itself, so this pass is slow, and never wakes the node. */
+static void pack_buckets(struct node *n)
+{
+    struct bulk *b = n->bulk;
+    if (n->now_ms < b->packing_at_ms) return;
+    const bool has_more = keyspace_pack(n->keyspace, &b->packing);
+    b->packing_at_ms = n->now_ms + (has_more ? PACKING_SLICE_PAUSE_MS : PACKING_PASS_PAUSE_MS);
+}
+
 void bulk_begin_step(struct node *n, bool timed)
 {
     struct bulk *b = n->bulk;
@@ -67,6 +80,7 @@ void bulk_begin_step(struct node *n, bool timed)
         bulk_continue_at(n, n->now_ms);
     else
         bulk_forgive(n, DEBTOR_EXPIRY);
+    pack_buckets(n);
 }
 
 uint64_t bulk_backlog(const struct node *n)

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the memory holds, according to the status, the metrics and the OOM errors."""
+import random
 import re
 
 import pytest
@@ -7,7 +8,7 @@ import pytest
 from raw_resp import Raw
 from support.budgets import start
 from support.cli import output_at
-from support.memory import REMEDIES, charge, contents, send_all, used_bytes
+from support.memory import REMEDIES, charge, contents, packed_bytes, send_all, used_bytes
 from support.meters import DAY, HOUR, MINUTE, NOW, TODAY
 from test_cli import on_terminal
 from waiting import eventually
@@ -22,8 +23,9 @@ def add_ended_requests(node):
 
 
 def add_buckets(node, unit, period, newest):
-    send_all(node, (("QUIPU.SETBUCKET", f"{unit}s:{i % 40}", f"{unit}:{newest - i // 40 * period}", 1)
-                    for i in range(20_000)))
+    send_all(node, (("QUIPU.SETBUCKET", f"{unit}s:{i % 100}", f"{unit}:{newest - i // 100 * period}",
+                     f"{random.randrange(10 ** 15)}.{random.randrange(10 ** 12):012}") for i in range(50_000)))
+    packed_bytes(node)
 
 
 def add_meter_ids(node):

@@ -37,7 +37,8 @@ def entry_points(node):
 def test_existing_meters_record_within_the_reserve(cluster):
     node = cluster.new("--meter-minute-retention", "100d").start()
     client, ways = node.redis(), entry_points(node)
-    minutes = (TODAY - number * MINUTE for number in itertools.count(1))
+    # Far apart, because neighbouring buckets are packed into a few bytes.
+    minutes = (TODAY - number * 30 * MINUTE for number in itertools.count(1))
     client.set("calls", 0)
     client.set("filler", "x" * 400_000)
     ways["command"](next(minutes))
@@ -56,7 +57,7 @@ def test_existing_meters_record_within_the_reserve(cluster):
         batch = [{"name": "m", "at": next(minutes)} for _ in range(200)]
         results = node.http.post("/v1/records", batch).json["results"]
         recorded += sum("error" not in result for result in results)
-        assert recorded < 50_000
+        assert recorded < 30_000
     assert recorded > 2000
     client.config_set("maxmemory", 1)  # stay beyond the reserve when the commits have freed their memory
     for name, record in ways.items():
@@ -66,4 +67,4 @@ def test_existing_meters_record_within_the_reserve(cluster):
 
     client.config_set("maxmemory", 0)
     ways["id"](next(minutes))
-    assert node.http.get(f"/v1/meters/m?from={TODAY - 50 * DAY}").json["total"] == recorded + 1
+    assert node.http.get(f"/v1/meters/m?from={TODAY - 700 * DAY}").json["total"] == recorded + 1

@@ -3,7 +3,7 @@
 
 #define GROUP_FIELDS 1000
 #define MEMBER_MEMORY_BYTES_MAX 2048 /* Redis's memory for a member of NAME_BYTES_MAX, with a margin */
-#define METER_BYTES_PER_FIELD 256    /* no command counts a meter's fields, so its memory stands for them */
+#define METER_BYTES_PER_FIELD 64     /* no command counts a meter's fields, so its memory stands for them */
 #define FIELD_WITHOUT_TTL (-1)
 #define SKIP_LONG_FIELD "hash with a field name over 1024 bytes"
 #define SKIP_LONG_MEMBER "set or sorted set with a member over 1024 bytes"

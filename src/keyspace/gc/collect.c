@@ -5,7 +5,7 @@
 #include "base/force.h"
 #include "crdt/replicas.h"
 #include "keyspace/merge/provenance.h"
-#include "keyspace/store/counter.h"
+#include "keyspace/store/collection.h"
 #include "keyspace/store/memory_usage.h"
 #include "keyspace/store/table.h"
 
@@ -226,7 +226,8 @@ static enum err collect_stripe(struct keyspace *k, struct stripe *s, struct gc_p
         break;
     }
     queue->round = round; /* the rewrites above are no reason to visit the waiting counters again */
-    if (queue->free_count > 0 && queue->free_count == s->cells.used) { /* free its tables; it keeps its commit number */
+    const bool is_empty = queue->free_count == s->cells.used && stripe_index(k, s)->count == 0;
+    if (queue->free_count > 0 && is_empty) { /* free its tables; it keeps its commit number */
         REQUIRE(s->dirty == 0 && s->taken == 0 && s->existing == 0);
         stripe_release_empty(k, s);
         table_init(s);

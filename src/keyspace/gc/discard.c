@@ -5,7 +5,8 @@
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "keyspace/merge/repairs.h"
-#include "keyspace/store/table.h"
+#include "keyspace/store/key_index.h"
+#include "keyspace/store/packing.h"
 
 struct search {
     entry_stays *stays;
@@ -23,11 +24,11 @@ static void search_visit(void *context, const struct visit *visit)
     }
 }
 
-/* The replica of an entry of the cell that has to be removed, or REPLICA_NONE. */
-static uint32_t cell_next_to_drop(const struct stripe *s, const struct cell *c, entry_stays *stays, void *context)
+/* The replica of an entry of the counter that has to be removed, or REPLICA_NONE. */
+static uint32_t next_to_drop(const struct stripe *s, uint32_t number, entry_stays *stays, void *context)
 {
     struct search search = { stays, context, REPLICA_NONE };
-    cell_visit_durable(s, c, &(struct visit){ 0 }, search_visit, &search);
+    stripe_visit_durable(s, number, &(struct visit){ 0 }, search_visit, &search);
     return search.found;
 }
 
@@ -48,11 +49,11 @@ enum err keyspace_drop(struct keyspace *k, entry_stays *stays, void *context)
     for (uint32_t i = 0; i < k->count && err == ERR_OK; i++) {
         struct stripe *s = &k->stripes[i];
         spinlock_take(&s->lock);
-        for (uint32_t number = 1; number <= s->cells.used && err == ERR_OK; number++) {
-            uint32_t replica;
-            while (err == ERR_OK &&
-                   (replica = cell_next_to_drop(s, stripe_cell(s, number), stays, context)) != REPLICA_NONE) {
-                err = stripe_drop(k, s, number, replica);
+        for (uint32_t address = 0; err == ERR_OK && (address = stripe_next_address(s, address)) > 0;) {
+            uint32_t number = stripe_locate(s, address), replica;
+            while (err == ERR_OK && number > 0 && (replica = next_to_drop(s, number, stays, context)) != REPLICA_NONE) {
+                err = stripe_unpack(s, &number);
+                if (err == ERR_OK) err = stripe_drop(k, s, number, replica);
                 if (err == ERR_OK) stripe_serialize(s, number);
             }
         }
@@ -66,8 +67,7 @@ static bool is_collected(const struct keyspace *k, const struct stripe *s, uint3
 {
     const struct replica_version *version = replicas_version(k->replicas, queried.replica);
     struct counter_room room;
-    const struct entry held =
-        number > 0 ? cell_entry(s, stripe_cell(s, number), queried.replica, &room) : (struct entry){ 0 };
+    const struct entry held = number > 0 ? stripe_entry(s, number, queried.replica, &room) : (struct entry){ 0 };
     if (held.seq == 0) return queried.seq <= version_collected(version);
     /* A full scan omits such a tombstone, so the peer may never receive it. It is proof even in an incomplete copy. */
     struct entry images[BEFORE_IMAGES_MAX];
@@ -81,7 +81,7 @@ void keyspace_select_collected(struct keyspace *k, struct counter_versions *coun
     struct stripe *s = keyspace_stripe(k, hash);
     uint32_t kept = 0;
     spinlock_take(&s->lock);
-    const uint32_t number = table_find(s, hash, counter->name);
+    const uint32_t number = stripe_find(s, hash, counter->name);
     for (uint32_t i = 0; i < counter->count; i++) {
         if (is_collected(k, s, number, counter->versions[i])) counter->versions[kept++] = counter->versions[i];
     }
@@ -132,10 +132,13 @@ enum err keyspace_discard(struct keyspace *k, const struct counter_versions *cou
     const uint64_t hash = keyspace_hash(k, counter->name);
     struct stripe *s = keyspace_stripe(k, hash);
     spinlock_take(&s->lock);
-    const uint32_t number = table_find(s, hash, counter->name);
-    OBSERVE(s, number, false);
-    const enum err err = number > 0 ? stripe_discard(k, s, number, counter) : ERR_OK;
-    OBSERVE(s, number, true);
+    uint32_t number = stripe_find(s, hash, counter->name);
+    enum err err = stripe_unpack(s, &number);
+    if (err == ERR_OK) {
+        OBSERVE(s, number, false);
+        if (number > 0) err = stripe_discard(k, s, number, counter);
+        OBSERVE(s, number, true);
+    }
     spinlock_give(&s->lock);
     return err;
 }

@@ -3,6 +3,7 @@
 
 #include "crdt/reset.h"
 #include "keyspace/store/cell_name.h"
+#include "keyspace/store/packing.h"
 
 /* Records in the own entry what other entries already say: that it adds and assigns nothing. */
 static enum err empty_own_entry(struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by)
@@ -44,11 +45,12 @@ static void report(const struct keyspace *k, const struct stripe *s, uint32_t nu
 
 static enum err examine(struct keyspace *k, struct stripe *s, uint32_t number, const struct retirement_scan *scan)
 {
-    const struct cell *c = stripe_cell(s, number);
     const struct reader_view by = keyspace_view(k, s);
     struct read_result reading;
     stripe_read(k, s, number, by, &reading);
-    if (cell_is_free(c) || reading.exists || c->pending) return ERR_OK;
+    if (reading.exists || stripe_is_pending(s, number)) return ERR_OK;
+    if (number_is_packed(number) && !stripe_has_room_to_delete(s)) return ERR_OK; /* a later scan finds it */
+    if (stripe_unpack(s, &number) != ERR_OK) return ERR_NOMEM;
     struct gc_room room;
     const struct gc_subject subject = stripe_gc_subject(s, number, by, &scan->rules.marks, &room);
     const enum retirement_verdict verdict = retirement_evaluate(&subject, atomic_load(&k->own), &scan->rules);
@@ -63,9 +65,12 @@ enum err keyspace_scan_retirable(struct keyspace *k, struct retirement_scan *sca
     struct stripe *s = &k->stripes[walk->stripe];
     enum err err = ERR_OK;
     spinlock_take(&s->lock);
-    for (uint32_t i = 0; i < SLICE_ITEMS && walk->cell < s->cells.used && err == ERR_OK; i++)
-        err = examine(k, s, ++walk->cell, scan);
-    if (walk->cell >= s->cells.used) *walk = (struct walk){ .stripe = walk->stripe + 1 };
+    for (uint32_t i = 0; i < SLICE_ITEMS && stripe_next_address(s, walk->cell) > 0 && err == ERR_OK; i++) {
+        walk->cell = stripe_next_address(s, walk->cell);
+        const uint32_t number = stripe_locate(s, walk->cell);
+        if (number > 0) err = examine(k, s, number, scan);
+    }
+    if (stripe_next_address(s, walk->cell) == 0) *walk = (struct walk){ .stripe = walk->stripe + 1 };
     spinlock_give(&s->lock);
     scan->is_done = walk->stripe == k->count;
     return err;

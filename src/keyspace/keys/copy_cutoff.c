@@ -50,7 +50,7 @@ static bool is_later_part(const struct copy_cutoff *cutoff, const struct open_ke
     const struct id128 *replica = replicas_id(o->by.replicas, writer->replica);
     if (id128_equal(replica, &cutoff->writer)) return is_cleared_target;
     /* The seq of a pending write is only a placeholder. */
-    const bool is_pending = stripe_cell(o->s, m->cell)->pending > 0 && writer->replica == atomic_load(&o->k->own);
+    const bool is_pending = stripe_is_pending(o->s, m->cell) && writer->replica == atomic_load(&o->k->own);
     const struct cutoff_seq *known = find_seq(cutoff, replica);
     return !known || seq > known->seq || (is_pending && seq == writer->entry.seq);
 }
@@ -98,7 +98,7 @@ uint64_t cutoff_copy_time(const struct copy_cutoff *cutoff, enum copy_attempt at
 enum err cutoff_clear_member(const struct copy_cutoff *cutoff, enum copy_attempt attempt, struct open_key *o,
                              struct key_member *m)
 {
-    if (!cell_exists(stripe_cell(o->s, m->cell))) return ERR_OK;
+    if (!stripe_holds(o->s, m->cell)) return ERR_OK;
     const struct member_age age = cutoff_age(cutoff, o, m, false);
     if (age.assigned == ASSIGNED_BY_COPY || age.assigned == ASSIGNED_LATER) return ERR_OK;
     if (age.has_later && attempt != ATTEMPT_FIRST) return ERR_OK;

@@ -46,7 +46,7 @@ static bool next_field(const struct open_key *o, uint32_t *cursor, struct key_me
                        struct field_name *ret_name)
 {
     while (key_member_scan(o, cursor, ret_member)) {
-        if (ret_member->name.len != sizeof *ret_name || !cell_exists(stripe_cell(o->s, ret_member->cell))) continue;
+        if (ret_member->name.len != sizeof *ret_name || !stripe_holds(o->s, ret_member->cell)) continue;
         memcpy(ret_name, ret_member->name.ptr, sizeof *ret_name);
         return true;
     }

@@ -6,6 +6,7 @@
 #include "keyspace/keys/admission.h"
 #include "keyspace/keys/copy_intent.h"
 #include "keyspace/store/memory_usage.h"
+#include "keyspace/store/packing.h"
 #include "keyspace/store/position.h"
 
 #define STEP_MEMBERS 256u
@@ -52,6 +53,8 @@ struct key_job {
     struct job_budget budget;
     struct copy_intent intent;
     bool has_begun;
+    bool awaits_room;          /* before its first step, to delete buckets (store/packing.h) */
+    uint64_t waiting_since_ms; /* for that */
     uint8_t names[];
 };
 
@@ -294,10 +297,20 @@ static struct key_ref key_copy_to(const struct key_ref *key, uint8_t *room)
 static bool slice_takes(struct key_slice *slice, const struct open_key *o)
 {
     struct key_member m;
-    if (o->collection > 0) slice->members += cell_set_count(&key_collection(o)->members);
+    if (o->collection > 0) slice->members += collection_count_stored(o->s, key_collection(o));
     for (uint32_t cursor = 0; !slice_is_exceeded(slice) && key_member_next(o, &cursor, &m);)
         slice->text_bytes += key_member_text_bytes(o, &m);
     return !slice_is_exceeded(slice);
+}
+
+static bool has_buckets(const struct open_key *o)
+{
+    return o->collection > 0 && collection_seek_run(o->s, key_collection(o), 0) > 0;
+}
+
+static bool lacks_room(const struct open_key *deleted)
+{
+    return has_buckets(deleted) && !keyspace_in_section() && !stripe_has_room_to_delete(deleted->s);
 }
 
 /* NULL without memory. */
@@ -332,7 +345,11 @@ enum err key_delete_members(struct open_key *o, struct key_slice *slice, struct 
     const struct collection *coll = key_collection(o);
     *ret_job = NULL;
     if (!coll || (!groups_first(&coll->groups) && !coll->is_ungrouped)) return ERR_OK; /* at most tombstones */
-    return start(&(struct progress){ .phase = CLEARING_TARGET }, o, o, slice_takes(slice, o), ret_job);
+    const bool awaits_room = lacks_room(o);
+    const enum err err =
+        start(&(struct progress){ .phase = CLEARING_TARGET }, o, o, !awaits_room && slice_takes(slice, o), ret_job);
+    if (*ret_job) (*ret_job)->awaits_room = awaits_room;
+    return err;
 }
 
 /* Jobs */
@@ -426,8 +443,23 @@ static unsigned outdated_flags(const struct key_job *job, enum err err)
     return (p->phase > CLEARING_TARGET ? INTENT_CLEARS_TARGET : 0u) | (p->has_copied ? INTENT_SETS_TTL : 0u);
 }
 
+/* Fails like stripe_await_room_to_delete. */
+static enum err await_room(struct key_job *job)
+{
+    const struct key_pair pair = pair_lock(job->k, &job->from, &job->to);
+    const struct open_key *deleted = job->progress.moves && lacks_room(&pair.from) ? &pair.from : &pair.to;
+    const enum err err =
+        has_buckets(deleted) ? stripe_await_room_to_delete(deleted->s, &job->waiting_since_ms) : ERR_OK;
+    pair_unlock(&pair);
+    job->awaits_room = err == ERR_PARTIAL;
+    if (err == ERR_NOMEM) job->progress.phase = FINISHED;
+    return err;
+}
+
 enum err key_job_step(struct key_job *job)
 {
+    const enum err room = job->awaits_room ? await_room(job) : ERR_OK;
+    if (room != ERR_OK) return room == ERR_PARTIAL ? ERR_OK : room;
     job->uncommitted++;
     if (job->work) {
         const enum err err = job->work->step(job->state, STEP_MEMBERS, &job->progress.commit);
@@ -492,6 +524,7 @@ enum err key_job_finish(struct key_job *job, uint64_t *commit)
 {
     enum err err = ERR_OK;
     for (; job; key_job_pop(&job)) {
+        job->awaits_room = false; /* GC may be waiting for this thread */
         while (err == ERR_OK && job->progress.phase != FINISHED) {
             spinlock_pause();
             err = key_job_step(job);
@@ -592,7 +625,8 @@ static enum err start_copy(const struct key_copy *copy, struct progress *p, stru
                            struct key_job **ret_job)
 {
     const struct metadata_hooks *hooks = key_types[p->type].metadata;
-    const bool is_atomic = slice_takes(&(struct key_slice){ 0 }, &pair->to) &&
+    const bool awaits_room = lacks_room(&pair->to) || (p->moves && lacks_room(&pair->from));
+    const bool is_atomic = !awaits_room && slice_takes(&(struct key_slice){ 0 }, &pair->to) &&
                            (!(p->copies || p->moves) || slice_takes(&(struct key_slice){ 0 }, &pair->from)) &&
                            (!hooks || hooks->count(&pair->from) <= ATOMIC_METADATA_MAX);
     if (is_atomic) {
@@ -602,6 +636,7 @@ static enum err start_copy(const struct key_copy *copy, struct progress *p, stru
     struct key_job *job = job_new(pair->to.k, p, &pair->from.key, &pair->to.key);
     if (!job) return ERR_NOMEM;
     job->has_begun = false;
+    job->awaits_room = awaits_room;
     if (needs_intent(copy)) {
         job->intent = (struct copy_intent){ .from = job->from, .to = job->to, .moves = p->moves, .type = p->type };
         job->progress.intent = &job->intent;

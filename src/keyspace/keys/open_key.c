@@ -5,6 +5,7 @@
 #include "base/force.h"
 #include "keyspace/format_gate.h"
 #include "keyspace/store/memory_usage.h"
+#include "keyspace/store/packing.h"
 #include "keyspace/store/position.h"
 #include "keyspace/store/table.h"
 
@@ -167,9 +168,14 @@ static struct name_parts member_name(const struct open_key *o, const struct key_
 
 struct key_member key_member_find(const struct open_key *o, enum key_type type, struct bytes name)
 {
-    struct key_member m = { type, name, keyspace_hash_member(o->key.hash, key_types[type].member_kind, name), 0 };
+    struct key_member m = { type, name, keyspace_hash_member(o->key.hash, key_types[type].member_kind, name),
+                            .cell = 0 };
     const struct name_parts parts = member_name(o, &m);
-    if (o->collection > 0) m.cell = table_find_member(o->s, m.hash, &parts);
+    if (o->collection == 0) return m;
+    struct bucket bucket;
+    m.cell = table_find_member(o->s, m.hash, &parts);
+    if (m.cell == 0 && type == KEY_METER && bucket_decode(name, &bucket))
+        m.cell = collection_find_packed(o->s, key_collection(o), bucket);
     return m;
 }
 
@@ -209,7 +215,7 @@ size_t key_member_text_bytes(const struct open_key *o, const struct key_member *
 static enum err reserve_member(struct open_key *o, struct key_member *m)
 {
     const struct name_parts parts = member_name(o, m);
-    return m->cell > 0 ? ERR_OK : create_cell(o, &parts, m->hash, &m->cell);
+    return m->cell > 0 ? stripe_unpack(o->s, &m->cell) : create_cell(o, &parts, m->hash, &m->cell);
 }
 
 enum err key_member_add(struct open_key *o, struct key_member *m, int64_t delta, struct read_result *ret_reading)
@@ -217,6 +223,7 @@ enum err key_member_add(struct open_key *o, struct key_member *m, int64_t delta,
     const bool is_new_field = m->cell == 0 && m->type == KEY_HASH && o->collection > 0;
     const uint32_t position = is_new_field ? position_of_new_field(key_collection(o)) : 0;
     if (position > 0 && FORCE(EXPAND) && reserve_member(o, m) != ERR_OK) return ERR_NOMEM;
+    if (stripe_unpack(o->s, &m->cell) != ERR_OK) return ERR_NOMEM;
     if (m->cell > 0) return stripe_add_admitted(o->k, o->s, m->cell, delta, o->by, ret_reading);
     const struct name_parts parts = member_name(o, m);
     struct name_buffer room;
@@ -234,6 +241,7 @@ enum err key_member_add(struct open_key *o, struct key_member *m, int64_t delta,
 enum err key_member_add_decimal(struct open_key *o, struct key_member *m, decimal amount,
                                 struct read_result *ret_reading)
 {
+    if (stripe_unpack(o->s, &m->cell) != ERR_OK) return ERR_NOMEM;
     if (m->cell > 0 && stripe_add_decimal_plain(o->k, o->s, m->cell, amount, o->by)) {
         key_member_read(o, m, ret_reading);
         return ERR_OK;
@@ -259,7 +267,7 @@ static enum err delete_member(struct open_key *o, struct key_member *m, bool spa
 {
     const struct assign_request deletion = { .kind = key_types[m->type].add_wins ? ASSIGN_REMOVE : ASSIGN_DELETE,
                                              .spares_ended = spares_ended };
-    return m->cell > 0 && cell_exists(stripe_cell(o->s, m->cell)) ? key_member_assign(o, m, &deletion) : ERR_OK;
+    return m->cell > 0 && stripe_holds(o->s, m->cell) ? key_member_assign(o, m, &deletion) : ERR_OK;
 }
 
 enum err key_member_delete(struct open_key *o, struct key_member *m)
@@ -272,17 +280,22 @@ enum err key_member_delete_live(struct open_key *o, struct key_member *m)
     return delete_member(o, m, true);
 }
 
-static inline bool member_at(const struct open_key *o, uint32_t cell, struct key_member *ret_member)
+static inline bool member_at(const struct open_key *o, uint32_t address, struct key_member *ret_member)
 {
-    if (cell == 0) return false;
-    const struct cell *c = stripe_cell(o->s, cell);
-    *ret_member = (struct key_member){ key_type_of_member(cell_name_kind(c)), cell_stored_bytes(c), 0, cell };
+    if (address == 0) return false;
+    if (address_is_of_bucket(address)) {
+        *ret_member = (struct key_member){ KEY_METER, .cell = stripe_locate_bucket(o->s, address) };
+        ret_member->name = bucket_encode(address_bucket(o->s, address), &ret_member->room);
+        return true;
+    }
+    const struct cell *c = stripe_cell(o->s, address);
+    *ret_member = (struct key_member){ key_type_of_member(cell_name_kind(c)), cell_stored_bytes(c), .cell = address };
     return true;
 }
 
 bool key_member_next(const struct open_key *o, uint32_t *cursor, struct key_member *ret_member)
 {
-    *cursor = o->collection > 0 ? cell_set_next(&key_collection(o)->members, *cursor) : 0;
+    *cursor = o->collection > 0 ? collection_next_address(o->s, key_collection(o), *cursor) : 0;
     return member_at(o, *cursor, ret_member);
 }
 

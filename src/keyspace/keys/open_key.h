@@ -50,7 +50,7 @@ static inline struct collection *key_collection(const struct open_key *o)
 
 static inline bool key_is_large(const struct open_key *o)
 {
-    return o->collection > 0 && cell_set_count(&key_collection(o)->members) > KEY_ATOMIC_MEMBERS_MAX;
+    return o->collection > 0 && collection_count_stored(o->s, key_collection(o)) > KEY_ATOMIC_MEMBERS_MAX;
 }
 
 /* Reads the key, whatever its type. */
@@ -86,7 +86,8 @@ struct key_member {
     enum key_type type;
     struct bytes name;
     uint64_t hash;
-    uint32_t cell; /* 0: it has none */
+    uint32_t cell;           /* its number in the store, which may be a packed bucket; 0: it is not stored */
+    struct bucket_name room; /* for the name of a packed bucket in an iteration */
 };
 
 struct key_member key_member_find(const struct open_key *o, enum key_type type, struct bytes name);
@@ -109,7 +110,7 @@ MUST_USE enum err key_member_delete(struct open_key *o, struct key_member *m);
 MUST_USE enum err key_member_delete_live(struct open_key *o, struct key_member *m);
 MUST_USE enum err key_member_assign(struct open_key *o, struct key_member *m, const struct assign_request *request);
 /* Advances *cursor, which starts at 0, to the next stored member, whether or not it exists. After the last it returns
- * false, and the cursor is 0. The name is valid until the next write to the stripe. */
+ * false, and the cursor is 0. The name is valid until the next write to the stripe, and not in a copy. */
 bool key_member_next(const struct open_key *o, uint32_t *cursor, struct key_member *ret_member);
 /* The same for a reader: it may skip deleted members, whose deletion the commit of key_read covers. */
 bool key_member_scan(const struct open_key *o, uint32_t *cursor, struct key_member *ret_member);

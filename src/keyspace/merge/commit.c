@@ -14,6 +14,7 @@
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/cell_prefetch.h"
 #include "keyspace/store/memory_usage.h"
+#include "keyspace/store/packing.h"
 #include "keyspace/store/table.h"
 
 #define BATCH_ITEMS_MIN 16u
@@ -307,6 +308,7 @@ static inline void item_publish(const struct keyspace *k, struct stripe *s, stru
     const struct entry_mark old = cell_publish(s, c, record, commit, item);
     stripe_note_entry(k, own, old, (struct entry_mark){ item->seq, item->is_tombstone });
     if (images->live == 0 || before_images_get(images, number, own, old.seq).seq == 0) item->superseded = old.seq;
+    if (cell_run(c) > 0) item->cell = cell_ref_of(k, s, cell_address(c, number));
 }
 
 /* Publishes a slice of the leading items that are in one stripe. Returns how many. */
@@ -333,6 +335,7 @@ static uint32_t stripe_publish_slice(struct keyspace *k, uint64_t commit, struct
         unsynced_keys_add(&k->unsynced, stripe_cell_hash(s, cells[i]));
     for (uint32_t i = 0; i < count; i++) item_publish(k, s, cells[i], records[i], commit, &items[i]);
     stripe_compact_arena(k, s);
+    stripe_pack_due(s, count);
     spinlock_give(&s->lock);
     return count;
 }

@@ -11,7 +11,8 @@
 #include "keyspace/meter/bucket.h"
 #include "keyspace/replica.h"
 #include "keyspace/store/cell_name.h"
-#include "keyspace/store/table.h"
+#include "keyspace/store/key_index.h"
+#include "keyspace/store/packing.h"
 
 /* The before-images of an incoming entry, prepared so that adding them cannot fail. */
 struct image_rows {
@@ -180,15 +181,21 @@ enum err keyspace_merge_with_images(struct keyspace *k, uint32_t replica, uint64
     if (!k->has_recovered) note_recovered_time(k, name, entry);
     spinlock_take(&s->lock);
     uint32_t number = table_find_guessed(s, hash, name, (uint32_t)*cell);
+    if (number == 0 && stripe_runs(s)) number = stripe_find_packed(s, name);
+    if (stripe_unpack(s, &number) != ERR_OK) {
+        spinlock_give(&s->lock);
+        return ERR_NOMEM;
+    }
     OBSERVE(s, number, false);
     if (number == 0 || image_count > 0 || !stripe_merge_plain(k, s, number, replica, entry))
         err = stripe_merge_versions(k, s, &(struct arrival){ replica, hash, name, entry, images, image_count }, &number,
                                     &retired);
     OBSERVE(s, number, true);
     unsynced_keys_add(&k->unsynced, hash);
+    if (err == ERR_OK) *cell = cell_ref_of(k, s, stripe_address(s, number));
+    stripe_pack_due(s, 1);
     spinlock_give(&s->lock);
     if (retired) mem_free(retired);
-    if (err == ERR_OK) *cell = cell_ref_of(k, s, number);
     return err;
 }
 
@@ -196,11 +203,11 @@ void keyspace_locate_entries(struct keyspace *k, uint32_t replica, uint64_t floo
 {
     for (struct stripe *s = k->stripes; s < k->stripes + k->count; s++) {
         spinlock_take(&s->lock);
-        for (uint32_t i = 0; i < s->cells.used; i++) {
-            const struct cell *c = stripe_cell(s, i + 1);
+        for (uint32_t address = 0; (address = stripe_next_address(s, address)) > 0;) {
+            const uint32_t number = stripe_locate(s, address);
             struct counter_room room;
-            const uint64_t seq = cell_is_free(c) ? 0 : cell_entry(s, c, replica, &room).seq;
-            if (seq > floor && seq <= top) cells[seq - floor - 1] = cell_ref_of(k, s, i + 1);
+            const uint64_t seq = number > 0 ? stripe_entry(s, number, replica, &room).seq : 0;
+            if (seq > floor && seq <= top) cells[seq - floor - 1] = cell_ref_of(k, s, address);
         }
         spinlock_give(&s->lock);
     }
@@ -208,13 +215,12 @@ void keyspace_locate_entries(struct keyspace *k, uint32_t replica, uint64_t floo
 
 /* The version with that seq: the durable entry, whose extras may be in *room, or a before-image. Its seq is 0 if there
  * is none. */
-static struct entry cell_version(const struct keyspace *k, const struct stripe *s, cell_ref ref, uint32_t replica,
+static struct entry find_version(const struct keyspace *k, const struct stripe *s, uint32_t number, uint32_t replica,
                                  uint64_t seq, struct counter_room *room)
 {
-    const struct cell *c = cell_ref_cell(s, ref);
-    const struct entry now = cell_entry(s, c, replica, room);
+    const struct entry now = stripe_entry(s, number, replica, room);
     if (now.seq == seq) return now;
-    return before_images_get(keyspace_before_images(k, s), (uint32_t)ref, replica, seq);
+    return before_images_get(keyspace_before_images(k, s), number, replica, seq);
 }
 
 bool keyspace_put_entry(struct keyspace *k, cell_ref cell, uint32_t replica, uint64_t seq, struct block_writer *block)
@@ -222,16 +228,14 @@ bool keyspace_put_entry(struct keyspace *k, cell_ref cell, uint32_t replica, uin
     REQUIRE(seq > 0);
     struct stripe *s = cell_ref_stripe(k, cell);
     spinlock_take(&s->lock);
-    struct entry entry = { 0 };
+    const uint32_t number = stripe_locate(s, (uint32_t)cell);
     struct counter_room room;
-    if ((uint32_t)cell <= s->cells.used)
-        entry = cell_version(k, s, cell, replica, seq, &room); /* otherwise the stripe was emptied since */
+    const struct entry entry = number > 0 ? find_version(k, s, number, replica, seq, &room) : (struct entry){ 0 };
     if (entry.seq > 0) {
         struct entry images[BEFORE_IMAGES_MAX];
         struct name_buffer name;
-        uint32_t image_count = before_images_find(keyspace_before_images(k, s), (uint32_t)cell, replica, seq, images);
-        block_put_with_images(block, k->replicas, cell_name(s, cell_ref_cell(s, cell), &name), &entry, images,
-                              image_count);
+        uint32_t image_count = before_images_find(keyspace_before_images(k, s), number, replica, seq, images);
+        block_put_with_images(block, k->replicas, stripe_name(s, number, &name), &entry, images, image_count);
     }
     spinlock_give(&s->lock);
     return entry.seq > 0;

@@ -7,7 +7,7 @@
 #include "crdt/replicas.h"
 #include "keyspace/merge/provenance.h"
 #include "keyspace/replica.h"
-#include "keyspace/store/counter.h"
+#include "keyspace/store/packing.h"
 
 struct reassignment {
     struct keyspace *k;
@@ -218,26 +218,40 @@ static enum err stripe_reassign_cell(const struct reassignment *reassignment, st
 /* False if the cell alone shows that its entries stay as they are. Decoding them takes many times as long. */
 static bool may_change(const struct reassignment *reassignment, const struct cell *c)
 {
-    if (cell_is_free(c)) return false;
     return reassignment->has_later_entries || (reassignment->k->has_provenance && cell_may_have_baselines(c));
 }
 
-static enum err stripe_reassign_slice(const struct reassignment *reassignment, struct stripe *s, uint32_t *number)
+static enum err stripe_reassign_counter(const struct reassignment *reassignment, struct stripe *s, uint32_t number)
 {
     struct keyspace *k = reassignment->k;
+    if (number_is_packed(number)) { /* it has no baselines */
+        struct counter_room room;
+        if (stripe_entry(s, number, reassignment->from, &room).seq <= reassignment->divergence) return ERR_OK;
+        if (stripe_unpack(s, &number) != ERR_OK) return ERR_NOMEM;
+    }
+    struct cell *c = stripe_cell(s, number);
+    if (!may_change(reassignment, c)) {
+        if (reassignment->is_own) stripe_disown(s, c);
+        return ERR_OK;
+    }
+    const struct reader_view by = keyspace_view(k, s);
+    struct read_result reading;
+    stripe_read(k, s, number, by, &reading);
+    WORK(REASSIGN, 1);
+    const enum err err = stripe_reassign_cell(reassignment, s, number);
+    stripe_notify_merged(k, s, number, by, &reading, 0); /* baselines may now resolve differently */
+    stripe_pack_due(s, 1);
+    return err;
+}
+
+/* *address is that of the last counter visited, and 0 at the end of the stripe. */
+static enum err stripe_reassign_slice(const struct reassignment *reassignment, struct stripe *s, uint32_t *address)
+{
     enum err err = ERR_OK;
-    for (uint32_t n = 0; n < SLICE_ITEMS && *number <= s->cells.used && err == ERR_OK; n++, ++*number) {
-        struct cell *c = stripe_cell(s, *number);
-        if (!may_change(reassignment, c)) {
-            if (reassignment->is_own) stripe_disown(s, c);
-            continue;
-        }
-        const struct reader_view by = keyspace_view(k, s);
-        struct read_result reading;
-        stripe_read(k, s, *number, by, &reading);
-        WORK(REASSIGN, 1);
-        err = stripe_reassign_cell(reassignment, s, *number);
-        stripe_notify_merged(k, s, *number, by, &reading, 0); /* baselines may now resolve differently */
+    for (uint32_t n = 0; n < SLICE_ITEMS && err == ERR_OK && (*address = stripe_next_address(s, *address)) > 0; n++) {
+        const uint32_t number = stripe_locate(s, *address);
+        if (number > 0 && (reassignment->has_later_entries || !number_is_packed(number)))
+            err = stripe_reassign_counter(reassignment, s, number);
     }
     return err;
 }
@@ -249,13 +263,12 @@ static enum err reassign_all(struct reassignment reassignment)
     enum err err = ERR_OK;
     for (uint32_t i = 0; i < k->count && err == ERR_OK; i++) {
         struct stripe *s = &k->stripes[i];
-        uint32_t number = 1;
-        for (bool has_more = true; err == ERR_OK && has_more;) {
+        uint32_t address = 0;
+        do {
             spinlock_take(&s->lock);
-            err = stripe_reassign_slice(&reassignment, s, &number);
-            has_more = number <= s->cells.used;
+            err = stripe_reassign_slice(&reassignment, s, &address);
             spinlock_give(&s->lock);
-        }
+        } while (err == ERR_OK && address > 0);
     }
     return err;
 }

@@ -9,9 +9,9 @@
 
 #define STEP_WORK 32768
 
-static enum err copy_recent_ids(void **state, const struct open_key *from, struct open_key *to, uint32_t after_cell)
+static enum err copy_recent_ids(void **state, const struct open_key *from, struct open_key *to, uint32_t cursor)
 {
-    struct id_selection selection = { .after_cell = after_cell, .deferred_ms = UINT64_MAX };
+    struct id_selection selection = { .after_address = cursor, .deferred_ms = UINT64_MAX };
     struct id_write w = { .epoch = NO_EPOCH };
     if (!*state) *state = mem_alloc_zero(1, sizeof(struct id_transfer));
     struct id_transfer *t = *state;

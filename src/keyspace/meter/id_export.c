@@ -75,7 +75,7 @@ static void list_blocks(const struct open_key *o, struct id_page *page, struct b
     struct id_block block;
     for (uint32_t visited = 0; visited < KEY_ATOMIC_MEMBERS_MAX && page->ids.len < PAGE_IDS * sizeof(struct stored_id);
          visited++) {
-        if (!key_member_next(o, &cell, &m)) {
+        if (!key_member_next(o, &cell, &m) || address_is_of_bucket(cell)) {
             page->cursor = 0;
             return;
         }

@@ -71,8 +71,9 @@ struct usage_query {
 
 #define SCAN_PERIODS_MAX 4096u /* more than the hours in 100 days, or the days in the hours' retention */
 
-/* A pass over a meter's members. A large meter takes several slices, each under one hold of the lock. Every event is in
- * one leaf, so it counts at most once. The pass starts again if the leaves may have changed, as when a floor rises. */
+/* A pass over the buckets of a range, by resolution and then by time. A large range takes several slices, each under
+ * one hold of the lock. Every event is in one leaf, so it counts at most once. The pass starts again if the leaves may
+ * have changed, as when a floor rises. */
 struct meter_scan {
     struct meter_times available; /* from when each resolution can be read */
     uint64_t commit;
@@ -82,9 +83,10 @@ struct meter_scan {
     struct meter_times floors, retained; /* the latter also by this node's retention */
     struct meter_times unfloored;        /* the end of the last period that was freed without its floor */
     uint64_t examined[RESOLUTION_DAY][SCAN_PERIODS_MAX / 64]; /* for that; by their distance from `retained` */
-    uint32_t cursor;
-    bool has_deleted; /* it has read a deleted bucket that is available */
-    bool is_repeated; /* with `available` raised to `unfloored` */
+    struct bucket next;
+    bool is_under_way; /* false: the next slice is the first */
+    bool has_deleted;  /* it has read a deleted bucket that is available */
+    bool is_repeated;  /* with `available` raised to `unfloored` */
 };
 
 struct usage {

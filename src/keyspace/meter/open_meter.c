@@ -47,6 +47,40 @@ decimal meter_amount(const struct open_key *o, const struct key_member *m, bool 
     return decimal_make(value.integer, value.fraction);
 }
 
+/* The slots from that number on. */
+static uint64_t slots_from(struct bucket first, uint32_t number)
+{
+    if (number <= first.number) return UINT64_MAX;
+    return number - first.number < RUN_SLOTS ? UINT64_MAX << (number - first.number) : 0;
+}
+
+bool meter_read_run(const struct open_key *o, struct bucket *from, uint32_t end, struct run_buckets *ret_buckets,
+                    uint64_t *commit)
+{
+    const struct collection *meter = key_collection(o);
+    const uint32_t number = meter && from->number < end ? collection_seek_run(o->s, meter, run_key(*from)) : 0;
+    if (number == 0) return false;
+    const struct bucket_run *run = run_at(stripe_runs(o->s), number);
+    const struct bucket first = run_bucket(run, 0);
+    if (first.resolution != from->resolution || first.number >= end) return false;
+    const uint64_t wanted = slots_from(first, from->number) & ~slots_from(first, end), packed = run->packed & wanted;
+    struct run_buckets *b = ret_buckets;
+    b->first = first;
+    b->stored = (run->loose | run->packed) & wanted;
+    b->existing = packed != 0 ? collection_read_run(o->s, meter, number, packed, o->by, b->amounts) : 0;
+    b->deleted = 0;
+    for (uint64_t rest = run->loose & wanted; rest != 0; rest &= rest - 1) {
+        const uint32_t slot = (uint32_t)__builtin_ctzll(rest);
+        const struct key_member m = { KEY_METER, .cell = stripe_locate_bucket(o->s, run_address(number, slot)) };
+        bool exists;
+        b->amounts[slot] = meter_amount(o, &m, &exists, commit);
+        b->existing |= (uint64_t)exists << slot;
+        b->deleted |= (uint64_t)!stripe_holds(o->s, m.cell) << slot;
+    }
+    from->number = first.number + RUN_SLOTS;
+    return true;
+}
+
 enum err meter_add(struct open_key *o, struct bucket bucket, decimal amount, uint64_t *commit)
 {
     struct bucket_name room;

@@ -26,6 +26,19 @@ struct key_member meter_find(const struct open_key *o, struct bucket bucket, str
 bool meter_next(const struct open_key *o, uint32_t *cursor, struct key_member *ret_member, struct bucket *ret_bucket);
 /* 0 if it does not exist. Raises *commit to what the result depends on. */
 decimal meter_amount(const struct open_key *o, const struct key_member *m, bool *ret_exists, uint64_t *commit);
+
+/* The stored buckets of one run (store/runs.h), with a bit for each slot. Large: do not initialize it. */
+struct run_buckets {
+    struct bucket first; /* of slot 0 */
+    uint64_t stored, existing;
+    uint64_t deleted;           /* unlike those that have only expired */
+    decimal amounts[RUN_SLOTS]; /* of those that exist */
+};
+/* Reads the next run with buckets from *from on and below the number `end`, advances *from past it, and raises *commit.
+ * False if there is none. */
+bool meter_read_run(const struct open_key *o, struct bucket *from, uint32_t end, struct run_buckets *ret_buckets,
+                    uint64_t *commit);
+
 /* Adds to one bucket, and raises *commit. Fails like key_member_add_decimal. */
 MUST_USE enum err meter_add(struct open_key *o, struct bucket bucket, decimal amount, uint64_t *commit);
 

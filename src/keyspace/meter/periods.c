@@ -13,7 +13,7 @@ void period_examine(struct period *p, const struct open_key *o, uint32_t cell, s
 {
     struct counter_room room;
     const struct counter_view view = stripe_view(o->s, cell, &room);
-    p->is_settled &= stripe_cell(o->s, cell)->pending == 0;
+    p->is_settled &= !stripe_is_pending(o->s, cell);
     for (const struct replica_entry *re = view.entries; re < view.entries + view.count; re++) {
         p->is_settled &= re->replica < settled.count && re->entry.seq <= settled.seqs[re->replica];
         p->is_being_filled |= re->entry.extras && is_recent(&re->entry.extras->assigned, view_ms(o->by));
@@ -31,7 +31,7 @@ static void add_bucket(struct period *p, const struct open_key *o, struct bucket
     const bool is_finer = b.resolution != p->bucket.resolution;
     *(is_finer ? &p->finer : &p->stored) += meter_amount(o, &m, &exists, &commit);
     p->has_finer |= is_finer && exists;
-    p->has_deleted_finer |= is_finer && !cell_exists(stripe_cell(o->s, m.cell));
+    p->has_deleted_finer |= is_finer && !stripe_holds(o->s, m.cell);
 }
 
 struct period period_read(const struct open_key *o, struct bucket bucket, struct settled_seqs settled)

@@ -37,7 +37,7 @@ struct examiner {
     const struct id_selection *selection;
     struct buffer *events, *untimed; /* they may be the same */
     uint32_t counter;                /* of the last receipt, */
-    uint32_t cell, first_minute;     /* ... its bucket's cell, and the start of its day */
+    uint32_t address, first_minute;  /* ... its bucket's address, and the start of its day */
     struct counter_view view;
     struct lifetime lifetime;
     struct counter_room room, head;
@@ -62,9 +62,10 @@ static void enter_bucket(struct examiner *e, uint32_t ref)
     struct bucket_name room;
     REQUIRE(meter_bucket_of_name(receipt_name(e->receipts, ref), &leaf));
     e->counter = receipt_at(e->receipts, ref)->counter;
-    e->cell = meter_find(e->key, leaf, &room).cell;
+    const uint32_t number = meter_find(e->key, leaf, &room).cell;
+    e->address = number > 0 ? stripe_address(e->key->s, number) : 0;
     e->first_minute = (uint32_t)(floor_round_down(RESOLUTION_DAY, bucket_start_ms(leaf)) / MINUTE_MS);
-    e->view = e->cell > 0 ? stripe_view(e->key->s, e->cell, &e->room) : (struct counter_view){ 0 };
+    e->view = number > 0 ? stripe_view(e->key->s, number, &e->room) : (struct counter_view){ 0 };
 }
 
 static enum verdict classify(struct examiner *e, uint32_t ref)
@@ -73,7 +74,7 @@ static enum verdict classify(struct examiner *e, uint32_t ref)
     const struct id_selection *selection = e->selection;
     const struct receipt_log *log = receipt_chunk_of(r, ref)->log;
     enter_bucket(e, ref);
-    const bool counts = e->cell > selection->after_cell && receipt_counts(e->key->k, ref, e->view, &e->lifetime);
+    const bool counts = e->address > selection->after_address && receipt_counts(e->key->k, ref, e->view, &e->lifetime);
     if (!selection->settled) return counts ? VERDICT_TAKE : VERDICT_SKIP;
     const struct receipt_data data = receipt_read(r, ref);
     const struct settled_seqs settled = *selection->settled;

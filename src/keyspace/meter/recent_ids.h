@@ -9,7 +9,7 @@
 
 /* Takes the ids of the events that count in the meter, with these restrictions. */
 struct id_selection {
-    uint32_t after_cell;                /* only buckets with a higher cell number */
+    uint32_t after_address;             /* only buckets with a higher one */
     const struct settled_seqs *settled; /* unless NULL, it defers the events beyond these, ... */
     uint64_t polled_ms;                 /* ... and those that are dated later and have not arrived */
     uint64_t deferred_ms;               /* the earliest date of those; start with UINT64_MAX */

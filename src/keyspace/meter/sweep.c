@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "keyspace/meter/id_blocks.h"
 #include "keyspace/receipts/effect.h"
+#include "keyspace/store/packing.h"
 
 #define STEP_WORK 16384 /* in members visited */
 #define WRITE_WORK 32
@@ -83,7 +84,9 @@ static bool may_be_corrected(struct meter_visit *v, struct bucket b)
 
 static enum err delete_bucket(struct meter_visit *v, struct bucket b)
 {
-    if (may_be_corrected(v, b)) {
+    const bool has_room = stripe_has_room_to_delete(v->key.s);
+    v->sweep->has_more |= !has_room;
+    if (!has_room || may_be_corrected(v, b)) {
         v->progress->has_buckets = true;
         return ERR_OK;
     }
@@ -123,7 +126,7 @@ static enum err delete_and_survey(struct meter_visit *v)
         if (m.type != KEY_METER || !bucket_decode(m.name, &b)) continue;
         if (bucket_start_ms(b) >= v->floors.ms[b.resolution])
             survey_bucket(v, &m, b);
-        else if (cell_exists(stripe_cell(v->key.s, m.cell)))
+        else if (stripe_holds(v->key.s, m.cell))
             err = delete_bucket(v, b);
     }
     return err == ERR_OK ? ERR_PARTIAL : err;
@@ -191,7 +194,7 @@ static enum err delete_metadata(struct meter_visit *v)
     struct bucket b;
     for (uint32_t cursor = 0; err == ERR_OK && key_member_next(&v->key, &cursor, &m);) {
         struct period state = { .is_settled = true };
-        if (m.type != KEY_METER || bucket_decode(m.name, &b) || !cell_exists(stripe_cell(v->key.s, m.cell))) continue;
+        if (m.type != KEY_METER || bucket_decode(m.name, &b) || !stripe_holds(v->key.s, m.cell)) continue;
         period_examine(&state, &v->key, m.cell, v->sweep->settled);
         if (state.is_being_filled) continue;
         v->sweep->needs_poll |= !state.is_settled;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* usage: reading a meter. Each read is a pass over its members, in slices. */
+/* usage: reading a meter. Each read is a pass over the buckets of its range, in slices. */
 #include "keyspace/meter/meter.h"
 
 #include "keyspace/meter/id_export.h"
@@ -9,7 +9,7 @@
 
 #include <stdlib.h>
 
-#define SLICE_WORK 16384u /* in members visited: a millisecond or two, and more than a meter has by default */
+#define SLICE_WORK 16384u /* in buckets visited: at most a millisecond or two, and more than a meter has by default */
 #define PERIOD_WORK 120u
 
 /* One slice of a scan. */
@@ -19,7 +19,7 @@ struct reading {
     uint32_t work;
 };
 
-/* Restarts the scan, with a cursor of 0, if the leaves may have changed since the last slice. */
+/* Restarts the scan if the leaves may have changed since the last slice. */
 static enum err reading_begin(struct reading *r, const struct meter_times *retention)
 {
     struct meter_scan *scan = r->scan;
@@ -55,26 +55,51 @@ static void examine_deleted(struct reading *r, struct bucket deleted)
     if (period_lacks_floor(&p, view_ms(r->key.by))) scan->unfloored.ms[finer] = bucket_end_ms(period);
 }
 
-/* False at the end of the slice. */
-static bool reading_next(struct reading *r, struct key_member *ret_member, struct bucket *ret_bucket)
+static struct bucket slot_bucket(const struct run_buckets *run, uint64_t slots)
 {
-    if (r->work++ >= SLICE_WORK || !meter_next(&r->key, &r->scan->cursor, ret_member, ret_bucket)) return false;
-    if (!cell_exists(stripe_cell(r->key.s, ret_member->cell))) examine_deleted(r, *ret_bucket);
-    return true;
+    return (struct bucket){ run->first.resolution, run->first.number + (uint32_t)__builtin_ctzll(slots) };
 }
 
-static decimal read_bucket(struct reading *r, const struct key_member *m, struct bucket b, bool *ret_exists)
+/* The number of the first bucket that starts at this time or later. */
+static uint32_t number_from(enum resolution r, uint64_t ms)
 {
-    const decimal amount = meter_amount(&r->key, m, ret_exists, &r->scan->commit);
-    r->scan->has_deleted |= !*ret_exists && bucket_start_ms(b) >= r->scan->available.ms[b.resolution];
-    return amount;
+    return bucket_at(r, lesser(ms, METER_TIME_MAX) + resolution_ms(r) - 1).number;
+}
+
+static void note_missing(struct reading *r, const struct run_buckets *run)
+{
+    for (uint64_t rest = run->stored & ~run->existing; rest != 0; rest &= rest - 1) {
+        const struct bucket b = slot_bucket(run, rest);
+        r->scan->has_deleted |= bucket_start_ms(b) >= r->scan->available.ms[b.resolution];
+    }
+    for (uint64_t rest = run->deleted; rest != 0; rest &= rest - 1) examine_deleted(r, slot_bucket(run, rest));
+}
+
+/* Reads the next buckets that start in the range and are not void. False at the end of the slice. */
+static bool reading_next(struct reading *r, uint64_t from_ms, uint64_t to_ms, struct run_buckets *ret_run)
+{
+    struct meter_scan *scan = r->scan;
+    struct bucket *next = &scan->next;
+    for (; next->resolution < RESOLUTIONS; *next = (struct bucket){ next->resolution + 1, 0 }) {
+        scan->is_under_way = true;
+        if (r->work >= SLICE_WORK) return false;
+        const enum resolution at = next->resolution;
+        next->number = (uint32_t)greater(next->number, number_from(at, greater(from_ms, scan->floors.ms[at])));
+        if (!meter_read_run(&r->key, next, number_from(at, to_ms), ret_run, &scan->commit)) continue;
+        r->work += 1 + (uint32_t)__builtin_popcountll(ret_run->stored);
+        note_missing(r, ret_run);
+        return true;
+    }
+    *next = (struct bucket){ 0 };
+    scan->is_under_way = false;
+    return false;
 }
 
 /* ERR_PARTIAL if the pass has more slices, or has to be repeated because less is available than the floors say. */
 static enum err reading_end(struct reading *r)
 {
     struct meter_scan *scan = r->scan;
-    if (scan->cursor > 0) return ERR_PARTIAL;
+    if (scan->is_under_way) return ERR_PARTIAL;
     if (!scan->has_deleted || scan->is_repeated) return ERR_OK;
     for (enum resolution at = 0; at < RESOLUTION_DAY; at++) {
         if (scan->unfloored.ms[at] <= scan->available.ms[at]) continue;
@@ -110,25 +135,24 @@ static uint32_t period_index(const struct usage_query *q, uint64_t ms)
 }
 
 /* Past this node's retention it sums coarser buckets than the leaves, and checks that the two agree. */
+static inline void sum_bucket(const struct usage_query *q, struct usage *usage, struct bucket b, decimal amount)
+{
+    const uint64_t start_ms = bucket_start_ms(b);
+    const enum resolution shown = floors_finest(&usage->scan.available, start_ms),
+                          leaf = floors_finest(&usage->scan.floors, start_ms);
+    if (b.resolution == shown) {
+        q->sums[period_index(q, start_ms)] += amount;
+        usage->total += amount;
+    }
+    if (shown != leaf && (b.resolution == shown || b.resolution == leaf))
+        usage->difference += amount_checksum(bucket_at(shown, start_ms), b.resolution == leaf ? amount : -amount);
+}
+
 static void sum_buckets(struct reading *r, const struct usage_query *q, struct usage *usage)
 {
-    const uint64_t from_ms = q->bounds_ms[0], to_ms = q->bounds_ms[q->count];
-    struct key_member m;
-    struct bucket b;
-    while (reading_next(r, &m, &b)) {
-        const uint64_t start_ms = bucket_start_ms(b);
-        if (start_ms < from_ms || start_ms >= to_ms) continue;
-        const enum resolution shown = floors_finest(&r->scan->available, start_ms),
-                              leaf = floors_finest(&r->scan->floors, start_ms);
-        bool exists;
-        if (b.resolution < leaf) continue;
-        const decimal amount = read_bucket(r, &m, b, &exists);
-        if (b.resolution == shown) {
-            q->sums[period_index(q, start_ms)] += amount;
-            usage->total += amount;
-        }
-        if (shown != leaf && (b.resolution == shown || b.resolution == leaf))
-            usage->difference += amount_checksum(bucket_at(shown, start_ms), b.resolution == leaf ? amount : -amount);
+    for (struct run_buckets run; reading_next(r, q->bounds_ms[0], q->bounds_ms[q->count], &run);) {
+        for (uint64_t rest = run.existing; rest != 0; rest &= rest - 1)
+            sum_bucket(q, usage, slot_bucket(&run, rest), run.amounts[__builtin_ctzll(rest)]);
     }
     usage->needs_repair = usage->difference != 0;
 }
@@ -148,7 +172,7 @@ enum err keyspace_meter_usage_step(struct keyspace *k, const struct key_ref *key
     REQUIRE(q->count > 0);
     struct reading r = { .key = key_lock(k, key), .scan = &usage->scan };
     enum err err = reading_begin(&r, retention);
-    if (err == ERR_OK && usage->scan.cursor == 0) err = begin_sums(q, usage);
+    if (err == ERR_OK && !usage->scan.is_under_way) err = begin_sums(q, usage);
     if (err == ERR_OK) sum_buckets(&r, q, usage);
     /* In every slice, because a duplicate that this one has counted may be corrected before the next. */
     if (err == ERR_OK && q->checks_duplicates)
@@ -163,14 +187,13 @@ enum err keyspace_meter_usage_step(struct keyspace *k, const struct key_ref *key
 
 static void list_leaves(struct reading *r, struct buffer *leaves)
 {
-    struct key_member m;
-    struct bucket b;
-    if (r->scan->cursor == 0) buffer_clear(leaves);
-    while (reading_next(r, &m, &b)) {
-        if (b.resolution != floors_finest(&r->scan->available, bucket_start_ms(b))) continue;
-        bool exists;
-        const struct bucket_amount leaf = { read_bucket(r, &m, b, &exists), b };
-        if (exists) buffer_bytes(leaves, bytes_of(&leaf, sizeof leaf));
+    if (!r->scan->is_under_way) buffer_clear(leaves);
+    for (struct run_buckets run; reading_next(r, 0, METER_TIME_MAX, &run);) {
+        for (uint64_t rest = run.existing; rest != 0; rest &= rest - 1) {
+            const struct bucket_amount leaf = { run.amounts[__builtin_ctzll(rest)], slot_bucket(&run, rest) };
+            if (leaf.bucket.resolution == floors_finest(&r->scan->available, bucket_start_ms(leaf.bucket)))
+                buffer_bytes(leaves, bytes_of(&leaf, sizeof leaf));
+        }
     }
 }
 

@@ -8,7 +8,7 @@
 
 #define STEP_WORK 16384 /* in members visited */
 #define METER_WORK 16
-#define INDEX_BYTES 12u /* of a bucket, in the hash table and in its meter's list of members */
+#define INDEX_BYTES 12u /* of a loose bucket, in the hash table and in its run */
 
 bool void_scan_is_urgent(const struct keyspace *k)
 {
@@ -38,8 +38,8 @@ static bool scan_collection(struct keyspace *k, struct stripe *s, struct void_sc
         *work += eviction_visit(&scan->eviction, &o, &m);
         if (m.type != KEY_METER || !bucket_decode(m.name, &b) || bucket_start_ms(b) >= floors.ms[b.resolution])
             continue;
-        const size_t bytes = stripe_counter_bytes(s, m.cell) + INDEX_BYTES;
-        *(cell_exists(stripe_cell(s, m.cell)) ? &scan->existing_bytes : &scan->deleted_bytes) += bytes;
+        const size_t bytes = stripe_counter_bytes(s, m.cell) + (number_is_packed(m.cell) ? 0 : INDEX_BYTES);
+        *(stripe_holds(s, m.cell) ? &scan->existing_bytes : &scan->deleted_bytes) += bytes;
     }
     return false;
 }

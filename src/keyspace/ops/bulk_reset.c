@@ -8,6 +8,7 @@
 #include "keyspace/keys/open_key.h"
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/memory_usage.h"
+#include "keyspace/store/packing.h"
 
 #include <stdlib.h>
 
@@ -26,35 +27,59 @@ static bool is_spared(struct stripe *s, const struct flush *flush, struct name_p
     return spares;
 }
 
-static enum err stripe_flush(struct keyspace *k, struct stripe *s, struct flush *flush, uint32_t cells_max)
+/* 0 after the last. The stripe may have been emptied meanwhile. */
+static uint32_t flush_next_address(const struct stripe *s, const struct flush *flush)
+{
+    const uint32_t after = flush->address;
+    const uint32_t next =
+        stripe_next_address(s, after < flush->cells_end ? after : (uint32_t)greater(after, BUCKET_ADDRESS_FIRST));
+    return address_is_of_bucket(next) && address_run(next) > flush->runs_end ? 0 : next;
+}
+
+static enum err flush_counter(struct keyspace *k, struct stripe *s, struct flush *flush)
 {
     static const struct assign_request deletion = { .kind = ASSIGN_DELETE };
-    struct reader_view by = keyspace_view(k, s);
-    enum err err = ERR_OK;
-    if (flush->cell == 0) flush->end = s->cells.used;
-    if (flush->end > s->cells.used) flush->end = s->cells.used; /* the stripe may have been emptied */
-    for (; err == ERR_OK && flush->cell < flush->end && cells_max > 0; cells_max--) {
-        const uint32_t number = ++flush->cell;
-        flush->uncommitted++;
-        const struct cell *c = stripe_cell(s, number);
-        const struct name_parts name = cell_name_parts(s, c);
-        if (flush->spared_dbs >> name.db & 1 || key_is_reserved(name.key) != flush->takes_reserved) continue;
-        if (flush->spares && cell_exists(c) && budget_key_is_possible(name.key)) {
-            const bool is_kept = is_spared(s, flush, name);
-            if (flush->end > s->cells.used) flush->end = s->cells.used;
-            by = keyspace_view(k, s);
-            if (is_kept || number > flush->end) continue;
-            c = stripe_cell(s, number);
-        }
-        struct read_result reading;
-        stripe_read(k, s, number, by, &reading);
-        flush->has_deleted_meter |= cell_exists(c) && cell_name_kind(c) == NAME_BUCKET;
-        if (cell_exists(c)) err = stripe_assign(k, s, number, by, &deletion);
-        if (err != ERR_OK) break;
-        stripe_read(k, s, number, by, &reading);
-        if (reading.commit > flush->commit) flush->commit = reading.commit;
+    uint32_t number = stripe_locate(s, flush->address);
+    if (number == 0) return ERR_OK;
+    struct bucket_name room;
+    const struct name_parts name = stripe_name_parts(s, number, &room);
+    if (flush->spared_dbs >> name.db & 1 || key_is_reserved(name.key) != flush->takes_reserved) return ERR_OK;
+    if (flush->spares && stripe_holds(s, number) && budget_key_is_possible(name.key)) {
+        number = is_spared(s, flush, name) ? 0 : stripe_locate(s, flush->address);
+        if (number == 0) return ERR_OK;
     }
-    return err;
+    if (stripe_unpack(s, &number) != ERR_OK) return ERR_NOMEM;
+    const struct reader_view by = keyspace_view(k, s);
+    struct read_result reading;
+    stripe_read(k, s, number, by, &reading);
+    const struct cell *c = stripe_cell(s, number);
+    flush->has_deleted_meter |= cell_exists(c) && cell_name_kind(c) == NAME_BUCKET;
+    const enum err err = cell_exists(c) ? stripe_assign(k, s, number, by, &deletion) : ERR_OK;
+    if (err != ERR_OK) return err;
+    stripe_read(k, s, number, by, &reading);
+    if (reading.commit > flush->commit) flush->commit = reading.commit;
+    return ERR_OK;
+}
+
+/* Moves on to the next stripe after the last counter. */
+static enum err stripe_flush(struct keyspace *k, struct stripe *s, struct flush *flush, uint32_t cells_max)
+{
+    enum err err = ERR_OK;
+    if (address_is_of_bucket(flush->address) && !keyspace_in_section())
+        err = stripe_await_room_to_delete(s, &flush->waiting_since_ms);
+    if (flush->address == 0) {
+        flush->cells_end = s->cells.used;
+        flush->runs_end = stripe_runs_used(s);
+    }
+    for (uint32_t next; err == ERR_OK && cells_max > 0 && (next = flush_next_address(s, flush)) > 0; cells_max--) {
+        flush->address = next;
+        flush->uncommitted++;
+        err = flush_counter(k, s, flush);
+    }
+    if (err != ERR_OK || flush_next_address(s, flush) > 0) return err;
+    flush->stripe++;
+    flush->address = 0;
+    return ERR_OK;
 }
 
 void keyspace_flush_end(struct keyspace *k, struct flush *flush)
@@ -80,11 +105,8 @@ static enum err flush_continue(struct keyspace *k, struct flush *flush, uint32_t
         spinlock_take(&s->lock);
         enum err err = stripe_flush(k, s, flush, slice);
         spinlock_give(&s->lock);
-        if (err != ERR_OK) return err;
+        if (err != ERR_OK) return err == ERR_PARTIAL ? ERR_OK : err;
         cells_max -= slice; /* also for a smaller stripe: many may be empty, and a call must stay short */
-        if (flush->cell < flush->end) continue;
-        flush->stripe++;
-        flush->cell = 0;
     }
     flush->has_ended = flush->stripe == k->count;
     return ERR_OK;

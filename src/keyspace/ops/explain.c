@@ -63,15 +63,23 @@ static enum err explain_counter(const struct open_key *o, struct explanation *e)
     return ERR_OK;
 }
 
-/* A collection has a size, but no parts. That of a large one is estimated from its first members. */
+/* Of the `count` members after that cursor. It is estimated from the first ones if there are many. */
+static uint64_t members_bytes(const struct open_key *o, uint32_t cursor, uint32_t count)
+{
+    const uint64_t sampled = lesser(count, KEY_ATOMIC_MEMBERS_MAX);
+    uint64_t bytes = 0;
+    struct key_member m;
+    for (uint32_t i = 0; i < sampled && key_member_next(o, &cursor, &m); i++)
+        bytes += (number_is_packed(m.cell) ? 0 : sizeof m.cell) + stripe_counter_bytes(o->s, m.cell);
+    return sampled > 0 ? bytes * count / sampled : 0;
+}
+
+/* A collection has a size, but no parts. Buckets are much smaller than a meter's other members. */
 static uint64_t collection_bytes(const struct open_key *o)
 {
     const struct collection *coll = key_collection(o);
-    uint64_t bytes = 0;
-    uint32_t cursor = 0, count = 0;
-    for (struct key_member m; count < KEY_ATOMIC_MEMBERS_MAX && key_member_next(o, &cursor, &m); count++)
-        bytes += sizeof m.cell + stripe_counter_bytes(o->s, m.cell);
-    if (count > 0) bytes = bytes * cell_set_count(&coll->members) / count;
+    const uint32_t others = cell_set_count(&coll->members), buckets = collection_count_stored(o->s, coll) - others;
+    uint64_t bytes = members_bytes(o, 0, others) + members_bytes(o, BUCKET_ADDRESS_FIRST, buckets);
     bytes += derived_index_bytes(o->s, coll);
     return bytes + sizeof *coll + coll->key_len + (coll->head > 0 ? stripe_counter_bytes(o->s, coll->head) : 0);
 }

@@ -184,7 +184,7 @@ void keyspace_get(struct keyspace *k, uint64_t hash, struct bytes name, struct r
 {
     struct stripe *s = keyspace_stripe(k, hash);
     spinlock_take(&s->lock);
-    stripe_read_key(k, s, table_find(s, hash, name), hash, name, ret_reading);
+    stripe_read_key(k, s, stripe_find(s, hash, name), hash, name, ret_reading);
     spinlock_give(&s->lock);
 }
 
@@ -231,48 +231,59 @@ uint64_t keyspace_count(const struct keyspace *k)
 static void stripe_visit(const struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
                          keyspace_visitor *visitor, void *context)
 {
-    const struct cell *c = stripe_cell(s, number);
     struct read_result reading;
     struct name_buffer room;
     stripe_read(k, s, number, by, &reading);
     struct visit visit = {
-        .name = cell_name(s, c, &room),
-        .cell = cell_ref_of(k, s, number),
+        .name = stripe_name(s, number, &room),
+        .cell = cell_ref_of(k, s, stripe_address(s, number)),
         .value = reading.value,
         .form = reading.form,
         .exists = reading.exists,
         .expires_ms = reading.expires_ms,
         .commit = reading.commit,
         .images = keyspace_before_images(k, s),
+        .number = number,
     };
     struct value whole;
     if (reading.form != VALUE_INTEGER) {
         whole = stripe_value(s, number, by, &reading);
         visit.whole = &whole;
     }
-    cell_visit_durable(s, c, &visit, visitor, context);
+    stripe_visit_durable(s, number, &visit, visitor, context);
 }
 
 uint32_t visit_before_images(const struct visit *visit, const struct replica_entry *writer,
                              struct entry ret_images[BEFORE_IMAGES_MAX])
 {
-    return before_images_find(visit->images, (uint32_t)visit->cell, writer->replica, writer->entry.seq, ret_images);
+    return before_images_find(visit->images, visit->number, writer->replica, writer->entry.seq, ret_images);
 }
 
-/* A reused cell holds a counter that was created after the walk began, which need not be visited. */
-static uint32_t stripe_walk(const struct keyspace *k, struct stripe *s, uint32_t from, uint32_t cells_max,
-                            keyspace_visitor *visitor, void *context)
+/* Prefetches the cells of the next slice, and the heap memory of this one. */
+static void slice_prefetch(const struct stripe *s, uint32_t from, uint32_t cells_max)
 {
-    spinlock_take(&s->lock);
-    const struct reader_view by = keyspace_view(k, s);
-    uint32_t left = s->cells.used > from ? s->cells.used - from : 0; /* the stripe may have been emptied */
-    uint32_t count = left < cells_max ? left : cells_max;
-    /* Prefetch the cells of the next slice, and the heap memory of this one. */
+    const uint32_t left = s->cells.used > from ? s->cells.used - from : 0; /* the stripe may have been emptied */
+    const uint32_t count = left < cells_max ? left : cells_max;
     for (uint32_t i = count + 1; i <= left && i <= 2 * count; i++) cell_prefetch(stripe_cell(s, from + i));
     if (stripe_uses_much_heap(s))
         for (uint32_t i = 1; i <= count; i++) cell_prefetch_heap(s, stripe_cell(s, from + i));
-    for (uint32_t i = 1; i <= count; i++) {
-        if (!cell_is_free(stripe_cell(s, from + i))) stripe_visit(k, s, from + i, by, visitor, context);
+}
+
+/* A reused address holds a counter that was created after the walk began, which need not be visited. */
+static uint32_t stripe_walk(const struct keyspace *k, struct walk *walk, uint32_t cells_max, keyspace_visitor *visitor,
+                            void *context)
+{
+    struct stripe *s = &k->stripes[walk->stripe];
+    uint32_t count = 0;
+    spinlock_take(&s->lock);
+    const struct reader_view by = keyspace_view(k, s);
+    slice_prefetch(s, walk->cell, cells_max);
+    for (; count < cells_max; count++) {
+        const uint32_t address = stripe_next_address(s, walk->cell);
+        if (address == 0) break;
+        walk->cell = address;
+        const uint32_t number = stripe_locate(s, address);
+        if (number > 0) stripe_visit(k, s, number, by, visitor, context);
     }
     spinlock_give(&s->lock);
     return count;
@@ -282,15 +293,21 @@ bool keyspace_walk(struct keyspace *k, struct walk *walk, uint32_t cells_max, ke
 {
     while (cells_max > 0 && walk->stripe < k->count) {
         uint32_t wanted = cells_max < SLICE_ITEMS ? cells_max : SLICE_ITEMS;
-        uint32_t visited = stripe_walk(k, &k->stripes[walk->stripe], walk->cell, wanted, visitor, context);
+        uint32_t visited = stripe_walk(k, walk, wanted, visitor, context);
         WORK(VISIT, visited);
         cells_max -= visited;
-        walk->cell += visited;
         if (visited == wanted) continue;
         *walk = (struct walk){ .stripe = walk->stripe + 1 };
         cells_max--; /* many stripes may be empty, and a slice must stay short */
     }
     return walk->stripe < k->count;
+}
+
+/* The counter in that cell, or beyond the cells, the first bucket of a run; 0 if there is none. */
+static uint32_t stripe_pick(const struct stripe *s, uint32_t index)
+{
+    if (index <= s->cells.used) return index;
+    return stripe_locate(s, stripe_next_bucket(s, run_address(index - s->cells.used, 0) - 1));
 }
 
 /* Tries one cell, or skips a stripe in which nothing exists. */
@@ -300,17 +317,18 @@ static bool visit_next(struct keyspace *k, struct walk *walk, keyspace_visitor *
     struct stripe *s = &k->stripes[stripe];
     struct read_result reading = { .exists = false };
     spinlock_take(&s->lock);
-    const uint32_t used = s->existing > 0 ? s->cells.used : 0;
-    const uint32_t number = used > 0 ? walk->cell % used + 1 : 0;
+    const bool has_packed = stripe_runs(s) && stripe_runs(s)->packed_count > 0;
+    const uint32_t used = s->existing > 0 ? s->cells.used + (has_packed ? stripe_runs_used(s) : 0) : 0;
+    const uint32_t index = used > 0 ? walk->cell % used + 1 : 0, number = stripe_pick(s, index);
     if (number > 0) {
         const struct reader_view by = keyspace_view(k, s);
         stripe_read(k, s, number, by, &reading);
-        const struct cell *c = stripe_cell(s, number);
-        if (reading.exists && cell_is_member(c)) reading.exists = collection_of(s, c)->length > 0;
+        const bool is_member = number_is_packed(number) || cell_is_member(stripe_cell(s, number));
+        if (reading.exists && is_member) reading.exists = stripe_collection(s, number)->length > 0;
         if (reading.exists) stripe_visit(k, s, number, by, visitor, context);
     }
     spinlock_give(&s->lock);
-    *walk = number < used ? (struct walk){ stripe, number } : (struct walk){ .stripe = stripe + 1 };
+    *walk = index < used ? (struct walk){ stripe, index } : (struct walk){ .stripe = stripe + 1 };
     return reading.exists;
 }
 

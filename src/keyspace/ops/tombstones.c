@@ -2,6 +2,7 @@
 #include "keyspace/ops/tombstones.h"
 
 #include "keyspace/store/cell_tombstone.h"
+#include "keyspace/store/runs.h"
 
 #define SAMPLE_STRIDE UINT64_C(2654435761) /* a prime: visits cells without following a pattern in their use */
 
@@ -22,8 +23,9 @@ struct tombstones keyspace_tombstones(const struct keyspace *k)
     uint64_t count = 0;
     for (struct stripe *s = k->stripes; s < k->stripes + k->count; s++) {
         spinlock_take(&s->lock);
+        const uint64_t packed = stripe_runs(s) ? stripe_runs(s)->packed_count : 0;
         const uint64_t here =
-            s->cells.used - stripe_gc_queue(k, s)->free_count - s->existing - stripe_index(k, s)->live_heads;
+            s->cells.used + packed - stripe_gc_queue(k, s)->free_count - s->existing - stripe_index(k, s)->live_heads;
         if (here > 0) sample_stripe(s, &sample);
         spinlock_give(&s->lock);
         count += here;

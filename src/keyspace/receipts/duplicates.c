@@ -9,7 +9,7 @@
 #include "keyspace/receipts/effect.h"
 #include "keyspace/receipts/receipts.h"
 #include "keyspace/store/cell_name.h"
-#include "keyspace/store/table.h"
+#include "keyspace/store/packing.h"
 #include "keyspace/store/write.h"
 
 /* A poll after the correction has reached every member collects the resets that were concurrent with it. The first
@@ -58,9 +58,8 @@ static struct counter_view view_of(const struct examination *e, uint32_t number,
 static struct lifetime lifetime_of(const struct stripe *s, uint32_t number, struct reader_view by,
                                    struct counter_view view, struct counter_room *head)
 {
-    const struct cell *c = stripe_cell(s, number);
-    return cell_is_in_collection(c) ? collection_lifetime(s, collection_of(s, c), by, head)
-                                    : counter_lifetime(by.replicas, view, view_ms(by));
+    const struct collection *coll = stripe_collection(s, number);
+    return coll ? collection_lifetime(s, coll, by, head) : counter_lifetime(by.replicas, view, view_ms(by));
 }
 
 static bool is_in_force(const struct examination *e, uint32_t ref)
@@ -244,7 +243,8 @@ static void correct_coarser_buckets(const struct open_key *o, struct bucket leaf
     for (enum resolution r = leaf.resolution + 1; r < RESOLUTIONS; r++) {
         struct bucket_name room;
         const struct bytes name = bucket_encode(bucket_at(r, bucket_start_ms(leaf)), &room);
-        const uint32_t cell = key_member_find(o, KEY_METER, name).cell;
+        uint32_t cell = key_member_find(o, KEY_METER, name).cell;
+        if (stripe_unpack(o->s, &cell) != ERR_OK) return;
         if (cell > 0 && stripe_add_general(o->k, o->s, cell, o->by, request) != ERR_OK) return;
     }
 }
@@ -253,7 +253,8 @@ static void correct_coarser_buckets(const struct open_key *o, struct bucket leaf
 static bool correct(const struct examination *e)
 {
     const struct open_key *o = e->key;
-    const uint32_t number = e->cell;
+    uint32_t number = e->cell;
+    if (stripe_unpack(o->s, &number) != ERR_OK) return false;
     struct name_buffer room;
     struct counter_name name = { .name = cell_name(o->s, stripe_cell(o->s, number), &room) };
     if (name.name.ptr != room.bytes) name.name.ptr = memcpy(room.bytes, name.name.ptr, name.name.len);
@@ -385,7 +386,7 @@ void keyspace_read_corrected(struct keyspace *k, const struct key_ref *key, stru
     struct buffer *suspects = receipts_suspects_of(r, receipts_find_counter(r, name));
     const decimal excess = suspects ? uncorrected_excess(&o, suspects) : 0;
     spinlock_give(&r->lock);
-    const uint32_t cell = suspects ? table_find(o.s, name.hash, stored) : 0;
+    const uint32_t cell = suspects ? stripe_find(o.s, name.hash, stored) : 0;
     if (cell > 0) { /* a correction may have come after the caller's read */
         struct read_result reading;
         stripe_read(k, o.s, cell, o.by, &reading);

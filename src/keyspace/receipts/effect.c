@@ -77,7 +77,7 @@ generation_id receipt_generation(const struct receipts *r, uint32_t ref, struct 
 uint32_t receipt_cell(const struct keyspace *k, const struct stripe *s, uint32_t ref)
 {
     const struct bytes name = receipt_name(k->receipts, ref);
-    return table_find(s, keyspace_hash(k, name), name);
+    return stripe_find(s, keyspace_hash(k, name), name);
 }
 
 bool receipt_counts(const struct keyspace *k, uint32_t ref, struct counter_view view, const struct lifetime *l)
@@ -107,7 +107,7 @@ static bool is_relied_on(const struct keyspace *k, const struct stripe *s, uint3
     const uint32_t number = log && !log_is_own(r, log) && log->seq_max > 0 ? receipt_cell(k, s, ref) : 0;
     struct counter_room room;
     if (number == 0) return receipt_is_in_force(r, ref, NULL);
-    const struct entry entry = cell_entry(s, stripe_cell(s, number), log->replica, &room);
+    const struct entry entry = stripe_entry(s, number, log->replica, &room);
     if (entry.seq > log->replayed_seq) log->replayed_seq = entry.seq;
     return receipt_is_in_force(r, ref, &entry);
 }

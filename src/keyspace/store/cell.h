@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "base/little_endian.h"
 #include "crdt/name.h"
+#include "keyspace/meter/bucket.h"
 #include "keyspace/store/arena.h"
 #include "keyspace/store/expanded.h"
 #include "keyspace/store/pending_record.h"
@@ -22,6 +23,7 @@
 #define NAME_IN_COLLECTION 128
 #define MEMBER_INLINE_MAX 13 /* the number follows it */
 #define MEMBER_IS_LONG 15
+#define BUCKET_RUN_AT 8 /* in `name`, the number of a bucket's run (runs.h) */
 #define CELL_COLLECTIONS_MAX ((1u << 24) - 1)
 #define MARK_IS_OVERLAP (UINT64_C(1) << 63)
 
@@ -46,7 +48,8 @@ enum cell_kind {
  *   expanded     a working copy (expanded.h) during a change. It stays for a counter that is too large to serialize,
  *                and while a write is pending if the counter has baselines or is rewritten often
  * The entries include pending changes, and versions.h keeps the durable own entry. But an increment of an inline or
- * serialized cell changes only `net`, and enters the own entry when that is next sealed or expanded. */
+ * serialized cell changes only `net`, and enters the own entry when that is next sealed or expanded. A meter's bucket
+ * may also be packed, and then has no cell (runs.h). */
 struct cell {
     union {
         int64_t net; /* the value, including pending increments; in a free cell, the next free cell */
@@ -145,6 +148,13 @@ static inline uint32_t cell_collection(const struct cell *c)
 {
     if (cell_has_long_name(c)) return c->name_long.hash;
     return (uint32_t)little_endian_load(c->name + MEMBER_INLINE_MAX, NAME_INLINE_MAX - MEMBER_INLINE_MAX);
+}
+
+/* The number of a bucket's run; 0 for any other counter. */
+static inline uint32_t cell_run(const struct cell *c)
+{
+    if (c->name_len != NAME_IN_COLLECTION + 16 * NAME_BUCKET + BUCKET_NAME_BYTES) return 0;
+    return (uint32_t)little_endian_load(c->name + BUCKET_RUN_AT, sizeof(uint32_t));
 }
 
 /* The generations that a member holds. */

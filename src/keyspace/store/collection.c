@@ -3,7 +3,7 @@
 
 #include "base/alloc.h"
 #include "crdt/legacy/legacy_ttl.h"
-#include "keyspace/meter/bucket.h"
+#include "keyspace/store/packed.h"
 
 /* The lifetime */
 
@@ -118,13 +118,28 @@ static void show_if_in_use(struct collection *coll, const struct cell *member, u
     coll->is_ungrouped = true;
 }
 
+static void enter_packed(const struct stripe *s, struct collection *coll, uint32_t address,
+                         struct groups_change *change)
+{
+    struct replica_entry only = { .entry = { .seq = 1, .generation = packed_value(s, address).generation } };
+    (void)groups_enter(&coll->groups, KEY_METER, s->keyspace->replicas, (struct counter_view){ &only, 1 }, change);
+    if (!change->is_out_of_memory) return;
+    mem_tolerate_failure();
+    coll->is_ungrouped = true;
+}
+
 /* Only the ids of overlaps change in the cells, whose serialized entries are relative to any other mark. */
 static void regroup_all(struct stripe *s, struct collection *coll)
 {
     struct groups_change change = { .heap_bytes = &stripe_index(s->keyspace, s)->heap_bytes };
     groups_release(&coll->groups, change.heap_bytes);
     coll->is_ungrouped = false;
-    for (uint32_t number = 0; (number = cell_set_next(&coll->members, number)) > 0;) {
+    for (uint32_t address = 0; (address = collection_next_address(s, coll, address)) > 0;) {
+        const uint32_t number = stripe_locate(s, address);
+        if (number_is_packed(number)) {
+            enter_packed(s, coll, address, &change);
+            continue;
+        }
         struct cell *member = stripe_cell(s, number);
         struct counter_room room;
         const struct cell_generation mark = cell_generation(member);
@@ -251,9 +266,10 @@ void collection_shadow(struct stripe *s, struct collection *coll, bool is_shadow
 
 uint32_t collection_scan_next(const struct stripe *s, struct collection *coll, uint32_t after)
 {
-    if (coll->is_ungrouped) return cell_set_next(&coll->members, after);
+    if (coll->is_ungrouped || address_is_of_bucket(after)) return collection_next_address(s, coll, after);
     const uint32_t number = cell_set_next_visible(&coll->members, after);
-    const bool is_deleted = number > 0 && cell_generation(stripe_cell(s, number)).kind == HOLDS_NOTHING;
+    if (number == 0) return collection_next_address(s, coll, BUCKET_ADDRESS_FIRST);
+    const bool is_deleted = cell_generation(stripe_cell(s, number)).kind == HOLDS_NOTHING;
     if (is_deleted && cell_set_hide(&coll->members, number) != ERR_OK) mem_tolerate_failure();
     return number;
 }
@@ -302,6 +318,58 @@ void collection_read_member(struct stripe *s, const struct cell *member, struct 
     reading->expires_ms = reading->exists && group.end_ms < EXPIRY_NEVER ? group.end_ms : 0;
 }
 
+static struct group_summary packed_group(const struct collection *coll, generation_id generation)
+{
+    return groups_summarize(&coll->groups, KEY_METER,
+                            (struct cell_generation){ HOLDS_ONE, .only = plain_generation(generation) });
+}
+
+enum group_state collection_member_state(const struct stripe *s, const struct collection *coll, uint32_t number)
+{
+    return number_is_packed(number) ? packed_group(coll, packed_value(s, number).generation).state
+                                    : collection_group(coll, stripe_cell(s, number)).state;
+}
+
+/* When the buckets of that generation expire; 0 if they have. */
+static uint64_t buckets_end_ms(const struct stripe *s, const struct collection *coll, generation_id generation,
+                               struct reader_view by)
+{
+    if (!coll->is_ungrouped) {
+        const struct group_summary group = packed_group(coll, generation);
+        return group.state < GROUP_ENDED ? group.end_ms : 0;
+    }
+    struct counter_room room;
+    const struct lifetime l = collection_lifetime(s, coll, by, &room);
+    return lifetime_is_live(&l, plain_generation(generation)) ? lifetime_end_ms(&l, plain_generation(generation)) : 0;
+}
+
+void collection_read_packed(struct stripe *s, uint32_t address, struct reader_view by, struct read_result *ret_reading)
+{
+    struct collection *coll = stripe_collection(s, address);
+    collection_update(s, coll, by);
+    const struct packed_value value = packed_value(s, address);
+    const uint64_t end_ms = buckets_end_ms(s, coll, value.generation, by);
+    *ret_reading = (struct read_result){ .exists = end_ms > 0, .expires_ms = end_ms < EXPIRY_NEVER ? end_ms : 0 };
+    if (end_ms > 0)
+        reading_set_value(ret_reading, decimal_fraction(value.amount) != 0 ? VALUE_DECIMAL : VALUE_INTEGER,
+                          decimal_whole(value.amount));
+}
+
+uint64_t collection_read_run(const struct stripe *s, const struct collection *coll, uint32_t run, uint64_t slots,
+                             struct reader_view by, decimal *ret_amounts)
+{
+    generation_id generations[RUN_SLOTS], live = GENERATION_DISCARDED; /* the last one that was found to live */
+    packed_values(stripe_runs(s), run, slots, ret_amounts, generations);
+    for (uint64_t rest = slots; rest != 0; rest &= rest - 1) {
+        const uint32_t slot = (uint32_t)__builtin_ctzll(rest);
+        if (generations[slot] == live || buckets_end_ms(s, coll, generations[slot], by) > 0)
+            live = generations[slot];
+        else
+            slots &= ~(UINT64_C(1) << slot);
+    }
+    return slots;
+}
+
 /* Invariants */
 
 static bool member_is_grouped(const struct stripe *s, const struct collection *coll, const struct cell *member)
@@ -320,7 +388,16 @@ const char *collection_check(const struct stripe *s, const struct collection *co
         return "the expiry timer would miss a collection";
     if (x->sweeping == coll->number && !coll->is_sweeping) return "a sweep has begun that is not due";
     uint32_t length = 0, grouped = 0;
-    for (uint32_t number = 0; (number = cell_set_next(&coll->members, number)) > 0;) {
+    for (uint32_t address = 0; (address = collection_next_address(s, coll, address)) > 0;) {
+        const uint32_t number = stripe_locate(s, address);
+        if (number == 0) return "a collection lists a member that is not stored";
+        if (number_is_packed(number)) {
+            const enum group_state state = collection_member_state(s, coll, number);
+            if (!coll->is_ungrouped && state == GROUP_NONE) return "a packed bucket is in no group";
+            grouped++;
+            length += coll->type == KEY_METER && state < GROUP_ENDED;
+            continue;
+        }
         const struct cell *member = stripe_cell(s, number);
         if (!cell_is_member(member) || collection_of(s, member) != coll) return "a collection lists a foreign cell";
         if (!coll->is_ungrouped && !member_is_grouped(s, coll, member)) return "a member is in the wrong group";

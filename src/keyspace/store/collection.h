@@ -25,7 +25,7 @@
 struct collection {
     uint8_t *key;            /* NULL: this slot of the index is free */
     uint64_t hash;           /* as in struct key_ref */
-    struct cell_set members; /* including deleted ones, until they are collected */
+    struct cell_set members; /* including deleted ones, until they are collected; without buckets (runs.h) */
     struct groups groups;
     uint64_t commit; /* covers the local changes of length and TTL */
     uint32_t head;   /* its cell, or 0 */
@@ -57,6 +57,7 @@ struct key_index {
     struct collection **chunks; /* a collection never moves */
     uint32_t *buckets;
     struct score_index **score_indexes; /* by the number of the collection; NULL until the stripe has a sorted set */
+    struct run_index *runs;             /* runs.h; NULL until the stripe has a bucket */
     uint32_t cap, used, count, free, score_indexes_cap;
     uint32_t live_heads;              /* of collections with a length */
     uint32_t sweeping, swept_member;  /* the collection whose sweep has begun, or 0, and the last member visited */
@@ -182,6 +183,8 @@ generation_id collection_oldest_generation(const struct collection *coll);
 bool collection_owns_generation(const struct collection *coll, const struct lifetime *l, generation_id generation);
 
 struct group_summary collection_group(const struct collection *coll, const struct cell *member);
+/* The state of that group, for a member that may be a packed bucket. */
+enum group_state collection_member_state(const struct stripe *s, const struct collection *coll, uint32_t number);
 /* These two evaluate a member or a plain counter with the TTLs of its key, bypassing the cached value. */
 struct evaluation cell_evaluate(const struct stripe *s, const struct cell *c, struct counter_view view,
                                 struct reader_view by);
@@ -190,9 +193,15 @@ void cell_read_uncached(const struct stripe *s, const struct cell *c, struct rea
 /* Applies expiry to *reading, which has the member's value as if nothing had expired. Leaves `commit` unchanged. */
 void collection_read_member(struct stripe *s, const struct cell *member, struct reader_view by,
                             struct read_result *reading);
+/* The same for a packed bucket; it sets all of *ret_reading. */
+void collection_read_packed(struct stripe *s, uint32_t address, struct reader_view by, struct read_result *ret_reading);
+/* Reads these packed slots of one of its runs, after collection_update. Returns those that exist, and sets their
+ * elements of ret_amounts. */
+uint64_t collection_read_run(const struct stripe *s, const struct collection *coll, uint32_t run, uint64_t slots,
+                             struct reader_view by, decimal *ret_amounts);
 /* Moves the member to the groups for its new entries, and records that in its cell. */
 void collection_regroup(struct stripe *s, uint32_t number, struct counter_view view, struct reader_view by);
-/* The next member after that cell, or 0. It hides a deleted member as it returns it, so later scans skip that one. */
+/* As collection_next_address (runs.h). It hides a deleted member as it returns it, so later scans skip that one. */
 uint32_t collection_scan_next(const struct stripe *s, struct collection *coll, uint32_t after);
 /* A counter of the same name has come to exist, or ceased to. */
 void collection_shadow(struct stripe *s, struct collection *coll, bool is_shadowed);

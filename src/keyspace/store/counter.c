@@ -6,16 +6,19 @@
 #include "crdt/reset.h"
 #include "keyspace/store/in_place.h"
 #include "keyspace/store/key_index.h"
+#include "keyspace/store/packed.h"
 #include "keyspace/store/table.h"
 
 /* Reading */
 
-void cell_visit_durable(const struct stripe *s, const struct cell *c, struct visit *visit, keyspace_visitor *visitor,
-                        void *context)
+void stripe_visit_durable(const struct stripe *s, uint32_t number, struct visit *visit, keyspace_visitor *visitor,
+                          void *context)
 {
     struct counter_room room;
-    const struct counter_view view = cell_is_expanded(c) ? expanded_view(c->expanded) : cell_view_durable(s, c, &room);
-    const bool has_own = cell_is_expanded(c) && c->expanded->own != EXPANDED_OWN_UNKNOWN;
+    const struct cell *c = number_is_packed(number) ? NULL : stripe_cell(s, number);
+    const struct counter_view view =
+        c && !cell_is_expanded(c) ? cell_view_durable(s, c, &room) : stripe_view(s, number, &room);
+    const bool has_own = c && cell_is_expanded(c) && c->expanded->own != EXPANDED_OWN_UNKNOWN;
     struct entry pending, *own = has_own ? expanded_own(c->expanded) : NULL;
     if (own) { /* the working copy holds the durable version for the time of the visit */
         pending = *own;
@@ -26,6 +29,13 @@ void cell_visit_durable(const struct stripe *s, const struct cell *c, struct vis
     visitor(context, visit);
     if (own) *own = pending;
     visit->entries = NULL;
+}
+
+struct entry stripe_entry(const struct stripe *s, uint32_t number, uint32_t replica, struct counter_room *room)
+{
+    if (!number_is_packed(number)) return cell_entry(s, stripe_cell(s, number), replica, room);
+    const struct replica_entry *writer = view_find(packed_view(s, number, room), replica);
+    return writer ? writer->entry : (struct entry){ 0 };
 }
 
 /* After stripe_read: whether that returned the value that the cell caches. */
@@ -40,6 +50,7 @@ struct value stripe_value(const struct stripe *s, uint32_t number, struct reader
                           const struct read_result *reading)
 {
     if (reading->form == VALUE_INTEGER) return value_of_integer(reading->value);
+    if (number_is_packed(number)) return value_of_decimal(packed_value(s, number).amount);
     const struct cell *c = stripe_cell(s, number);
     decimal cached;
     if (cell_get_decimal(c, &cached) && cell_is_current(s, c, by)) return value_of_decimal(cached);
@@ -82,7 +93,7 @@ struct gc_subject stripe_gc_subject(struct stripe *s, uint32_t number, struct re
         room->lifetime = collection_lifetime(s, collection_of(s, c), by, &room->head);
     } else {
         room->lifetime = (struct lifetime){ 0 };
-        subject.role = cell_set_count(&collection_of(s, c)->members) > 0 ? GC_HEAD_IN_USE : GC_HEAD_NOT_IN_USE;
+        subject.role = collection_count_stored(s, collection_of(s, c)) > 0 ? GC_HEAD_IN_USE : GC_HEAD_NOT_IN_USE;
         subject.oldest_of_members = collection_oldest_generation(collection_of(s, c));
     }
     return subject;
@@ -249,16 +260,22 @@ static void cell_release(struct stripe *s, struct cell *c)
     if (cell_is_expanded(c)) expanded_free(c->expanded);
 }
 
-void stripe_free_counter(const struct keyspace *k, struct stripe *s, uint32_t number)
+void stripe_free_cell(const struct keyspace *k, struct stripe *s, uint32_t number)
 {
     struct cell *c = stripe_cell(s, number);
-    REQUIRE(!c->pending && !cell_exists(c) && cell_times(s, c).until_ms == EXPIRY_NEVER);
+    REQUIRE(!c->pending && cell_times(s, c).until_ms == EXPIRY_NEVER);
     if (cell_is_in_collection(c)) index_remove_cell(s, number);
     arena_free(&s->arena, number, cell_arena_len(c) + (cell_has_long_name(c) ? c->name_long.len : 0u));
     cell_release(s, c);
     *c = (struct cell){ .net = s->cells_free };
     s->cells_free = number;
     stripe_gc_queue(k, s)->free_count++;
+}
+
+void stripe_free_counter(const struct keyspace *k, struct stripe *s, uint32_t number)
+{
+    REQUIRE(!cell_exists(stripe_cell(s, number)));
+    stripe_free_cell(k, s, number);
 }
 
 void stripe_release(const struct keyspace *k, struct stripe *s)
@@ -281,6 +298,7 @@ void stripe_release_empty(const struct keyspace *k, struct stripe *s)
 
 size_t stripe_counter_bytes(const struct stripe *s, uint32_t number)
 {
+    if (number_is_packed(number)) return packed_bytes(s, number);
     const size_t tail = slab_is_wide(&s->cells, number) ? CELL_TAIL_BYTES : 0;
     return sizeof(struct cell) + tail + sizeof(uint32_t) + cell_heap_bytes(stripe_cell(s, number));
 }

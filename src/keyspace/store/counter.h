@@ -2,7 +2,9 @@
 /* counter: the operations on a stored counter that the rest of the keyspace may use, whatever its encoding.
  *
  * Only this folder knows the encodings; tools/lint.py checks that. Callers work on decoded entries (crdt/entry.h) and
- * notify the store when they have changed them. Every function needs the stripe's lock. */
+ * notify the store when they have changed them. Every function needs the stripe's lock.
+ *
+ * The `number` of a function that only reads may be a packed bucket (runs.h). The others need stripe_unpack first. */
 #ifndef QUIPU_KEYSPACE_STORE_COUNTER_H
 #define QUIPU_KEYSPACE_STORE_COUNTER_H
 
@@ -19,9 +21,22 @@ struct counter_room {
 /* The entries, including pending changes; possibly a copy in *room. Valid until the counter is next changed. */
 struct counter_view cell_view(const struct stripe *s, const struct cell *c, struct counter_room *room);
 
+struct counter_view packed_view(const struct stripe *s, uint32_t address, struct counter_room *room);
+
 static inline struct counter_view stripe_view(const struct stripe *s, uint32_t number, struct counter_room *room)
 {
-    return cell_view(s, stripe_cell(s, number), room);
+    return number_is_packed(number) ? packed_view(s, number, room) : cell_view(s, stripe_cell(s, number), room);
+}
+
+/* As cell_exists. */
+static inline bool stripe_holds(const struct stripe *s, uint32_t number)
+{
+    return number_is_packed(number) || cell_exists(stripe_cell(s, number));
+}
+
+static inline bool stripe_is_pending(const struct stripe *s, uint32_t number)
+{
+    return !number_is_packed(number) && stripe_cell(s, number)->pending > 0;
 }
 
 /* Describes a counter without a pending write to garbage collection. Large: do not initialize it. */
@@ -34,12 +49,13 @@ struct gc_subject stripe_gc_subject(struct stripe *s, uint32_t number, struct re
 /* The same after stripe_begin_own, which moves the entries. */
 void gc_subject_move(struct gc_subject *subject, struct gc_room *room, struct counter_view view);
 /* Sets the durable entries in *visit and calls the visitor. */
-void cell_visit_durable(const struct stripe *s, const struct cell *c, struct visit *visit, keyspace_visitor *visitor,
-                        void *context);
+void stripe_visit_durable(const struct stripe *s, uint32_t number, struct visit *visit, keyspace_visitor *visitor,
+                          void *context);
 /* The durable own entry of a cell with a pending write; seq 0: none. Its extras are the counter's, or in *room. */
 struct entry cell_durable(const struct stripe *s, const struct cell *c, struct entry_room *room);
 /* The same for any cell and replica. */
 struct entry cell_entry(const struct stripe *s, const struct cell *c, uint32_t replica, struct counter_room *room);
+struct entry stripe_entry(const struct stripe *s, uint32_t number, uint32_t replica, struct counter_room *room);
 /* Whether increments of this node, under its current or a former replica id, are part of the value. */
 bool stripe_has_local_counts(const struct stripe *s, uint32_t number, struct reader_view by);
 static inline void reading_set_value(struct read_result *reading, enum value_form form, int128 value)

@@ -84,17 +84,6 @@ struct counter_view cell_view(const struct stripe *s, const struct cell *c, stru
 
 /* Expanding */
 
-static enum err expanded_copy_entries(struct expanded *copy, struct counter_view view)
-{
-    for (; copy->count < view.count; copy->count++) {
-        struct replica_entry *writer = &copy->entries[copy->count];
-        *writer = view.entries[copy->count];
-        copy->has_extras |= writer->entry.extras != NULL;
-        if (extras_copy(writer->entry.extras, &writer->entry.extras) != ERR_OK) return ERR_NOMEM;
-    }
-    return ERR_OK;
-}
-
 void stripe_resized(struct stripe *s, struct expanded *copy)
 {
     s->heap_bytes -= copy->counted_bytes;
@@ -135,8 +124,8 @@ enum err stripe_force_expand(struct stripe *s, struct cell *c)
     if (cell_is_expanded(c)) return ERR_OK;
     struct counter_room room;
     const struct counter_view view = cell_decode(s, c, &room);
-    struct expanded *copy = expanded_new(view.count);
-    enum err err = copy ? expanded_copy_entries(copy, view) : ERR_NOMEM;
+    struct expanded *copy = expanded_copy_of(view);
+    enum err err = copy ? ERR_OK : ERR_NOMEM;
     if (err == ERR_OK && c->pending) copy->own = (uint16_t)(view_find(view, stripe_own(s)) - view.entries);
     if (err == ERR_OK && cell_is_ahead(c)) err = expanded_catch_up(s, c, &copy->entries[copy->own].entry);
     if (err != ERR_OK) {

@@ -127,6 +127,10 @@ MUST_USE enum err stripe_begin_rewrite(struct stripe *s, uint32_t number, struct
 void stripe_store_own(struct keyspace *k, struct stripe *s, uint32_t number, const struct own_change *change);
 /* Frees the padding of a serialized counter if there is much. `place` is that of any entry. */
 void cell_trim(struct stripe *s, uint32_t number, struct cell *c, const struct entry_place *place);
+/* Takes a cell that GC need not examine off the queue, if it was the last to be added. */
+void gc_queue_withdraw(struct stripe *s, uint32_t number);
+/* Frees a cell with nothing pending, after table_erase. It does not leave the groups of its collection. */
+void stripe_free_cell(const struct keyspace *k, struct stripe *s, uint32_t number);
 /* Makes the cell an expanded one with this working copy. */
 void stripe_set_expanded(struct stripe *s, struct cell *c, struct expanded *copy);
 

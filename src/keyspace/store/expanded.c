@@ -21,6 +21,20 @@ void expanded_free(struct expanded *copy)
     mem_free(copy);
 }
 
+struct expanded *expanded_copy_of(struct counter_view view)
+{
+    struct expanded *copy = expanded_new(view.count);
+    for (; copy && copy->count < view.count; copy->count++) {
+        struct replica_entry *writer = &copy->entries[copy->count];
+        *writer = view.entries[copy->count];
+        copy->has_extras |= writer->entry.extras != NULL;
+        if (extras_copy(writer->entry.extras, &writer->entry.extras) == ERR_OK) continue;
+        expanded_free(copy);
+        return NULL;
+    }
+    return copy;
+}
+
 size_t expanded_bytes(const struct expanded *copy)
 {
     size_t bytes = sizeof *copy + copy->cap * sizeof copy->entries[0];

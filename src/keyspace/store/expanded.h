@@ -53,6 +53,8 @@ static inline uint64_t view_ms(struct reader_view by)
 
 /* Empty, with room for cap entries; NULL without memory. */
 MUST_USE struct expanded *expanded_new(uint32_t cap);
+/* With a deep copy of these entries, not yet evaluated; NULL without memory. */
+MUST_USE struct expanded *expanded_copy_of(struct counter_view view);
 void expanded_free(struct expanded *copy); /* including all extras; accepts NULL */
 /* As requested from the allocator, including extras. */
 size_t expanded_bytes(const struct expanded *copy);

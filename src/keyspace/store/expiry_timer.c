@@ -4,6 +4,7 @@
 #include "keyspace/replica.h"
 #include "keyspace/store/encoding.h"
 #include "keyspace/store/key_index.h"
+#include "keyspace/store/packing.h"
 
 /* One of the stripe's two expiry indexes. */
 struct timer {
@@ -37,10 +38,13 @@ static uint64_t collection_due(const struct stripe *s, uint32_t number, uint64_t
 /* Only an owner can discard a part; other members are queued when their owner's entry arrives. */
 static enum err sweep_member(struct stripe *s, const struct collection *coll, uint32_t number)
 {
-    struct cell *c = stripe_cell(s, number);
-    const enum group_state state = collection_group(coll, c).state;
+    const enum group_state state = collection_member_state(s, coll, number);
     struct counter_room room;
-    if (state < GROUP_MIXED || state == GROUP_NONE || !view_find(cell_view(s, c, &room), stripe_own(s))) return ERR_OK;
+    if (state < GROUP_MIXED || state == GROUP_NONE || !view_find(stripe_view(s, number, &room), stripe_own(s)))
+        return ERR_OK;
+    if (number_is_packed(number) && !stripe_has_room_to_delete(s)) return ERR_NOMEM;
+    if (stripe_unpack(s, &number) != ERR_OK) return ERR_NOMEM;
+    struct cell *c = stripe_cell(s, number);
     if (cell_is_inline(c) && stripe_force_expand(s, c) != ERR_OK) return ERR_NOMEM;
     gc_queue_add(s, number);
     stripe_serialize(s, number);
@@ -54,8 +58,8 @@ static bool collection_expire(struct stripe *s, uint32_t number, struct reader_v
     REQUIRE(x->sweeping == 0 || x->sweeping == number);
     collection_update(s, coll, by);
     for (--*budget; coll->is_sweeping && *budget > 0; --*budget) {
-        const uint32_t member = cell_set_next(&coll->members, x->sweeping > 0 ? x->swept_member : 0);
-        if (member > 0 && sweep_member(s, coll, member) != ERR_OK) {
+        const uint32_t member = collection_next_address(s, coll, x->sweeping > 0 ? x->swept_member : 0);
+        if (member > 0 && sweep_member(s, coll, stripe_locate(s, member)) != ERR_OK) {
             mem_tolerate_failure();
             return false;
         }

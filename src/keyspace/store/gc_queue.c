@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* gc_queue: the counters that garbage collection has to examine, as lists linked through their cells. */
 #include "keyspace/store/cell_prefetch.h"
-#include "keyspace/store/counter.h"
+#include "keyspace/store/encoding.h"
 
 void gc_queue_push(struct stripe *s, uint32_t *list, uint32_t number)
 {
@@ -22,6 +22,15 @@ void gc_queue_add(struct stripe *s, uint32_t number)
         gc_queue_push(s, &stripe_gc_queue(k, s)->changed, number);
     if (!atomic_load_explicit(&k->has_garbage, memory_order_relaxed))
         atomic_store_explicit((atomic_bool *)&k->has_garbage, true, memory_order_relaxed);
+}
+
+void gc_queue_withdraw(struct stripe *s, uint32_t number)
+{
+    struct gc_queue *queue = stripe_gc_queue(s->keyspace, s);
+    struct cell *c = stripe_cell(s, number);
+    if (queue->changed != number) return;
+    queue->changed = c->queue_next;
+    c->kind &= (uint8_t)~CELL_QUEUED;
 }
 
 uint32_t gc_queue_pop(struct stripe *s, uint32_t *list)

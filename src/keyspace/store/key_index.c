@@ -41,6 +41,17 @@ struct collection *index_find(const struct stripe *s, const struct key_ref *key)
     return NULL;
 }
 
+uint32_t stripe_find_packed(const struct stripe *s, struct bytes name)
+{
+    struct name_parts parts;
+    struct bucket bucket;
+    if (!name_is_scoped(name) || !name_parse(name, &parts)) return 0;
+    if (parts.kind != NAME_BUCKET || !bucket_decode(parts.field, &bucket)) return 0;
+    const struct key_ref key = key_of_parts(s, &parts);
+    const struct collection *coll = index_find(s, &key);
+    return coll ? collection_find_packed(s, coll, bucket) : 0;
+}
+
 struct collection *index_at(const struct key_index *x, uint32_t number)
 {
     return number > 0 && number <= x->used && index_slot(x, number)->key ? index_slot(x, number) : NULL;
@@ -131,7 +142,7 @@ static struct collection *index_insert(struct stripe *s, const struct key_ref *k
 
 static void index_erase_if_unused(struct stripe *s, struct collection *coll)
 {
-    if (cell_set_count(&coll->members) > 0 || coll->head > 0) return;
+    if (collection_count_stored(s, coll) > 0 || coll->head > 0) return;
     budget_index_remove(s, coll);
     index_erase(stripe_index(s->keyspace, s), coll);
 }
@@ -143,6 +154,7 @@ void index_release(struct key_index *x)
         mem_free(x->chunks[first / COLLECTIONS_PER_CHUNK]);
     mem_free(x->chunks);
     mem_free(x->score_indexes);
+    runs_free(x->runs);
     mem_free(x->buckets);
     expiry_index_release(&x->timers);
     for (enum budget_names kind = 0; kind < BUDGET_NAME_KINDS; kind++) order_tree_release(&x->budgets[kind]);
@@ -151,7 +163,8 @@ void index_release(struct key_index *x)
 
 /* Cells */
 
-enum err index_add_cell(struct stripe *s, uint32_t number, const struct name_parts *name, uint32_t *ret_collection)
+enum err index_add_cell(struct stripe *s, uint32_t number, const struct name_parts *name, uint32_t *ret_collection,
+                        uint32_t *ret_run)
 {
     struct key_index *x = stripe_index(s->keyspace, s);
     const struct key_ref key = key_of_parts(s, name);
@@ -159,14 +172,19 @@ enum err index_add_cell(struct stripe *s, uint32_t number, const struct name_par
     if (!coll) coll = index_insert(s, &key);
     if (!coll) return ERR_NOMEM;
     const size_t old_bytes = cell_set_bytes(&coll->members);
-    if (name->kind == NAME_HEAD) {
+    struct bucket bucket;
+    enum err err = ERR_OK;
+    if (name->kind == NAME_HEAD)
         coll->head = number;
-    } else if (cell_set_add(&coll->members, number) == ERR_OK) {
-        x->heap_bytes += cell_set_bytes(&coll->members) - old_bytes;
-    } else {
+    else if (name->kind == NAME_BUCKET && bucket_decode(name->field, &bucket))
+        err = runs_add(x, coll->number, bucket, ret_run);
+    else
+        err = cell_set_add(&coll->members, number);
+    if (err != ERR_OK) {
         index_erase_if_unused(s, coll);
-        return ERR_NOMEM;
+        return err;
     }
+    x->heap_bytes += cell_set_bytes(&coll->members) - old_bytes;
     *ret_collection = coll->number;
     return ERR_OK;
 }
@@ -174,20 +192,23 @@ enum err index_add_cell(struct stripe *s, uint32_t number, const struct name_par
 void index_remove_cell(struct stripe *s, uint32_t number)
 {
     struct key_index *x = stripe_index(s->keyspace, s);
-    struct collection *coll = collection_of(s, stripe_cell(s, number));
+    const struct cell *c = stripe_cell(s, number);
+    struct collection *coll = collection_of(s, c);
     if (number == coll->head) {
         coll->head = 0;
         x->live_heads -= coll->has_live_head;
         coll->has_live_head = false;
+    } else if (cell_run(c) > 0) {
+        runs_remove(x, cell_address(c, number));
     } else {
-        const struct derived_index *index = member_row(stripe_cell(s, number))->index;
+        const struct derived_index *index = member_row(c)->index;
         if (index) index->forget(x, coll, number);
         x->heap_bytes -= cell_set_bytes(&coll->members);
         s->members_freed++;
         cell_set_remove(&coll->members, number);
         x->heap_bytes += cell_set_bytes(&coll->members);
-        if (cell_set_count(&coll->members) == 0 && coll->head > 0) gc_queue_add(s, coll->head);
     }
+    if (coll->head > 0 && collection_count_stored(s, coll) == 0) gc_queue_add(s, coll->head);
     index_erase_if_unused(s, coll);
 }
 
@@ -244,8 +265,10 @@ void index_notify(const struct stripe *s, uint32_t number, uint32_t events)
 const char *index_check(const struct stripe *s)
 {
     const struct key_index *x = stripe_index(s->keyspace, s);
-    uint32_t keys[DATABASES] = { 0 }, members = 0;
-    uint64_t existing = 0;
+    uint32_t keys[DATABASES] = { 0 };
+    uint64_t existing = 0, members = x->runs ? x->runs->packed_count : 0;
+    const char *violation = runs_check(s);
+    if (violation) return violation;
     for (uint32_t number = 1; number <= s->cells.used; number++) {
         const struct cell *c = stripe_cell(s, number);
         members += cell_is_member(c);
@@ -257,12 +280,12 @@ const char *index_check(const struct stripe *s)
         const struct collection *coll = index_at(x, number);
         if (!coll) continue;
         const struct key_ref key = collection_key(coll);
-        const char *violation = collection_check(s, coll);
+        violation = collection_check(s, coll);
         if (violation) return violation;
         if (coll->is_shadowed != counter_exists(s, &key)) return "a collection is wrong about the counter of its name";
         keys[coll->db] += collection_is_counted(coll);
         existing += coll->length;
-        members -= cell_set_count(&coll->members);
+        members -= collection_count_stored(s, coll);
     }
     if (members != 0) return "a member is in no collection";
     if (existing != s->existing) return "the number of counters is wrong";

@@ -3,15 +3,24 @@
  * collection. The store reports its changes here. Private to the keyspace; call under the stripe's lock.
  *
  *  (1) All stored counters of one key are in one stripe (keyspace_hash).
- *  (2) A collection is in the index, under one number, for as long as it has a cell. */
+ *  (2) A collection is in the index, under one number, for as long as it has a stored counter. */
 #ifndef QUIPU_KEYSPACE_STORE_KEY_INDEX_H
 #define QUIPU_KEYSPACE_STORE_KEY_INDEX_H
 
-#include "keyspace/store/collection.h"
+#include "keyspace/store/runs.h"
 #include "keyspace/store/table.h"
 
 /* The cell of the plain counter with this key, or 0. */
 uint32_t key_find_counter(const struct stripe *s, const struct key_ref *key);
+
+uint32_t stripe_find_packed(const struct stripe *s, struct bytes name);
+
+/* As table_find, but it also finds a packed bucket. */
+static inline uint32_t stripe_find(const struct stripe *s, uint64_t hash, struct bytes name)
+{
+    const uint32_t number = table_find(s, hash, name);
+    return number > 0 || !stripe_runs(s) ? number : stripe_find_packed(s, name);
+}
 
 /* These two return NULL if there is none. */
 struct collection *index_find(const struct stripe *s, const struct key_ref *key);
@@ -31,13 +40,15 @@ static inline size_t index_bytes(const struct key_index *x)
 {
     return x->count * (sizeof(struct collection) + sizeof *x->buckets) + x->heap_bytes +
            x->score_indexes_cap * sizeof(struct score_index *) + expiry_index_bytes(&x->timers) +
-           x->budgets[NAMES_OF_BUDGETS].bytes + x->budgets[NAMES_OF_REQUESTS].bytes;
+           x->budgets[NAMES_OF_BUDGETS].bytes + x->budgets[NAMES_OF_REQUESTS].bytes +
+           (x->runs ? runs_bytes(x->runs) : 0);
 }
 
-/* Before a member or head is created under this cell number. ERR_NOMEM changes nothing. */
+/* Before a member or head is created under this cell number. Sets *ret_run only for a bucket. ERR_NOMEM changes
+ * nothing. */
 MUST_USE enum err index_add_cell(struct stripe *s, uint32_t number, const struct name_parts *name,
-                                 uint32_t *ret_collection);
-/* Before such a cell is freed. It holds nothing. */
+                                 uint32_t *ret_collection, uint32_t *ret_run);
+/* Before such a cell is freed. It holds nothing, or is a bucket that has been packed. */
 void index_remove_cell(struct stripe *s, uint32_t number);
 
 struct counter_transition {

@@ -47,12 +47,6 @@ struct list_room {
     struct part *parts;
 };
 
-/* Makes both 0 and numbers just below seq small. It is its own inverse. */
-static inline uint64_t seq_mirror(uint64_t value, uint64_t seq)
-{
-    return value == 0 || value == seq + 1 ? value : seq + 1 - value;
-}
-
 /* A time that the entry's HLC timestamps are usually close to. */
 static inline uint64_t near_timestamp(const struct entry_place *p)
 {

@@ -47,6 +47,12 @@ struct decoded_entries {
     uint32_t count;
 };
 
+/* Makes both 0 and numbers just below seq small. It is its own inverse. */
+static inline uint64_t seq_mirror(uint64_t value, uint64_t seq)
+{
+    return value == 0 || value == seq + 1 ? value : seq + 1 - value;
+}
+
 /* Encodes the times and entries. ERR_TOO_LONG if the counter has an entry without a seq or a number beyond 64 bits, or
  * exceeds a limit above. */
 MUST_USE enum err serialized_write(const struct expanded *copy, generation_id base, struct serialized_draft *ret_draft);

@@ -18,7 +18,7 @@ size_t slab_bytes(const struct slab *slab)
 
 enum err slab_reserve(struct slab *slab)
 {
-    if (slab->used == UINT32_MAX) return ERR_NOMEM;
+    if (slab->used == BUCKET_ADDRESS_FIRST - 1) return ERR_NOMEM;
     const uint32_t chunk = (slab->used + 1) / SLAB_CHUNK_CELLS;
     if (chunk == slab->cap) {
         const uint32_t cap = chunk > 0 ? 2 * chunk : 1;

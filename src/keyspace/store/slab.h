@@ -6,7 +6,8 @@
 #ifndef QUIPU_KEYSPACE_STORE_SLAB_H
 #define QUIPU_KEYSPACE_STORE_SLAB_H
 
-#include "base/err.h"
+#include "base/invariant.h"
+#include "keyspace/key.h"
 #include "keyspace/store/cell.h"
 
 #include <stddef.h>
@@ -47,8 +48,15 @@ static inline uint32_t slab_take(struct slab *slab)
     return ++slab->used;
 }
 
+/* Whether it is the address of a bucket without a cell (runs.h). */
+static inline bool number_is_packed(uint32_t number)
+{
+    return address_is_of_bucket(number);
+}
+
 static inline struct cell *slab_at(const struct slab *slab, uint32_t number)
 {
+    CHECK_INVARIANTS(number_is_packed(number) ? "a packed bucket is used as a cell" : NULL);
     const struct slab_chunk *chunk = &slab->chunks[number / SLAB_CHUNK_CELLS];
     return (struct cell *)(chunk->cells + number % SLAB_CHUNK_CELLS * chunk->stride);
 }

@@ -149,6 +149,10 @@ int128 cell_exact_value(const struct cell *c)
 void stripe_read(const struct keyspace *k, struct stripe *s, uint32_t number, struct reader_view by,
                  struct read_result *ret_reading)
 {
+    if (number_is_packed(number)) {
+        collection_read_packed(s, number, by, ret_reading);
+        return;
+    }
     const struct cell *c = stripe_cell(s, number);
     *ret_reading =
         (struct read_result){ .value = c->net, .exists = !cell_is_free(c), .commit = stripe_commit_of(s, c) };
@@ -194,10 +198,10 @@ static enum err cell_set_key(struct stripe *s, struct cell *c, uint64_t hash, st
 static enum err cell_join_collection(struct stripe *s, struct cell *c, const struct name_parts *name)
 {
     const bool is_long = name->field.len > MEMBER_INLINE_MAX;
-    uint32_t collection;
+    uint32_t collection, run = 0;
     c->name_len = (uint8_t)(NAME_IN_COLLECTION + 16 * name->kind + (is_long ? MEMBER_IS_LONG : name->field.len));
     if (cell_store_bytes(s, c, name->field, MEMBER_INLINE_MAX) != ERR_OK) return ERR_NOMEM;
-    if (index_add_cell(s, stripe_next_cell(s), name, &collection) != ERR_OK) {
+    if (index_add_cell(s, stripe_next_cell(s), name, &collection, &run) != ERR_OK) {
         if (is_long) arena_free(&s->arena, stripe_next_cell(s), name->field.len);
         return ERR_NOMEM;
     }
@@ -205,6 +209,7 @@ static enum err cell_join_collection(struct stripe *s, struct cell *c, const str
         c->name_long.hash = collection;
     else
         little_endian_store(c->name + MEMBER_INLINE_MAX, collection, NAME_INLINE_MAX - MEMBER_INLINE_MAX);
+    if (run > 0) little_endian_store(c->name + BUCKET_RUN_AT, run, sizeof run);
     if (!atomic_load(&s->keyspace->has_collections)) atomic_store((atomic_bool *)&s->keyspace->has_collections, true);
     if (name->kind == NAME_BUCKET && !atomic_load(&s->keyspace->has_had_meters))
         atomic_store((atomic_bool *)&s->keyspace->has_had_meters, true);
@@ -269,7 +274,7 @@ static bool collection_cell_refresh(struct stripe *s, uint32_t number, struct re
     if (!cell_is_member(c)) {
         (void)expanded_refresh(c->expanded, ROLE_HEAD, by);
         collection_refresh(s, coll, by);
-        return cell_set_count(&coll->members) > 0;
+        return collection_count_stored(s, coll) > 0;
     }
     (void)expanded_refresh(c->expanded, ROLE_MEMBER, by);
     collection_regroup(s, number, expanded_view(c->expanded), by);
@@ -288,7 +293,10 @@ void stripe_changed(struct stripe *s, uint32_t number, struct reader_view by, st
         is_in_use = c->expanded->exists && !c->expanded->has_ended;
     }
     stripe_resized(s, c->expanded);
-    if (!is_in_use || !gc_is_idle(expanded_view(c->expanded))) gc_queue_add(s, number);
+    if (!is_in_use || !gc_is_idle(expanded_view(c->expanded)))
+        gc_queue_add(s, number);
+    else if (cell_run(c) > 0)
+        gc_queue_withdraw(s, number); /* or a new bucket could not be packed until GC runs */
 }
 
 void stripe_created_plain(struct stripe *s, uint32_t number, generation_id generation, uint32_t position,

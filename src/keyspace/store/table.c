@@ -262,10 +262,15 @@ enum err table_reserve(const struct keyspace *k, struct stripe *s, void **ret_re
     return ERR_OK;
 }
 
-bool table_erase(struct stripe *s, uint64_t hash, uint32_t number, void **ret_retired)
+bool table_continue_growth(struct stripe *s, void **ret_retired)
 {
     if (s->table.is_growing) table_step(s, ret_retired);
-    if (s->table.is_growing) return false;
+    return !s->table.is_growing;
+}
+
+bool table_erase(struct stripe *s, uint64_t hash, uint32_t number, void **ret_retired)
+{
+    if (!table_continue_growth(s, ret_retired)) return false;
     const struct table *t = &s->table;
     uint32_t *slots = table_slots(t);
     const uint32_t cap = table_cap(t);

@@ -31,7 +31,9 @@ uint32_t table_guess(const struct stripe *s, uint64_t hash);
 MUST_USE enum err table_reserve(const struct keyspace *k, struct stripe *s, void **ret_retired);
 void table_insert(struct stripe *s, uint64_t hash, uint32_t number);
 
-/* Returns false, without erasing, while the table is growing; each call advances that. *ret_retired as above. */
+/* Advances any growth, and returns whether it has ended. *ret_retired as above. */
+bool table_continue_growth(struct stripe *s, void **ret_retired);
+/* Calls that first, and erases nothing if it returns false. */
 bool table_erase(struct stripe *s, uint64_t hash, uint32_t number, void **ret_retired);
 
 /* Never true of a member or a head. */

@@ -261,7 +261,7 @@ static void scan_send(struct node *n, struct peer_link *l)
 {
     bool done = false;
     bool had_own = full_scan_is_pending(l->scheduler.scan, n->own);
-    while (!done && link_has_room(l) && !n->failed) {
+    while (!done && full_scan_is_walked(l->scheduler.scan) && link_has_room(l) && !n->failed) {
         struct buffer body = { 0 };
         const struct full_scan_range *range = full_scan_current(l->scheduler.scan);
         node_fail(n, full_scan_write_delta(l->scheduler.scan, frame_goal(), &body, &done));
@@ -272,6 +272,7 @@ static void scan_send(struct node *n, struct peer_link *l)
             set_range(n, &l->scheduler.serving, range->replica, range->to);
     }
     if (had_own && !full_scan_is_pending(l->scheduler.scan, n->own)) l->cursor = l->scheduler.scan_own_to;
+    l->scheduler.scan_continues = !full_scan_is_walked(l->scheduler.scan);
     if (done) scan_end(l);
 }
 

@@ -5,6 +5,7 @@ import random
 import uuid
 
 from raw_resp import Raw
+from waiting import eventually, pass_time
 
 HEADROOM = 1.25  # of --max-memory over the peak, in the sizing table
 REMEDIES = {
@@ -19,6 +20,16 @@ REMEDIES = {
 
 def used_bytes(node):
     return node.metric("quipu_counters_memory_bytes")
+
+
+def packed_bytes(node):
+    """used_bytes once the node has packed its closed buckets, which it looks for every two seconds."""
+    def is_steady():
+        before = used_bytes(node)
+        pass_time(2.5)
+        return used_bytes(node) == before
+    eventually(is_steady, 60)
+    return used_bytes(node)
 
 
 def contents(node):

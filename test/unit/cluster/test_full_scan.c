@@ -405,6 +405,33 @@ static void test_scan_reports_allocation_failure(void **state)
     transfer_release(&t);
 }
 
+/* The positions of each replica alone exceed what a walk may keep. */
+static void test_scan_that_exceeds_its_memory_walks_again(void **state)
+{
+    (void)state;
+    const uint32_t count = 150000;
+    struct transfer t;
+    transfer_init(&t);
+    fill(&t, THEIRS, count);
+    fill(&t, OTHERS, count);
+    keyspace_limit_bytes(t.server.keyspace, 1);
+    struct full_scan_range requests[] = { { .replica = THEIRS, .to = count }, { .replica = OTHERS, .to = count } };
+    serve(&t, requests, 2);
+    uint32_t walks = 0;
+    for (bool done = false; !done; done = send_one(&t, 10000)) {
+        walks += !full_scan_is_walked(t.scan);
+        while (!walk(&t, 1000)) continue;
+    }
+    assert_in_range(walks, 6, 12);
+    for (uint32_t replica = THEIRS; replica <= OTHERS; replica++) {
+        assert_int_equal(t.last[replica].to, count);
+        assert_int_equal(replicas_version(t.receiver.replicas, replica)->fingerprint,
+                         replicas_version(t.server.replicas, replica)->fingerprint);
+    }
+    assert_int_equal(keyspace_count(t.receiver.keyspace), count);
+    transfer_release(&t);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -416,6 +443,7 @@ int main(void)
         cmocka_unit_test(test_version_is_valid_after_each_block_under_concurrent_writes),
         cmocka_unit_test(test_interrupted_scan_resumes),
         cmocka_unit_test(test_many_runs_are_merged),
+        cmocka_unit_test(test_scan_that_exceeds_its_memory_walks_again),
         cmocka_unit_test(test_all_replicas_can_be_requested_at_once),
         cmocka_unit_test(test_scan_reports_allocation_failure),
     };

@@ -20,6 +20,8 @@ unit_tests = {
   'gate': { 'link': keyspace, 'threaded': true },
   'meter': { 'link': keyspace, 'threaded': false },
   'meter_deletion': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
+  'packing': { 'link': [keyspace_cluster, sim], 'threaded': false },
+  'packed_meters': { 'link': keyspace, 'threaded': false },
   'writers': { 'link': keyspace, 'threaded': false },
   'meter_ids': { 'link': keyspace, 'threaded': false },
   'log_items': { 'link': keyspace, 'threaded': false },

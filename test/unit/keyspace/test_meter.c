@@ -268,7 +268,7 @@ static uint32_t count_buckets(struct fixture *f)
     struct key_member m;
     struct bucket bucket;
     uint32_t count = 0;
-    for (uint32_t cursor = 0; meter_next(&o, &cursor, &m, &bucket);) count += cell_exists(stripe_cell(o.s, m.cell));
+    for (uint32_t cursor = 0; meter_next(&o, &cursor, &m, &bucket);) count += stripe_holds(o.s, m.cell);
     key_unlock(&o);
     return count;
 }

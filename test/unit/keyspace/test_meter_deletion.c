@@ -104,7 +104,7 @@ static uint32_t count_members(const struct node *n)
     const struct open_key o = key_lock(n->keyspace, &key);
     struct key_member m;
     uint32_t count = 0;
-    for (uint32_t cursor = 0; key_member_next(&o, &cursor, &m);) count += cell_exists(stripe_cell(o.s, m.cell));
+    for (uint32_t cursor = 0; key_member_next(&o, &cursor, &m);) count += stripe_holds(o.s, m.cell);
     key_unlock(&o);
     return count;
 }

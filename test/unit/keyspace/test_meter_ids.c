@@ -95,7 +95,7 @@ static uint32_t count_blocks(struct fixture *f, enum id_level level)
     struct id_block block;
     uint32_t count = 0;
     for (uint32_t cursor = 0; key_member_next(&o, &cursor, &m);)
-        count += id_block_decode(&m, &block) && block.level == level && cell_exists(stripe_cell(o.s, m.cell));
+        count += id_block_decode(&m, &block) && block.level == level && stripe_holds(o.s, m.cell);
     key_unlock(&o);
     return count;
 }
