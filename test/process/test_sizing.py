@@ -9,7 +9,7 @@ import pytest
 from cluster import ROOT, wait_digests
 from support.budgets import Clock, start
 from support.levels import wait_strict
-from support.memory import HEADROOM, charge, contents, send_all, used_bytes
+from support.memory import HEADROOM, charge, contents, packed_bytes, send_all, used_bytes
 from support.meters import DAY, HOUR, MINUTE
 from test_chart import CHART, pod_of, render
 from waiting import eventually
@@ -112,8 +112,11 @@ class Service:
 
     def fill_meters(self, count):
         """Every node adds to every bucket that a meter keeps."""
+        def cost():
+            return f"{random.randrange(1000)}.{random.randrange(10 ** 6):06}"
+
         def record(node, times):
-            send_all(node, (("QUIPU.RECORD", f"tokens:customer:{number:07}", random.randrange(10 ** 6), "AT", at)
+            send_all(node, (("QUIPU.RECORD", f"tokens:customer:{number:07}", cost(), "AT", at)
                             for at in times for number in range(count)))
         now = self.nodes[0].redis().time()[0] * 1000
         end, times = now - now % HOUR + HOUR, []
@@ -135,9 +138,9 @@ def service(cluster, tmp_path):
     return Service(cluster, tmp_path)
 
 
-def check_figure(measured, documented):
+def check_figure(measured, documented, share_min=0.7):
     """The table must be enough, and must not waste much."""
-    assert 0.7 * documented <= HEADROOM * measured <= documented
+    assert share_min * documented <= HEADROOM * measured <= documented
 
 
 def test_the_table_adds_up():
@@ -175,8 +178,13 @@ def test_customers(service):
 
 
 def test_meters(service):
+    """A new cluster has short sequence numbers. test_packed_meters.c checks that an old one uses the allowance."""
     service.fill_meters(16)
-    check_figure(service.growth(), table_sizes(meters=16).keys)
+    service.growth()
+    packed_bytes(service.nodes[0])
+    parts = contents(service.nodes[0])
+    measured = sum(parts[f"meter_{unit}_bytes"] for unit in ("minutes", "hours", "days"))
+    check_figure(measured, table_sizes(meters=16).keys, share_min=0.55)
 
 
 def test_waiting_ledger_rows(cluster):
