@@ -217,8 +217,7 @@ static inline uint64_t stripe_pending_seq(const struct keyspace *k, const struct
 /* Expires counters, and calls stripe_compact_arena. Returns how many it has visited; below cells_max, none is due. */
 uint32_t stripe_expire(const struct keyspace *k, struct stripe *s, uint32_t cells_max);
 
-/* A cell_ref is the stripe index and the cell number, 32 bits each. One that outlasts a pending write has the counter's
- * address instead (runs.h). */
+/* A cell_ref is the stripe index and the cell number or the address (runs.h), 32 bits each. */
 static inline cell_ref cell_ref_of(const struct keyspace *k, const struct stripe *s, uint32_t number)
 {
     return (uint64_t)(s - k->stripes) << 32 | number;
