@@ -101,7 +101,7 @@ COMMAND_LAYER_ONLY = re.compile(
 
 STORE = "src/keyspace/store/"
 ENCODING_HEADER = re.compile(
-    r"keyspace/store/(cell|encoding|expanded|slab|serialized|in_place|arena|versions|packed)\.h")
+    r"keyspace/store/(cell|encoding|expanded|slab|serialized|in_place|arena|versions|packed|run_draft)\.h")
 ENCODING_NAME = (r"\b(?:expanded|serialized|slab|arena)_\w+(?=\s*\()"
                  r"|\bstruct (?:expanded|serialized\w*|counter_summary)\b"
                  r"|\b(?:cell_is_(?:inline|serialized|expanded|sum)|net_stored"

@@ -69,6 +69,11 @@ MUST_USE enum err keyspace_merge_with_images(struct keyspace *k, uint32_t replic
                                              struct entry *entry, struct entry *images, uint32_t image_count,
                                              cell_ref *cell);
 
+/* A fast path for entries without before-images. If the leading ones are of neighbouring closed buckets, it may merge
+ * some of them and set their locations. Returns their number, which is often 0. The caller keeps the extras. */
+uint32_t keyspace_merge_buckets(struct keyspace *k, uint32_t replica, const struct bytes *names,
+                                const struct entry *entries, uint32_t count, cell_ref *ret_cells);
+
 /* Expires up to cells_max counters, so that statistics no longer count them. Reads do not depend on this. Returns true
  * if there may be more. */
 MUST_USE bool keyspace_expire(struct keyspace *k, uint32_t cells_max);

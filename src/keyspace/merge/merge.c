@@ -14,6 +14,8 @@
 #include "keyspace/store/key_index.h"
 #include "keyspace/store/packing.h"
 
+#define RUN_MERGE_ENTRIES_MIN 3u /* fewer do not pay for encoding their run again */
+
 /* The before-images of an incoming entry, prepared so that adding them cannot fail. */
 struct image_rows {
     struct before_image rows[BEFORE_IMAGES_MAX];
@@ -197,6 +199,44 @@ enum err keyspace_merge_with_images(struct keyspace *k, uint32_t replica, uint64
     spinlock_give(&s->lock);
     if (retired) mem_free(retired);
     return err;
+}
+
+/* The slots of the leading names that belong in the same run as the first. Returns their number. */
+static uint32_t slots_of_run(const struct name_parts *first, struct bucket bucket, const struct bytes *names,
+                             uint32_t count, uint8_t ret_slots[RUN_SLOTS])
+{
+    const size_t key_end = (size_t)(first->field.ptr - names[0].ptr);
+    uint32_t at = 0;
+    for (struct bucket each; at < count && at < RUN_SLOTS; ret_slots[at++] = each.number % RUN_SLOTS) {
+        if (names[at].len != names[0].len || memcmp(names[at].ptr, names[0].ptr, key_end) != 0) break;
+        if (!bucket_decode(bytes_of(names[at].ptr + key_end, BUCKET_NAME_BYTES), &each)) break;
+        if (run_key(each) != run_key(bucket)) break;
+    }
+    return at;
+}
+
+uint32_t keyspace_merge_buckets(struct keyspace *k, uint32_t replica, const struct bytes *names,
+                                const struct entry *entries, uint32_t count, cell_ref *ret_cells)
+{
+    const struct name_parts first = name_decode(names[0]);
+    struct bucket bucket;
+    uint8_t slots[RUN_SLOTS];
+    if (first.kind != NAME_BUCKET || !bucket_decode(first.field, &bucket) || feed_is_on(k->feed)) return 0;
+    count = slots_of_run(&first, bucket, names, count, slots);
+    if (count < RUN_MERGE_ENTRIES_MIN && !FORCE(PACK)) return 0;
+    const struct key_ref key = key_in_db(first.key, keyspace_hash_key(k, first.key), first.db);
+    struct stripe *s = keyspace_stripe(k, key.hash);
+    spinlock_take(&s->lock);
+    const struct collection *meter = index_find(s, &key);
+    const uint32_t run = meter ? collection_find_run(s, meter, bucket) : 0;
+    const uint32_t merged = run > 0 ? stripe_merge_packed(s, run, replica, slots, entries, count) : 0;
+    if (merged > 0) unsynced_keys_add(&k->unsynced, key.hash);
+    spinlock_give(&s->lock);
+    for (uint32_t i = 0; i < merged; i++) {
+        ret_cells[i] = cell_ref_of(k, s, run_address(run, slots[i]));
+        if (!k->has_recovered) note_recovered_time(k, names[i], &entries[i]);
+    }
+    return merged;
 }
 
 void keyspace_locate_entries(struct keyspace *k, uint32_t replica, uint64_t floor, uint64_t top, cell_ref *cells)

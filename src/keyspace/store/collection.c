@@ -118,10 +118,10 @@ static void show_if_in_use(struct collection *coll, const struct cell *member, u
     coll->is_ungrouped = true;
 }
 
-static void enter_packed(const struct stripe *s, struct collection *coll, uint32_t address,
+static void enter_packed(const struct stripe *s, struct collection *coll, generation_id generation,
                          struct groups_change *change)
 {
-    struct replica_entry only = { .entry = { .seq = 1, .generation = packed_value(s, address).generation } };
+    struct replica_entry only = { .entry = { .seq = 1, .generation = generation } };
     (void)groups_enter(&coll->groups, KEY_METER, s->keyspace->replicas, (struct counter_view){ &only, 1 }, change);
     if (!change->is_out_of_memory) return;
     mem_tolerate_failure();
@@ -137,7 +137,7 @@ static void regroup_all(struct stripe *s, struct collection *coll)
     for (uint32_t address = 0; (address = collection_next_address(s, coll, address)) > 0;) {
         const uint32_t number = stripe_locate(s, address);
         if (number_is_packed(number)) {
-            enter_packed(s, coll, address, &change);
+            enter_packed(s, coll, packed_value(s, address).generation, &change);
             continue;
         }
         struct cell *member = stripe_cell(s, number);
@@ -253,6 +253,17 @@ void collection_regroup(struct stripe *s, uint32_t number, struct counter_view v
     }
     if (length == 0 && coll->length > 0) coll->is_new = feed_is_on(s->keyspace->feed);
     if (length != coll->length) coll->was_emptied = coll->length == 0;
+}
+
+void collection_add_packed(struct stripe *s, struct collection *coll, generation_id generation)
+{
+    struct groups_change change = { .heap_bytes = &stripe_index(s->keyspace, s)->heap_bytes };
+    enter_packed(s, coll, generation, &change);
+    REQUIRE(!change.needs_evaluation);
+    if (coll->type != KEY_METER) return;
+    update_totals(s, coll, -1);
+    coll->length++;
+    update_totals(s, coll, 1);
 }
 
 void collection_shadow(struct stripe *s, struct collection *coll, bool is_shadowed)

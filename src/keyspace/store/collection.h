@@ -201,6 +201,8 @@ uint64_t collection_read_run(const struct stripe *s, const struct collection *co
                              struct reader_view by, decimal *ret_amounts);
 /* Moves the member to the groups for its new entries, and records that in its cell. */
 void collection_regroup(struct stripe *s, uint32_t number, struct counter_view view, struct reader_view by);
+/* Counts a new bucket that is packed from the start, in a live group that exists. */
+void collection_add_packed(struct stripe *s, struct collection *coll, generation_id generation);
 /* As collection_next_address (runs.h). It hides a deleted member as it returns it, so later scans skip that one. */
 uint32_t collection_scan_next(const struct stripe *s, struct collection *coll, uint32_t after);
 /* A counter of the same name has come to exist, or ceased to. */

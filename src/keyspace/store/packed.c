@@ -82,16 +82,16 @@ static int128 row_write_extras(const struct entry *entry, int64_t *values)
     return x->parts.items->net;
 }
 
-static bool row_write(const struct cell *c, const struct replica_entry *writer, struct bit_row *ret_row)
+static bool row_write(struct packed_place place, const struct replica_entry *writer, struct bit_row *ret_row)
 {
     const struct entry *entry = &writer->entry;
-    if (entry->seq == 0 || entry->position > 0 || (entry->extras && !extras_fit_row(writer, c->generation)))
+    if (entry->seq == 0 || entry->position > 0 || (entry->extras && !extras_fit_row(writer, place.generation)))
         return false;
-    *ret_row = (struct bit_row){ { [COLUMN_SLOT] = cell_address(c, 0) % RUN_SLOTS,
-                                   [COLUMN_GENERATION] = (int64_t)c->generation,
+    *ret_row = (struct bit_row){ { [COLUMN_SLOT] = place.slot,
+                                   [COLUMN_GENERATION] = (int64_t)place.generation,
                                    [COLUMN_REPLICA] = writer->replica,
                                    [COLUMN_SEQ] = (int64_t)entry->seq,
-                                   [COLUMN_OPEN_GENERATION] = (int64_t)(entry->generation - c->generation) } };
+                                   [COLUMN_OPEN_GENERATION] = (int64_t)(entry->generation - place.generation) } };
     const int128 open = entry->net - (entry->extras ? row_write_extras(entry, ret_row->values) : 0);
     const bool is_decimal = entry->extras && entry->extras->is_decimal;
     if (is_decimal ? open < DECIMAL_MIN || open > DECIMAL_MAX : !net_is_narrow(open)) return false;
@@ -100,13 +100,13 @@ static bool row_write(const struct cell *c, const struct replica_entry *writer, 
     return true;
 }
 
-bool packed_rows_write(const struct replicas *replicas, const struct cell *c, struct counter_view view,
+bool packed_rows_write(const struct replicas *replicas, struct packed_place place, struct counter_view view,
                        struct bit_row *ret_rows)
 {
-    if (view.count > PACKED_ENTRIES_MAX || cell_generation(c).kind != HOLDS_ONE) return false;
+    if (view.count > PACKED_ENTRIES_MAX) return false;
     decimal sum = 0;
     for (uint32_t i = 0; i < view.count; i++) {
-        if (!row_write(c, &view.entries[i], &ret_rows[i])) return false;
+        if (!row_write(place, &view.entries[i], &ret_rows[i])) return false;
         for (size_t at = 0; at < SUMMANDS; at++)
             sum += (decimal)ret_rows[i].values[summands[at].column] * summands[at].unit;
     }
@@ -119,8 +119,10 @@ bool packed_rows_write(const struct replicas *replicas, const struct cell *c, st
 
 const struct bit_table *packed_table(struct run_index *runs, uint32_t run)
 {
-    if (runs->opened != run) bit_table_open(run_at(runs, run)->table, &runs->table);
+    if (runs->opened == run) return &runs->table;
+    bit_table_open(run_at(runs, run)->table, &runs->table);
     runs->opened = run;
+    runs->first_row = runs->end_row = 0;
     return &runs->table;
 }
 
@@ -158,10 +160,15 @@ static struct bucket_rows rows_of(const struct stripe *s, uint32_t address)
     struct run_index *runs = stripe_runs(s);
     REQUIRE(run_at(runs, address_run(address))->packed & address_bit(address));
     const struct bit_table *t = packed_table(runs, address_run(address));
-    const uint32_t first = table_seek(t, address % RUN_SLOTS);
-    uint32_t end = first + 1;
-    while (end < t->rows && packed_table_slot(t, end) == address % RUN_SLOTS) end++;
-    return (struct bucket_rows){ t, first, end };
+    const uint32_t slot = address % RUN_SLOTS;
+    /* A pass reads each bucket several times, and then the next one. */
+    if (runs->end_row == 0 || packed_table_slot(t, runs->first_row) != slot) {
+        const bool is_next = runs->end_row < t->rows && packed_table_slot(t, runs->end_row) == slot;
+        runs->first_row = is_next ? runs->end_row : table_seek(t, slot);
+        runs->end_row = runs->first_row + 1;
+        while (runs->end_row < t->rows && packed_table_slot(t, runs->end_row) == slot) runs->end_row++;
+    }
+    return (struct bucket_rows){ t, runs->first_row, runs->end_row };
 }
 
 static inline decimal row_amount(const struct bit_table *t, uint32_t row)
@@ -265,7 +272,7 @@ static bool entries_are_equal(const struct replica_entry *a, const struct replic
                                                        bytes_of(bytes[1], serialized_write_entry(&place, b, bytes[1])));
 }
 
-const char *packed_check(const struct stripe *s, uint32_t address, const struct cell *c, struct counter_view view)
+const char *packed_check(const struct stripe *s, uint32_t address, generation_id generation, struct counter_view view)
 {
     struct counter_room room;
     const struct counter_view packed = packed_view(s, address, &room);
@@ -275,6 +282,6 @@ const char *packed_check(const struct stripe *s, uint32_t address, const struct 
     }
     const struct evaluation e = counter_evaluate(s->keyspace->replicas, view, &(struct lifetime){ 0 });
     const struct packed_value value = packed_value(s, address);
-    const bool is_same = value.amount == e.value * DECIMAL_ONE + e.fraction && value.generation == c->generation;
+    const bool is_same = value.amount == e.value * DECIMAL_ONE + e.fraction && value.generation == generation;
     return is_same ? NULL : "packing has changed the value of a bucket";
 }

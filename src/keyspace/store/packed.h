@@ -12,8 +12,12 @@
 
 #define PACKED_ENTRIES_MAX SERIALIZED_ENTRIES_MAX
 
-/* Writes a row for each entry of a bucket with this cell. False if the encoding cannot hold them. */
-bool packed_rows_write(const struct replicas *replicas, const struct cell *c, struct counter_view view,
+struct packed_place {
+    uint32_t slot;
+    generation_id generation; /* the only one that the bucket holds, as its cell has it */
+};
+/* Writes a row for each entry of a bucket. False if the encoding cannot hold them. */
+bool packed_rows_write(const struct replicas *replicas, struct packed_place place, struct counter_view view,
                        struct bit_row *ret_rows);
 /* A view of the table of a run that has one, until the next call for another run. */
 const struct bit_table *packed_table(struct run_index *runs, uint32_t run);
@@ -32,7 +36,7 @@ void packed_values(struct run_index *runs, uint32_t run, uint64_t slots, decimal
 /* The bucket's share of its run's memory. */
 size_t packed_bytes(const struct stripe *s, uint32_t address);
 
-/* NULL, or how the packed bucket differs from a cell with these entries. */
-const char *packed_check(const struct stripe *s, uint32_t address, const struct cell *c, struct counter_view view);
+/* NULL, or how the packed bucket differs from one with that generation and these entries. */
+const char *packed_check(const struct stripe *s, uint32_t address, generation_id generation, struct counter_view view);
 
 #endif

@@ -9,7 +9,7 @@
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/encoding.h"
 #include "keyspace/store/memory_usage.h"
-#include "keyspace/store/packed.h"
+#include "keyspace/store/run_draft.h"
 #include "keyspace/store/table.h"
 
 /* Packing visits all runs in turn, once for this many new cells in each. It waits for more in a small keyspace, where
@@ -19,7 +19,7 @@
 
 /* In runs that have nothing to pack, which take about 5 ns each. */
 #define CELL_WORK 64u
-#define ROW_WORK 8u
+#define TABLE_BYTE_WORK 1u
 #define LOCKED_WORK_MAX 4096u
 #define SLICE_WORK 131072u
 
@@ -81,16 +81,6 @@ enum err stripe_await_room_to_delete(const struct stripe *s, uint64_t *since_ms)
 
 /* Packing one run */
 
-/* The new table of a run. */
-struct draft {
-    struct stripe *s;
-    uint32_t run;
-    struct bit_row *rows;
-    uint32_t count, cap;
-    uint64_t slots;            /* the loose ones that it has taken, */
-    uint32_t cells[RUN_SLOTS]; /* ... and their cells */
-};
-
 static bool has_before_images(const struct stripe *s, uint32_t number, struct counter_view view)
 {
     const struct before_images *store = keyspace_before_images(s->keyspace, s);
@@ -110,78 +100,30 @@ static bool cell_is_at_rest(const struct stripe *s, const struct cell *c)
            collection_group(coll, c).state < GROUP_MIXED;
 }
 
-static enum err draft_take_cell(struct draft *d, uint32_t slot)
+/* Returns the cell if the draft has taken it, or else 0. */
+static uint32_t take_cell(const struct stripe *s, struct run_draft *d, uint32_t slot)
 {
-    const uint32_t number = stripe_locate_bucket(d->s, run_address(d->run, slot));
-    const struct cell *c = stripe_cell(d->s, number);
-    if (!cell_is_at_rest(d->s, c)) return ERR_OK;
+    const uint32_t number = stripe_locate_bucket(s, run_address(d->run, slot));
+    const struct cell *c = stripe_cell(s, number);
+    if (!cell_is_at_rest(s, c) || cell_generation(c).kind != HOLDS_ONE) return 0;
     struct counter_room room;
-    const struct counter_view view = cell_view(d->s, c, &room);
-    if (has_before_images(d->s, number, view)) return ERR_OK;
-    if (mem_reserve(&d->rows, &d->cap, d->count + view.count, sizeof *d->rows) != ERR_OK) return ERR_NOMEM;
-    if (!packed_rows_write(d->s->keyspace->replicas, c, view, d->rows + d->count)) return ERR_OK;
-    d->count += view.count;
-    d->slots |= UINT64_C(1) << slot;
-    d->cells[slot] = number;
-    return ERR_OK;
+    const struct counter_view view = cell_view(s, c, &room);
+    if (has_before_images(s, number, view)) return 0;
+    return run_draft_add(d, s->keyspace->replicas, (struct packed_place){ slot, c->generation }, view, 0) ? number : 0;
 }
 
-/* Merges in the rows that are packed already, from the back, so that the slots stay in order. */
-static enum err draft_add_packed(struct draft *d, struct run_index *runs)
+static void free_cells(struct stripe *s, const struct run_draft *d, const uint32_t cells[RUN_SLOTS])
 {
-    const uint64_t packed = run_at(runs, d->run)->packed;
-    if (packed == 0) return ERR_OK;
-    const struct bit_table *t = packed_table(runs, d->run);
-    uint32_t kept = 0;
-    for (uint32_t row = 0; row < t->rows; row++) kept += (uint32_t)(packed >> packed_table_slot(t, row) & 1);
-    if (mem_reserve(&d->rows, &d->cap, d->count + kept, sizeof *d->rows) != ERR_OK) return ERR_NOMEM;
-    for (uint32_t row = t->rows, taken = d->count, to = d->count + kept; row-- > 0;) {
-        const uint32_t slot = packed_table_slot(t, row);
-        if (!(packed >> slot & 1)) continue;
-        while (taken > 0 && packed_row_slot(&d->rows[taken - 1]) > slot) d->rows[--to] = d->rows[--taken];
-        bit_table_read(t, row, &d->rows[--to]);
-    }
-    d->count += kept;
-    return ERR_OK;
-}
-
-static void draft_free_cells(const struct draft *d)
-{
-    struct stripe *s = d->s;
     for (uint64_t rest = d->slots; rest != 0; rest &= rest - 1) {
-        const uint32_t slot = (uint32_t)__builtin_ctzll(rest), number = d->cells[slot];
-        const struct cell *c = stripe_cell(s, number);
+        const uint32_t slot = (uint32_t)__builtin_ctzll(rest);
+        const struct cell *c = stripe_cell(s, cells[slot]);
         struct counter_room room;
-        CHECK_INVARIANTS(packed_check(s, run_address(d->run, slot), c, cell_view(s, c, &room)));
-        REQUIRE(table_erase(s, stripe_cell_hash(s, c), number, &(void *){ NULL }));
-        stripe_free_cell(s->keyspace, s, number);
+        CHECK_INVARIANTS(packed_check(s, run_address(d->run, slot), c->generation, cell_view(s, c, &room)));
+        REQUIRE(table_erase(s, stripe_cell_hash(s, c), cells[slot], &(void *){ NULL }));
+        stripe_free_cell(s->keyspace, s, cells[slot]);
     }
-}
-
-static enum err draft_install(struct draft *d, struct run_index *runs)
-{
-    uint8_t *table;
-    uint32_t table_len;
-    enum err err = draft_add_packed(d, runs);
-    if (err == ERR_OK) err = bit_table_encode(d->rows, d->count, &table, &table_len);
-    if (err != ERR_OK) return err;
-    run_set_table(runs, d->run, run_at(runs, d->run)->packed | d->slots, table, table_len);
-    draft_free_cells(d);
-    stripe_compact_arena(d->s->keyspace, d->s);
-    memory_usage_update(d->s->keyspace, d->s);
-    return ERR_OK;
-}
-
-/* The loose slots whose period has ended. */
-static uint64_t closed_slots(const struct stripe *s, const struct bucket_run *run)
-{
-    const struct bucket first = run_bucket(run, 0);
-    const struct keyspace *k = s->keyspace;
-    /* The clock is not set before recovery has ended. */
-    const uint64_t now_ms = greater(view_ms(keyspace_view(k, s)), k->has_recovered ? 0 : k->recovered_ms);
-    const uint64_t open = now_ms / resolution_ms(first.resolution);
-    if (open >= (uint64_t)first.number + RUN_SLOTS || FORCE(PACK)) return run->loose;
-    return open > first.number ? run->loose & ((UINT64_C(1) << (open - first.number)) - 1) : 0;
+    stripe_compact_arena(s->keyspace, s);
+    memory_usage_update(s->keyspace, s);
 }
 
 struct packing_effort {
@@ -191,18 +133,21 @@ struct packing_effort {
 
 static struct packing_effort pack_run(struct stripe *s, uint32_t number)
 {
-    struct run_index *runs = stripe_runs(s);
-    const uint64_t closed = run_at(runs, number)->loose != 0 ? closed_slots(s, run_at(runs, number)) : 0;
+    const struct bucket_run *run = run_at(stripe_runs(s), number);
+    const uint64_t closed = run->loose != 0 ? run->loose & run_closed_slots(s, run) : 0;
     if (closed == 0) return (struct packing_effort){ .work = 1 };
-    struct draft d = { .s = s, .run = number };
-    enum err err = ERR_OK;
-    for (uint64_t rest = closed; rest != 0 && err == ERR_OK; rest &= rest - 1)
-        err = draft_take_cell(&d, (uint32_t)__builtin_ctzll(rest));
-    if (err == ERR_OK && d.slots != 0) err = draft_install(&d, runs);
-    if (err != ERR_OK) mem_tolerate_failure(); /* they stay loose */
-    mem_free(d.rows);
-    return (struct packing_effort){ CELL_WORK * (uint32_t)__builtin_popcountll(closed) + ROW_WORK * d.count,
-                                    (uint32_t)__builtin_popcountll(closed & ~d.slots) };
+    struct run_draft d = { stripe_runs(s), .run = number };
+    uint32_t cells[RUN_SLOTS] = { 0 }, work = CELL_WORK * (uint32_t)__builtin_popcountll(closed);
+    for (uint64_t rest = closed; rest != 0; rest &= rest - 1)
+        cells[__builtin_ctzll(rest)] = take_cell(s, &d, (uint32_t)__builtin_ctzll(rest));
+    if (d.count > 0 && run_draft_install(&d) == ERR_OK) {
+        free_cells(s, &d, cells);
+        work += TABLE_BYTE_WORK * run->table_len;
+    } else if (d.count > 0) {
+        mem_tolerate_failure(); /* they stay loose */
+    }
+    run_draft_release(&d);
+    return (struct packing_effort){ work, (uint32_t)__builtin_popcountll(closed & run->loose) };
 }
 
 /* Scheduling */

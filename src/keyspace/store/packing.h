@@ -29,6 +29,11 @@ bool stripe_has_room_to_delete(const struct stripe *s);
  * while a member is down. *since_ms starts as 0. */
 MUST_USE enum err stripe_await_room_to_delete(const struct stripe *s, uint64_t *since_ms);
 
+/* Merges the leading entries, which belong in these slots of the run, as far as they can be packed at once. Returns
+ * their number. It updates the fingerprints, but not the change feed, and the caller keeps the extras. */
+uint32_t stripe_merge_packed(struct stripe *s, uint32_t run, uint32_t replica, const uint8_t *slots,
+                             const struct entry *entries, uint32_t count);
+
 void stripe_pack_runs(struct stripe *s, uint32_t runs_max);
 
 /* Rule (4), after that many entries were merged or published. It invalidates the numbers of the stripe's buckets. */

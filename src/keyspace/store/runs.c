@@ -120,10 +120,15 @@ uint32_t collection_seek_run(const struct stripe *s, const struct collection *co
     return meter && at < meter->count ? meter->by_key[at].number : 0;
 }
 
+uint32_t collection_find_run(const struct stripe *s, const struct collection *coll, struct bucket bucket)
+{
+    return meter_find_run(meter_of(stripe_runs(s), coll->number), run_key(bucket));
+}
+
 uint32_t collection_find_packed(const struct stripe *s, const struct collection *coll, struct bucket bucket)
 {
     const struct run_index *runs = stripe_runs(s);
-    const uint32_t number = meter_find_run(meter_of(runs, coll->number), run_key(bucket));
+    const uint32_t number = collection_find_run(s, coll, bucket);
     const uint32_t address = run_address(number, bucket.number % RUN_SLOTS);
     return number > 0 && run_at(runs, number)->packed & address_bit(address) ? address : 0;
 }

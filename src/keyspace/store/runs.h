@@ -44,6 +44,7 @@ struct run_index {
     uint32_t last_visited; /* the run at which packing.c has stopped */
     uint32_t opened;       /* the run that `table` is a view of, or 0 */
     struct bit_table table;
+    uint32_t first_row, end_row; /* of the bucket that was last read from it; 0 and 0: none */
 };
 
 /* NULL until the stripe has a bucket. */
@@ -146,6 +147,8 @@ uint32_t collection_count_stored(const struct stripe *s, const struct collection
 uint32_t collection_next_address(const struct stripe *s, const struct collection *coll, uint32_t after);
 /* The number of its first run with this key or a higher one, or 0. */
 uint32_t collection_seek_run(const struct stripe *s, const struct collection *coll, uint32_t key);
+/* The number of the run for that bucket, or 0. */
+uint32_t collection_find_run(const struct stripe *s, const struct collection *coll, struct bucket bucket);
 /* The bucket's address if it is packed, or else 0. */
 uint32_t collection_find_packed(const struct stripe *s, const struct collection *coll, struct bucket bucket);
 

@@ -80,6 +80,18 @@ static enum err entry_batch_merge(struct entry_batch *batch, uint32_t which, str
     return err;
 }
 
+/* Returns how many entries from this one on it has merged. */
+static uint32_t entry_batch_merge_buckets(struct entry_batch *batch, uint32_t first, struct node *n, uint32_t replica,
+                                          const struct block_reader *reader)
+{
+    const uint32_t end = batch->count - (reader->image_count > 0);
+    const bool may_share_key =
+        first + 1 < end && (batch->hashes[first] ^ batch->hashes[first + 1]) <= HASH_BITS_IN_STRIPE;
+    if (!may_share_key) return 0;
+    return keyspace_merge_buckets(n->keyspace, replica, batch->names + first, batch->entries + first, end - first,
+                                  batch->cells + first);
+}
+
 /* Adds the entries to `backlog`, unless that is NULL. */
 static enum err merge_all(struct node *n, uint32_t replica, struct block_reader *reader, struct backlog *backlog)
 {
@@ -87,9 +99,10 @@ static enum err merge_all(struct node *n, uint32_t replica, struct block_reader 
     enum err read = ERR_OK, err = ERR_OK;
     while (read == ERR_OK && err == ERR_OK) {
         read = entry_batch_read(&batch, n, reader);
-        for (uint32_t i = 0; i < batch.count && err == ERR_OK; i++) {
+        for (uint32_t i = 0, merged = 0; i < batch.count && err == ERR_OK; i++) {
             const uint64_t seq = batch.entries[i].seq;
-            err = entry_batch_merge(&batch, i, n, replica, reader);
+            if (i >= merged) merged = i + entry_batch_merge_buckets(&batch, i, n, replica, reader);
+            if (i >= merged) err = entry_batch_merge(&batch, i, n, replica, reader);
             if (err == ERR_OK && backlog && seq > backlog->top) backlog_add(backlog, seq, batch.cells[i]);
         }
         entry_batch_release(&batch);

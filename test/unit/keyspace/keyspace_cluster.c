@@ -100,6 +100,10 @@ static void receive_block(struct node *n, uint32_t from, const struct block *blo
         struct entry images[BEFORE_IMAGES_MAX];
         uint32_t count = 0;
         assert_ok(block_before_images(&r, n->replicas, images, &count));
+        if (count == 0 && keyspace_merge_buckets(n->keyspace, from + 1, &found, &entry, 1, &cell) > 0) { /* if forced */
+            extras_free(entry.extras);
+            continue;
+        }
         enum err err;
         mem_fail_at(n->fail_at);
         while ((err = keyspace_merge_with_images(n->keyspace, from + 1, hash, found, &entry, images, count, &cell)) ==

@@ -205,6 +205,54 @@ static void full_meters_fit_their_allowance_and_are_packed_as_they_load(void **s
     }
 }
 
+/* Offers one entry of 1.5 for each of these days, whose numbers are also the seqs. */
+static uint32_t merge_days(struct fixture *f, uint32_t replica, const uint32_t *days, uint32_t count,
+                           generation_id generation)
+{
+    static struct name_buffer rooms[8];
+    struct bytes names[8];
+    struct entry entries[8];
+    struct extras extras[8];
+    cell_ref cells[8];
+    for (uint32_t i = 0; i < count; i++) {
+        struct bucket_name member;
+        const struct bytes field = bucket_encode((struct bucket){ RESOLUTION_DAY, days[i] }, &member);
+        names[i] = name_encode(&(struct name_parts){ NAME_BUCKET, 0, bytes_of_text("usage:customer-00000000"), field },
+                               rooms[i].bytes);
+        extras[i] = (struct extras){ .add_seq = days[i], .is_decimal = true };
+        entries[i] = (struct entry){ days[i], &extras[i], 3 * DECIMAL_ONE / 2, .generation = generation };
+    }
+    const uint32_t merged = keyspace_merge_buckets(f->keyspace, replica, names, entries, count, cells);
+    assert_null(keyspace_check(f->keyspace));
+    return merged;
+}
+
+static void neighbouring_entries_are_merged_without_cells(void **state)
+{
+    (void)state;
+    struct fixture f = begin();
+    const uint32_t today = TODAY_MS / DAY_MS, days[] = { today - 9, today - 7, today - 8, today - 2, today, today - 1 };
+    assert_int_equal(merge_days(&f, THEIRS, days, 6, GENERATION_FIRST), 0); /* there is no run yet */
+    merge_bucket(&f, THEIRS, 0, (struct bucket){ RESOLUTION_DAY, today - 10 },
+                 (struct entry){ 1, .net = 1, .generation = GENERATION_FIRST });
+    assert_int_equal(merge_days(&f, THEIRS, days, 6, GENERATION_FIRST + 2), 0);
+    assert_int_equal(merge_days(&f, THEIRS, days, 6, GENERATION_FIRST), 4); /* today is open */
+    assert_int_equal(merge_days(&f, THEIRS, days, 6, GENERATION_FIRST), 0); /* the replica has these */
+    assert_int_equal(merge_days(&f, THEIRS + 1, days, 3, GENERATION_FIRST + 2), 0);
+    assert_int_equal(merge_days(&f, THEIRS + 1, (uint32_t[]){ today - 8, today - 3, today - 3 }, 3, GENERATION_FIRST),
+                     2);
+    assert_int_equal(runs_of(&f)->loose_count, 1);
+    assert_int_equal(keyspace_count(f.keyspace), 6);
+    assert_int_equal(replicas_version(f.replicas, THEIRS + 1)->fingerprint,
+                     replicas_fingerprint_of(today - 8) ^ replicas_fingerprint_of(today - 3));
+    const struct open_key o = key_lock(f.keyspace, (struct key_ref[]){ key_of(&f, "usage:customer-00000000") });
+    struct bucket_name room;
+    const struct key_member shared = meter_find(&o, (struct bucket){ RESOLUTION_DAY, today - 8 }, &room);
+    assert_true(meter_amount(&o, &shared, &(bool){ false }, &(uint64_t){ 0 }) == 3 * DECIMAL_ONE);
+    key_unlock(&o);
+    fixture_release(&f);
+}
+
 static void note_visit(void *context, const struct visit *visit)
 {
     *(bool *)context = bytes_equal(name_decode(visit->name).key, bytes_of_text("m"));
@@ -351,6 +399,7 @@ int main(void)
         cmocka_unit_test(read_visits_only_its_range),
         cmocka_unit_test(backlog_finds_entries_that_have_moved),
         cmocka_unit_test(full_meters_fit_their_allowance_and_are_packed_as_they_load),
+        cmocka_unit_test(neighbouring_entries_are_merged_without_cells),
         cmocka_unit_test(meter_without_cells_is_listed_drawn_and_flushed),
         cmocka_unit_test(packed_entries_are_reassigned_and_dropped),
         cmocka_unit_test(deletions_wait_for_gc_far_above_the_memory_limit),
