@@ -2,8 +2,8 @@
 /* packing: moves a meter's buckets between their cells and their runs (runs.h). Readers cannot observe it, and it
  * writes nothing to the journal. Private to the keyspace; call under the stripe's lock.
  *
- *  (1) A bucket is packed once its period has ended, if it exists and nothing else refers to its cell: no pending
- *      write, before-image, GC queue or deferred repair.
+ *  (1) A bucket is packed soon after its period has ended, if it exists and nothing else refers to its cell: no
+ *      pending write, before-image, GC queue or deferred repair.
  *  (2) Any change of a packed bucket first unpacks it, and only it.
  *  (3) Only the node thread packs, and never while it has a key open.
  *  (4) Packing keeps up with the creation of cells, so a start, an initial sync or a backfill leaves at most about two

@@ -4,6 +4,8 @@
 #include "base/alloc.h"
 #include "base/force.h"
 
+#define LATE_EVENTS_MS (3 * MINUTE_MS) /* clients that send events in batches still write to such buckets */
+
 void run_draft_release(struct run_draft *d)
 {
     mem_free(d->rows);
@@ -65,7 +67,7 @@ uint64_t run_closed_slots(const struct stripe *s, const struct bucket_run *run)
     const struct bucket first = run_bucket(run, 0);
     /* The clock is not set before recovery has ended. */
     const uint64_t now_ms = greater(view_ms(keyspace_view(k, s)), k->has_recovered ? 0 : k->recovered_ms);
-    const uint64_t open = now_ms / resolution_ms(first.resolution);
+    const uint64_t open = (now_ms - lesser(now_ms, LATE_EVENTS_MS)) / resolution_ms(first.resolution);
     if (open >= (uint64_t)first.number + RUN_SLOTS || FORCE(PACK)) return UINT64_MAX;
     return open > first.number ? (UINT64_C(1) << (open - first.number)) - 1 : 0;
 }

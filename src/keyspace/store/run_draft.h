@@ -23,7 +23,7 @@ bool run_draft_add(struct run_draft *d, const struct replicas *replicas, struct 
 /* The slots become packed. The caller frees any cells that they had. ERR_NOMEM changes nothing. */
 MUST_USE enum err run_draft_install(struct run_draft *d);
 
-/* The slots of a run whose period has ended. */
+/* The slots of a run whose period ended a few minutes ago, or earlier. */
 uint64_t run_closed_slots(const struct stripe *s, const struct bucket_run *run);
 
 #endif

@@ -13,7 +13,7 @@
 #include <stdio.h>
 
 #define TODAY_MS (20000 * DAY_MS)
-#define NOW_MS (TODAY_MS + 12 * HOUR_MS + 30000)
+#define NOW_MS (TODAY_MS + 12 * HOUR_MS + 10 * MINUTE_MS)
 #define THEIRS 2u
 
 static const struct meter_times retention = { { 100 * DAY_MS, 100 * DAY_MS, 800 * DAY_MS } };
@@ -76,7 +76,7 @@ static void only_closed_and_durable_buckets_are_packed(void **state)
     (void)state;
     struct fixture f = begin();
     assert_ok(record(&f, "m", NOW_MS - HOUR_MS, 1));
-    assert_ok(record(&f, "m", NOW_MS, 1));
+    assert_ok(record(&f, "m", NOW_MS - MINUTE_MS, 1));
     pack(&f);
     assert_int_equal(runs_of(&f)->packed_count, 0);
     commit_all(&f);
@@ -198,7 +198,7 @@ static void full_meters_fit_their_allowance_and_are_packed_as_they_load(void **s
         assert_int_equal(keyspace_count(f.keyspace), buckets);
         assert_in_range(f.keyspace->stripes->cells.used, 1, 80000);
         pack(&f);
-        assert_int_equal(runs_of(&f)->loose_count, meters * RESOLUTIONS);
+        assert_int_equal(runs_of(&f)->loose_count, meters * (RESOLUTIONS + 3)); /* with the last three minutes */
         const uint64_t allowance = (uint64_t)buckets * allowances[writers];
         assert_in_range(keyspace_bytes(f.keyspace), allowance * 9 / 10, allowance);
         fixture_release(&f);
