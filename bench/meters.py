@@ -5,12 +5,11 @@ import http.client
 import itertools
 import re
 import socket
-import statistics
 import time
 from dataclasses import dataclass
 
 from load import spread
-from servers import HOST, TIMEOUT_S, BenchError, Config, Server, wait_replicated, writable
+from servers import HOST, TIMEOUT_S, BenchError, Config, Server
 from workloads import CPU, Results, Size, Workload, with_script
 
 MINUTE, HOUR, DAY = 60_000, 3_600_000, 86_400_000
@@ -166,35 +165,6 @@ def metric(server: Server, name: str) -> float:
     return next(float(line.split()[1]) for line in lines if line.startswith(f"{name} ".encode()))
 
 
-@dataclass(frozen=True)
-class BucketMemory(Workload):
-    """Growth of resident memory per node and bucket. Each run adds 25 minutes to 1 % of --counters meters, on every
-    node. `setup` is the amount."""
-    after_gc: bool = True  # once a node has collected anything, such as old buckets, its new entries are larger
-
-    def measure(self, servers: list[Server], size: Size) -> Results:
-        def resident_after(minutes: range) -> float:
-            for minute in minutes:
-                for server in writable(servers):
-                    command = f"QUIPU.RECORD usage:{{n}} {self.setup} AT {minute * MINUTE}"
-                    spread([server], command, meters_of(size), 64, 4)
-                wait_replicated(servers)
-            servers[0].run_for(size.seconds / 3)
-            return statistics.mean(server.resident_bytes() for server in servers)
-
-        if not servers[0].product.is_quipu:
-            return
-        for server in servers if self.after_gc else []:
-            server.call("INCR", "garbage")
-            server.call("DEL", "garbage")
-        servers[0].run_for(5 * size.seconds * self.after_gc)
-        first = now_ms() // MINUTE - 100
-        baseline = resident_after(range(first, first + 5))
-        for run in range(1, min(size.runs, 6) + 1):
-            grown = resident_after(range(first + 25 * run - 20, first + 25 * run + 5)) - baseline
-            yield {"bytes/bucket": grown / (25 * run * len(meters_of(size)))}
-
-
 METER_ROWS: list[Workload] = [
     Record("record", "QUIPU.RECORD with an id (Redis: script), sync", Config(sync=True)),
     RecordRemembered("record-timed", "the same with a time, before the handover of its id", Config(sync=True)),
@@ -206,8 +176,4 @@ METER_ROWS: list[Workload] = [
                      Config(sync=True, id_window_s=3), events=6),
     IdMemory("memory-meter-ids", "ids that meters remember, on 2 nodes", Config(nodes=2, id_window_s=1)),
     MonthlyReport("usage-report", "a month's totals of all meters (Redis: HGETALL)"),
-    BucketMemory("memory-buckets-new", "buckets of meters, before the first GC", setup="1", after_gc=False),
-    BucketMemory("memory-buckets", "buckets of meters", setup="1"),
-    BucketMemory("memory-buckets-decimal", "buckets with decimal amounts", setup="0.25"),
-    BucketMemory("memory-buckets-3", "buckets written on 3 nodes", Config(nodes=3), setup="1"),
 ]

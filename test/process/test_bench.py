@@ -53,6 +53,14 @@ def test_cost_rows_measure_single_requests(row, unit):
     assert re.search(rf"\| {unit} \| \d", result.stdout), result.stdout
 
 
+@pytest.mark.parametrize("row, unit", [("memory-meter-3", "bytes/bucket"),
+                                       pytest.param("usage-day", "all / PostgreSQL's", marks=needs_postgresql)])
+def test_rows_on_full_meters(row, unit):
+    result = bench(row, "--runs", "1")
+    assert result.returncode == 0, result.stderr
+    assert re.search(rf"\| {unit} \| -?\d", result.stdout), result.stdout
+
+
 def test_bad_link_row_compares_with_the_healthy_cluster(network):  # noqa: F811 (skips without namespaces)
     result = bench("link-slow", "--runs", "1", "--seconds", "0.4")
     assert result.returncode == 0, result.stderr
