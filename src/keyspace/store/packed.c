@@ -24,7 +24,7 @@ enum column {
     COLUMN_ASSIGNED_FRACTION,
     COLUMNS,
 };
-static_assert(COLUMNS == BIT_TABLE_COLUMNS);
+_Static_assert(COLUMNS == BIT_TABLE_COLUMNS, "a row has a value for each column");
 
 enum row_flag {
     ROW_HAS_EXTRAS = 1 << 0,
