@@ -197,12 +197,12 @@ static enum err record(struct open_key *o, const struct meter_times *retention, 
     }
     const uint64_t at_ms = event->at_ms == METER_NOW ? view_ms(o->by) : event->at_ms;
     struct bucket_name room;
-    const uint32_t minute = meter_find(o, bucket_at(RESOLUTION_MINUTE, at_ms), &room).cell;
-    /* Most events need no floors. If a stored minute is below its floor, the other buckets still get the event. But
-     * a late event would bring back a void hour that a sweep has just deleted. */
-    const bool is_busy = minute > 0 && stripe_holds(o->s, minute) &&
-                         (at_ms + HOUR_MS > view_ms(o->by) || stripe_is_pending(o->s, minute));
-    const struct meter_times floors = is_busy ? (struct meter_times){ 0 } : meter_floors(o);
+    /* A recent event needs no floors if its minute is stored: should that be void, the other buckets still get the
+     * event. An older one could bring back a void hour that a sweep has just deleted. */
+    const bool is_recent = at_ms + HOUR_MS > view_ms(o->by);
+    const uint32_t minute = is_recent ? meter_find(o, bucket_at(RESOLUTION_MINUTE, at_ms), &room).cell : 0;
+    const bool is_stored = minute > 0 && stripe_holds(o->s, minute);
+    const struct meter_times floors = is_stored ? (struct meter_times){ 0 } : meter_floors(o);
     if (!accepts_time(o, retention, floors.ms[RESOLUTION_DAY], at_ms, recorded)) return ERR_OK;
     const struct bucket leaf = bucket_at(floors_finest(&floors, at_ms), at_ms);
     if (event->is_dry_run) return check_event(o, leaf, event, &recorded->commit);
