@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/gc/discard.h"
 
+#include "base/alloc.h"
 #include "base/force.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
@@ -43,6 +44,19 @@ static enum err stripe_drop(struct keyspace *k, struct stripe *s, uint32_t numbe
     return ERR_OK;
 }
 
+/* Without this, nearly all buckets could be in cells at once, and take several times their packed memory. */
+static void free_bucket_cells(struct keyspace *k, struct stripe *s, uint32_t number)
+{
+    struct gc_queue *queue = stripe_gc_queue(k, s);
+    struct counter_room room;
+    void *retired = NULL;
+    if (queue->changed == number && stripe_view(s, number, &room).count == 0 &&
+        table_erase(s, stripe_cell_hash(s, stripe_cell(s, number)), number, &retired))
+        stripe_free_counter(k, s, gc_queue_pop(s, &queue->changed));
+    mem_free(retired);
+    stripe_pack_due(s, 1);
+}
+
 enum err keyspace_drop(struct keyspace *k, entry_stays *stays, void *context)
 {
     enum err err = ERR_OK;
@@ -56,6 +70,7 @@ enum err keyspace_drop(struct keyspace *k, entry_stays *stays, void *context)
                 if (err == ERR_OK) err = stripe_drop(k, s, number, replica);
                 if (err == ERR_OK) stripe_serialize(s, number);
             }
+            if (err == ERR_OK && number > 0 && address_is_of_bucket(address)) free_bucket_cells(k, s, number);
         }
         spinlock_give(&s->lock);
     }

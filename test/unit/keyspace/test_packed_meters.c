@@ -302,6 +302,22 @@ static void packed_entries_are_reassigned_and_dropped(void **state)
     fixture_release(&f);
 }
 
+static void dropping_a_replica_needs_few_cells(void **state)
+{
+    (void)state;
+    for (uint32_t writers = 1; writers <= 2; writers++) {
+        struct fixture f = begin();
+        struct random random;
+        random_init(&random, writers);
+        for (uint32_t meter = 0; meter < 60; meter++) merge_full_meter(&f, meter, writers, &random);
+        assert_ok(keyspace_drop(f.keyspace, is_not_theirs, NULL));
+        assert_int_equal(keyspace_count(f.keyspace), (writers - 1) * 60 * 2424);
+        assert_in_range(f.keyspace->stripes->cells.used, 1, 80000);
+        assert_null(keyspace_check(f.keyspace));
+        fixture_release(&f);
+    }
+}
+
 /* NULL if it has deleted the meter at once. */
 static struct key_job *delete_meter(struct fixture *f, const char *name)
 {
@@ -402,6 +418,7 @@ int main(void)
         cmocka_unit_test(neighbouring_entries_are_merged_without_cells),
         cmocka_unit_test(meter_without_cells_is_listed_drawn_and_flushed),
         cmocka_unit_test(packed_entries_are_reassigned_and_dropped),
+        cmocka_unit_test(dropping_a_replica_needs_few_cells),
         cmocka_unit_test(deletions_wait_for_gc_far_above_the_memory_limit),
         cmocka_unit_test(meters_can_be_deleted_when_live_data_exceeds_the_limit),
         cmocka_unit_test(failed_allocations_lose_no_bucket),
