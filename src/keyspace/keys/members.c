@@ -10,7 +10,8 @@ struct scan {
     struct listed_members *listed; /* NULL: this node's order */
     struct key_slice slice;
     uint64_t commit;
-    struct decimal_text room; /* for the last member */
+    struct key_member last;   /* the name of a returned member may point into it, */
+    struct decimal_text room; /* ... and its text into this */
 };
 
 static struct member_value member_value_of(const struct open_key *o, const struct key_member *m,
@@ -47,14 +48,14 @@ static bool next_stored(struct scan *scan, struct key_member *ret_member)
 static bool scan_next(struct scan *scan, struct member_value *ret_member)
 {
     while (!slice_is_exceeded(&scan->slice)) {
-        struct key_member m;
+        struct key_member *m = &scan->last;
         struct read_result reading;
-        if (!next_stored(scan, &m)) return false;
+        if (!next_stored(scan, m)) return false;
         scan->slice.members++;
-        key_member_read(&scan->key, &m, &reading);
+        key_member_read(&scan->key, m, &reading);
         if (reading.commit > scan->commit) scan->commit = reading.commit;
-        if (!reading.exists || m.type != scan->type) continue;
-        *ret_member = member_value_of(&scan->key, &m, &reading, &scan->room);
+        if (!reading.exists || m->type != scan->type) continue;
+        *ret_member = member_value_of(&scan->key, m, &reading, &scan->room);
         scan->slice.text_bytes += ret_member->text.len;
         return true;
     }
