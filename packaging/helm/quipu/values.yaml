@@ -18,8 +18,8 @@ shards: 1
 
 # The memory limit sets max-client-memory and id-memory to an eighth each, and max-memory to about a third.
 # It must be at least 256Mi. `settings` can override all three.
-# With the default retentions, 2Gi holds 50 requests a second from 1,500 customers with 3,000 meters in all, indefinitely.
-# That includes room for an outage of one pod; with all pods up, it holds twice that rate.
+# With the default retentions, 2Gi holds 50 requests a second from 1,500 customers with 3,000 meters in all,
+# indefinitely. That includes room for an outage of one pod; with all pods up, it holds twice that rate.
 # For other loads, allow three times the max-memory from the table in docs/OPERATING.md#sizing, and at least 1Gi.
 resources:
   requests: {cpu: 100m}
