@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/key_ranking.h"
 
-#include "command/budget/ownership.h"
 #include "command/hyperloglog.h"
 
 #define SLICE_CELLS 4096u
@@ -83,7 +82,7 @@ static bool visit(void *context, struct bytes name, const struct read_result *re
         return true;
     const struct ranked row = { .score = score_of(s, name, reading), .name = name, .reading = *reading };
     if (r->order == KEYS_UNDRAINED && row.score == 0) return true;
-    if (r->omitted && budget_owns_key(s->context, name, reading)) {
+    if (r->omitted && known_budgets_own_key(r->budgets, s->context, name, reading)) {
         ++*r->omitted;
         return true;
     }

@@ -4,6 +4,7 @@
 #ifndef QUIPU_COMMAND_KEY_RANKING_H
 #define QUIPU_COMMAND_KEY_RANKING_H
 
+#include "command/budget/ownership.h"
 #include "command/data_type.h"
 #include "command/glob.h"
 #include "command/prefix_counts.h"
@@ -27,6 +28,7 @@ struct key_ranking {
     struct walk cursor;             /* zeroes to start */
     struct prefix_counts *prefixes; /* counts the ranked keys; may be NULL */
     uint64_t *omitted;              /* unless NULL, the keys of budgets are counted here instead of being ranked */
+    struct known_budgets *budgets;  /* with `omitted` */
 };
 
 /* ERR_PARTIAL: call again. ERR_OK: every key has been offered to the ranking. ERR_NOMEM. */

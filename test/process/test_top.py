@@ -7,6 +7,7 @@ import socket
 from operator import itemgetter
 
 from cluster import Cluster
+from holds import start_unguarded, upgrade
 from support.levels import wait_strict
 from test_cli import fails, out
 from test_users import hash_of
@@ -221,6 +222,18 @@ def test_keys_of_budgets_are_omitted_in_every_order(cluster):
     for query in ("omit=", "omit=meters", "omit=budgets&omit=budgets"):
         answer = node.http.get(f"/v1/top?{query}")
         assert (answer.status, answer.json["detail"]) == (400, "omit must be given once, as budgets")
+
+
+def test_a_key_of_the_wrong_type_is_listed_after_its_budget_was_seen(cluster):
+    node = start_unguarded(cluster)
+    client, foreign = node.redis(), [f"c:{number}:entries:history" for number in range(10)]
+    for number, key in enumerate(foreign):
+        client.execute_command("QUIPU.BUDGET", "CHARGE", f"c:{number}", "r", 1, "CAP", 2)
+        client.sadd(key, "a")
+    node = upgrade(node)
+    answer = top(node, "omit=budgets&sort=name")
+    assert [key["name"] for key in answer["keys"]] == foreign
+    assert answer["omitted"] == node.redis().dbsize() - len(foreign) >= 20
 
 
 def test_busy_budgets_are_omitted_unless_a_key_has_their_name(cluster):

@@ -8,7 +8,7 @@ import { Ranking, type PrefixCount, type Ranked } from './ranking';
 import { Stream } from './stream';
 
 const ACTIVITY_PAUSE_MS_MAX = 2000;
-const STORED_PAUSE_MS_MAX = 300_000;
+const STORED_PAUSE_MS_MAX = 120_000;
 const QUERY_BYTES_MAX = 7000; // the node accepts request targets of 8 KiB
 const WILDCARDS = /[*?[\\]/g;
 

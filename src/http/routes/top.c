@@ -44,6 +44,7 @@ struct top {
     struct ranking ranking;
     bool counts_prefixes, omits_budgets;
     uint64_t omitted, scan_us;
+    struct known_budgets budgets;
     struct name parent;
     struct prefix_counts prefixes;
     uint32_t slices, next_row, rows_written;
@@ -55,6 +56,7 @@ static void top_free(void *state)
     buffer_release(&t->query.answers);
     ranking_release(&t->ranking);
     prefix_counts_release(&t->prefixes);
+    known_budgets_release(&t->budgets);
     mem_free(t);
 }
 
@@ -219,7 +221,12 @@ static void begin_scan(struct exchange *x, struct top *t)
     t->ranking.limit = t->limit;
     t->scan = (struct key_ranking){ t->sort->order, t->types, &t->match, &t->ranking, .cursor = { 0 } };
     if (t->counts_prefixes) t->scan.prefixes = &t->prefixes;
-    if (t->omits_budgets) t->scan.omitted = &t->omitted;
+    if (t->omits_budgets) {
+        const uint64_t keys = keyspace_count_keys(x->service->keyspace, x->context->db).keys;
+        if (!exchange_succeeded(x, known_budgets_init(&t->budgets, keys))) return;
+        t->scan.omitted = &t->omitted;
+        t->scan.budgets = &t->budgets;
+    }
     exchange_yield(x, scan_slice);
 }
 
