@@ -9,7 +9,8 @@
 #define REPAYMENT_SLICES_MAX 8u
 #define BACKLOG_SLICES 12u
 #define PACKING_SLICE_PAUSE_MS 50u
-#define PACKING_PASS_PAUSE_MS 2000u
+#define PACKING_REST_MS_PER_SLICE 2000u
+#define PACKING_REST_MS_MAX 10000u
 
 struct debt {
     uint64_t entries; /* that have been accounted for */
@@ -20,6 +21,7 @@ struct bulk {
     struct bulk_gate gate;
     struct debt debts[DEBTORS];
     struct packing_pass packing;
+    uint64_t packing_slices; /* of the current pass */
     uint64_t packing_at_ms;
     bool may_run;
 };
@@ -61,13 +63,19 @@ void bulk_forgive(struct node *n, enum debtor debtor)
     n->bulk->debts[debtor] = (struct debt){ .entries = replicas_entries_added(n->replicas) };
 }
 
-/* Packing keeps up with new buckets by itself, so this pass is slow, and never wakes the node. */
+/* Packing keeps up with new buckets by itself, so this pass is slow, and never wakes the node. A longer pass is
+ * followed by a longer rest, which keeps an idle node with many meters idle. */
 static void pack_buckets(struct node *n)
 {
     struct bulk *b = n->bulk;
     if (n->now_ms < b->packing_at_ms) return;
-    const bool has_more = keyspace_pack(n->keyspace, &b->packing);
-    b->packing_at_ms = n->now_ms + (has_more ? PACKING_SLICE_PAUSE_MS : PACKING_PASS_PAUSE_MS);
+    b->packing_slices++;
+    if (keyspace_pack(n->keyspace, &b->packing)) {
+        b->packing_at_ms = n->now_ms + PACKING_SLICE_PAUSE_MS;
+        return;
+    }
+    b->packing_at_ms = n->now_ms + lesser(b->packing_slices * PACKING_REST_MS_PER_SLICE, PACKING_REST_MS_MAX);
+    b->packing_slices = 0;
 }
 
 void bulk_begin_step(struct node *n, bool timed)
