@@ -78,8 +78,9 @@ def test_buckets_that_ids_keep_do_not_stop_charges(cluster):
     days, pipe = 0, survivors[0].redis().pipeline(transaction=False)
     while min(node.metric("quipu_counters_memory_bytes") for node in survivors) < 1.1 * limit:
         days += 1
-        for minute in range(1440):
-            pipe.execute_command("QUIPU.RECORD", "tokens", 1, "AT", TODAY - (50 - days) * DAY + minute * MINUTE,
+        for minute in range(1440):  # spread over 40 meters, because neighbouring buckets are packed into a few bytes
+            meter = f"tokens{minute % 40 or ''}"
+            pipe.execute_command("QUIPU.RECORD", meter, 1, "AT", TODAY - (50 - days) * DAY + minute * MINUTE,
                                  "ID", f"{days}-{minute}")
         pipe.execute()
         wait_digests(survivors)
