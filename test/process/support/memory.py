@@ -23,12 +23,12 @@ def used_bytes(node):
 
 
 def packed_bytes(node):
-    """used_bytes once the node has packed its closed buckets, which it looks for every two seconds."""
+    """used_bytes once the node has packed its closed buckets, which it looks for after a rest of up to ten seconds."""
     def is_steady():
         before = used_bytes(node)
-        pass_time(2.5)
+        pass_time(11)
         return used_bytes(node) == before
-    eventually(is_steady, 60)
+    eventually(is_steady, 120)
     return used_bytes(node)
 
 
