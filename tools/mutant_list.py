@@ -277,7 +277,8 @@ MUTANTS = (
         "a durable entry keeps its seq, and is sent, until the commit that supersedes it is durable",
         "src/keyspace/merge/merge.c",
         "    if (now.seq == seq) return now;\n",
-        "    if (now.seq == seq && !(c->pending && c->replica == replica)) return now; /* it has a new one */\n"),
+        "    const struct cell *c = number_is_packed(number) ? NULL : stripe_cell(s, number);\n"
+        "    if (now.seq == seq && !(c && c->pending && c->replica == replica)) return now; /* it has a new one */\n"),
     Mutant(
         "claim_at_update",
         "a seq counts once it is on disk, not when it is given",

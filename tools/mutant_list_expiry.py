@@ -94,6 +94,7 @@ EXPIRY_MUTANTS = (
         "src/crdt/held_value.h",
         "a->created > 0 ? a->created <= reset_at :",
         "a->created > 0 ? reset_at == UINT64_MAX :",
+        includer="src/crdt/contents.c",
         scenario="SIM-80h"),
     Mutant(
         "collected_before_extension",
