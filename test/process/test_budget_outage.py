@@ -4,6 +4,7 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import Cluster, wait_digests
+from support.memory import packed_bytes, send_all, used_bytes
 from support.meters import DAY, MINUTE, TODAY, usage
 from waiting import eventually, pass_time
 
@@ -70,28 +71,24 @@ def test_requests_leave_nothing_behind_while_a_member_is_down(cluster):
 
 
 def test_buckets_that_ids_keep_do_not_stop_charges(cluster):
-    limit = 2 << 20
-    nodes = absent, *survivors = cluster.start(3, *FLAGS, "--max-memory", limit, "--meter-id-retention", 0)
+    nodes = absent, *survivors = cluster.start(3, *FLAGS, "--meter-id-retention", 0)
     wait_strict(nodes)
     assert charge(absent.redis()) == "charged"
     absent.kill()
-    days, pipe = 0, survivors[0].redis().pipeline(transaction=False)
-    while min(node.metric("quipu_counters_memory_bytes") for node in survivors) < 1.1 * limit:
-        days += 1
-        for minute in range(1440):  # spread over 40 meters, because neighbouring buckets are packed into a few bytes
-            meter = f"tokens{minute % 40 or ''}"
-            pipe.execute_command("QUIPU.RECORD", meter, 1, "AT", TODAY - (50 - days) * DAY + minute * MINUTE,
-                                 "ID", f"{days}-{minute}")
-        pipe.execute()
-        wait_digests(survivors)
+    for day in range(TODAY - 50 * DAY, TODAY - 10 * DAY, DAY):
+        # Spread over 40 meters, because neighbouring buckets are packed into a few bytes.
+        send_all(survivors[0], (("QUIPU.RECORD", f"tokens{minute % 40 or ''}", 1, "AT", day + minute * MINUTE,
+                                 "ID", day + minute) for minute in range(1440)))
+    wait_digests(survivors)
+    limit = int(min(map(packed_bytes, survivors)) / 1.1)
     for node in survivors:  # a sweep then runs at once, and makes those minutes void
         node.stop()
-        node.start()
+        node.start("--max-memory", limit)
     for node in survivors:
         eventually(lambda: node.http("POST", "/v1/budgets/acme/charge", {"id": node.id, "amount": 0}).status == 200,
                    30, "charges are admitted")
     for node in survivors:
         node.kill()
-        node.start()
+        node.start("--max-memory", limit)
         wait_strict(survivors)
-        assert charge(node.redis()) == "charged" and node.metric("quipu_counters_memory_bytes") > limit
+        assert charge(node.redis()) == "charged" and used_bytes(node) > limit
