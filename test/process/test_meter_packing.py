@@ -25,8 +25,10 @@ def total_of(minutes):
 
 
 def has_totals(node, expected):
-    meters = node.http.get(f"/v1/meters?from={TODAY - 3 * DAY}&to={TODAY}").json["meters"]
-    return [Decimal(str(meter["total"])) for meter in meters] == [expected] * METERS
+    answer = node.http.get(f"/v1/meters?from={TODAY - 3 * DAY}&to={TODAY}")
+    if answer.status == 503:  # the node is still catching up
+        return False
+    return [Decimal(str(meter["total"])) for meter in answer.json["meters"]] == [expected] * METERS
 
 
 def test_a_node_joins_while_a_backfill_is_being_packed(cluster):
