@@ -20,7 +20,7 @@ from workloads import Results, Size, Workload
 
 DAYS, HOURS, MINUTES = 730, 62 * 24, 120  # the default retentions, of which today is the last day
 BUCKETS_PER_BATCH = 50
-PACKING_S = 3.0  # an idle node packs its remaining buckets within this time
+PACKING_S = 11.0  # an idle node packs its remaining buckets within this time
 TABLE = """
 CREATE TABLE usage (meter text, hour timestamptz, amount numeric, PRIMARY KEY (meter, hour));
 INSERT INTO usage SELECT 'usage:' || lpad(n::text, 12, '0'), date_trunc('hour', now()) - h * interval '1 hour',
