@@ -7,10 +7,11 @@ from dataclasses import dataclass
 from budget_ledger import Ledger
 from servers import Config, Product, Server, running, writable
 from steady import LIMITER, Load, Run, run, run_groups
-from workloads import P99, RATE, Results, Size, Workload, with_script
+from workloads import CPU, P99, RATE, Results, Size, Workload, with_script
 
 REQUESTS_PER_S, CONNECTIONS, KEYS = 1000, 48, 20_000
 RUN_SHARE = 0.6  # of --seconds, for each of a run's two parts
+CPU_WARM_UP_SHARE, CPU_RUN_SHARE = 3, 3  # the warm-up lasts as long as the limiter's TTL, so that keys expire
 P50 = "p50 ms"
 
 
@@ -35,6 +36,20 @@ class Cloud(Workload):
         while True:
             steady, full = run(servers, load, seconds), run(servers, dataclasses.replace(load, rate=0), seconds)
             yield {P50: steady.p50_ms, P99: steady.p99_ms, RATE: full.requests / full.seconds / 1000}
+
+
+@dataclass(frozen=True)
+class CloudCpu(Workload):
+    """The CPU time of all servers at a fixed rate, at which few requests share a commit."""
+    command: str = ""  # empty: the limiter script
+
+    def measure(self, servers: list[Server], size: Size) -> Results:
+        load = limiter(servers, is_strict=False)
+        load = dataclasses.replace(load, command=self.command or load.command)
+        while True:
+            run(servers, load, CPU_WARM_UP_SHARE * size.seconds)
+            steady = run(servers, load, CPU_RUN_SHARE * size.seconds)
+            yield {CPU: steady.servers_cpu_s * 1e6 / steady.requests, P50: steady.p50_ms}
 
 
 @dataclass(frozen=True)
@@ -83,7 +98,11 @@ def cloud(consistency: str = "", nodes: int = 3, sync: bool = True) -> Config:
 
 
 CLOUD_ROWS: list[Workload] = [
-    Cloud("cloud-exact", "limiter script, `exact`, 3 nodes, sync of 2 ms, round trip of 1 ms", cloud()),
+    Cloud("cloud-exact", "limiter script, `exact`, 3 nodes, sync of 2 ms, round trip of 1 ms; target: rate 0.9",
+          cloud()),
+    CloudCpu("cloud-exact-cpu", "`cloud-exact` at 1,000 a second; target: CPU 1.4", cloud()),
+    CloudCpu("cloud-local-cpu", "the same with INCR under `local`; target: CPU 1.1", cloud("local"),
+             command="INCR k:{n}"),
     Cloud("cloud-exact-5", "`cloud-exact` on 5 nodes", cloud(nodes=5)),
     Cloud("cloud-async", "`cloud-exact` with `async` (Redis: everysec)", cloud(sync=False)),
     SlowDisk("cloud-slow", "`cloud-exact` on the other nodes, while one syncs in 100 ms", cloud()),

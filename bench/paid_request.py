@@ -19,7 +19,7 @@ from cloud import cloud
 from postgres import debian_postgres, execution, query, result, running_postgres, wait_replayed
 from servers import DIE_WITH_PARENT, HOST, TIMEOUT_S, BenchError, Product, Server, helper, running, wait_replicated
 from steady import LIMITER
-from workloads import P99, RATE, Results, Size, Workload, with_script
+from workloads import CPU, P99, RATE, Results, Size, Workload, with_script
 
 REQUESTS_PER_S, RUN_SHARE, CONNECTIONS = 500, 5, 48  # a share is a multiple of --seconds
 P99_MS_MAX, FIRST_RATE, TRIALS, TRIAL_SHARE, HTTP_CONNECTIONS = 50, 1000, 7, 2.5, 128
@@ -124,6 +124,9 @@ class QuipuSide:
         self.servers[0].wait_for("all nodes could run strict commands, and one was the primary", lambda: (
             all(is_ready(server, "strict") for server in self.servers) and len(self.primaries()) == 1))
 
+    def cpu_seconds(self) -> float:
+        return sum(server.cpu_seconds() for server in self.servers)
+
     def primaries(self) -> list[Server]:
         return [server for server in self.servers if is_ready(server, "primary")]
 
@@ -172,6 +175,9 @@ class RedisPostgresSide:
         self.databases = stack.enter_context(running_postgres(debian_postgres()[0], row.config))
         self.databases[0].call(f"""{TABLES}; INSERT INTO budgets SELECT 'budget:' || lpad(n::text, 12, '0'), {CREDIT}
                                    FROM generate_series(0, {customers - 1}) n; ANALYZE budgets""")
+
+    def cpu_seconds(self) -> float:
+        return sum(server.cpu_seconds() for server in [*self.servers, *self.databases])
 
     def forms(self, stack: contextlib.ExitStack) -> list[list[Call]]:
         sessions = [stack.enter_context(self.databases[0].connect()) for _ in range(CONNECTIONS)]
@@ -241,6 +247,25 @@ class PaidRequest(Workload):
                       for name, column in zip(("limit", "charge", "record"), zip(*three))}}
 
 
+@dataclass(frozen=True)
+class PaidRequestCpu(PaidRequest):
+    """The CPU time of all servers for the request as one call, including what they use while idle."""
+    rate: float = REQUESTS_PER_S
+
+    def start(self, product: Product, size: Size, stack: contextlib.ExitStack) -> Results:
+        arguments = product, self, customers_of(size), stack
+        side: Side = QuipuSide(*arguments) if product.is_quipu else RedisPostgresSide(*arguments)
+        application, calls = Application(side), side.forms(stack)[0]
+        application.send(calls, REQUESTS_PER_S, size.seconds)  # so that each connection has been used
+        while True:
+            application.send(calls, self.rate, size.seconds)  # warms up
+            before = side.cpu_seconds()
+            timings = application.send(calls, self.rate, RUN_SHARE * size.seconds)
+            used = side.cpu_seconds() - before
+            application.check_totals()
+            yield {CPU: used * 1e6 / max(1, len(timings)), "p50 ms": percentile(timings, 50) if timings else 0}
+
+
 def highest_rate(p99_at: Callable[[float], float]) -> dict[str, float]:
     """Doubles the rate until a trial fails, and then bisects. The rate is 0 if no trial passes."""
     best, passed, failed, rate = {RATE: 0.0}, 0.0, math.inf, float(FIRST_RATE)
@@ -292,7 +317,9 @@ class PaidRequestRate(PaidRequest):
 
 REQUEST_ROWS: list[Workload] = [
     PaidRequest("cloud-request", "limit, charge and usage record, 500 a second on any of 3 nodes; targets: p50 of one "
-                "call at most 1, limit at most 6 ms", cloud()),
+                "call at most 0.8, limit at most 6 ms", cloud()),
+    PaidRequestCpu("cloud-request-cpu", "the one call of `cloud-request`; target: CPU 0.5", cloud()),
+    PaidRequestCpu("cloud-request-quiet", "the same at 20 a second; target: CPU 1", cloud(), rate=20),
     PaidRequest("cloud-request-5", "`cloud-request` on 5 nodes; target: 1.15", cloud(nodes=5)),
     PaidRequest("cloud-request-primary", "`cloud-request` with all calls on the primary", cloud(),
                 on_primary=True),

@@ -193,7 +193,8 @@ def test_request_row_compares_both_forms_with_redis_and_postgresql():
 def test_request_rows_run_on_quipu_alone():
     result = bench("cloud-request-*", "--alone", "--runs", "1", "--redis", "not-installed")
     assert result.returncode == 0, result.stderr
-    assert re.findall(r"`cloud-request-(\w+)`:[^|]+\|[^|]+\| \d\S* \S+ \|\n", result.stdout) == ["5", "primary", "rate"]
+    assert re.findall(r"`cloud-request-(\w+)`:[^|]+\|[^|]+\| \d\S* \S+ \|\n", result.stdout) == [
+        "cpu", "quiet", "5", "primary", "rate"]
 
 
 @pytest.fixture
