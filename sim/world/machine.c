@@ -309,8 +309,7 @@ static void run_write(struct sim *s, uint32_t node)
 {
     sim_machine(s, node)->write_scheduled = false;
     const bool is_worker = s->options.async && sim_random(s, 1) == 0;
-    const enum flush_role role = flush_writing_role(&sim_machine(s, node)->flush.state);
-    if (run_task(s, node, is_worker ? FLUSH_WORKER : role)) wake_threads(s, node);
+    if (run_task(s, node, is_worker ? FLUSH_WORKER : FLUSH_WRITER)) wake_threads(s, node);
 }
 
 static void run_sync(struct sim *s, uint32_t node)

@@ -11,6 +11,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#define LINKS_WRITTEN_MAX 32u /* at once by links_flush_now */
+
 static struct tcp_link *find(struct links *l, link_id id)
 {
     for (struct tcp_link *k = LIST_FIRST(&l->all); k; k = LIST_NEXT(k, entry))
@@ -24,10 +26,7 @@ static struct tcp_link *tcp_link_new(struct links *l, link_id id)
     if (!k) return NULL;
     k->links = l;
     k->id = id;
-    k->idle_fd = -1;
-    uv_mutex_lock(&l->lock);
     LIST_INSERT_HEAD(&l->all, k, entry);
-    uv_mutex_unlock(&l->lock);
     l->count++;
     REQUIRE(uv_timer_init(l->options.loop, &k->timer) == 0);
     k->timer.data = k;
@@ -42,35 +41,11 @@ void tcp_link_report(struct tcp_link *k, struct event *event)
     k->links->options.event(k->links->options.context, event);
 }
 
-void tcp_link_set_idle(struct tcp_link *k, bool is_idle)
-{
-    if (is_idle == (k->idle_fd >= 0)) return;
-    int fd = -1;
-    if (is_idle) REQUIRE(uv_fileno((const uv_handle_t *)&k->tcp, &fd) == 0);
-    uv_mutex_lock(&k->links->lock);
-    k->idle_fd = fd;
-    uv_mutex_unlock(&k->links->lock);
-}
-
-/* After an error, the node thread gets the same bytes and ends the link. */
-size_t links_try_send(struct links *l, link_id id, const struct iovec *parts, uint32_t count)
-{
-    const struct msghdr message = { .msg_iov = (struct iovec *)parts, .msg_iovlen = count };
-    uv_mutex_lock(&l->lock);
-    const struct tcp_link *k = find(l, id);
-    const ssize_t sent = k && k->idle_fd >= 0 ? sendmsg(k->idle_fd, &message, MSG_DONTWAIT | MSG_NOSIGNAL) : 0;
-    uv_mutex_unlock(&l->lock);
-    return sent > 0 ? (size_t)sent : 0;
-}
-
 /* Teardown */
 
 static void tcp_link_forget(struct tcp_link *k)
 {
-    struct links *l = k->links;
-    uv_mutex_lock(&l->lock);
     LIST_REMOVE(k, entry);
-    uv_mutex_unlock(&l->lock);
     tls_free(k->tls);
     buffer_release(&k->ciphertext);
     mem_free(k);
@@ -143,7 +118,6 @@ void tcp_link_end(struct tcp_link *k, const char *reason)
     if (k->state == LINK_ENDED) return;
     bool has_socket = k->state != LINK_RESOLVING;
     k->state = LINK_ENDED;
-    tcp_link_set_idle(k, false);
     set_unauthenticated(k, false);
     k->has_reason = reason != NULL;
     if (reason) (void)snprintf(k->reason, sizeof k->reason, "%s", reason);
@@ -156,14 +130,13 @@ void tcp_link_end(struct tcp_link *k, const char *reason)
     if (has_socket && !uv_is_closing((uv_handle_t *)&k->tcp)) uv_close((uv_handle_t *)&k->tcp, tcp_link_handle_closed);
 }
 
-/* Calls from the node thread */
+/* Calls from the node loop */
 
 enum err links_new(const struct links_options *options, struct links **ret_links)
 {
     struct links *l = mem_alloc_zero(1, sizeof *l);
     if (!l) return ERR_NOMEM;
     l->options = *options;
-    REQUIRE(uv_mutex_init(&l->lock) == 0);
     random_init(&l->random, options->random_seed);
     *ret_links = l;
     return ERR_OK;
@@ -174,7 +147,6 @@ void links_free(struct links *l)
     if (!l) return;
     REQUIRE(LIST_EMPTY(&l->all));
     buffer_release(&l->plain);
-    uv_mutex_destroy(&l->lock);
     mem_free(l);
 }
 
@@ -283,7 +255,6 @@ enum err links_send(struct links *l, link_id id, struct shared *bytes)
         return ERR_OK;
     }
     set_unauthenticated(k, false);
-    tcp_link_set_idle(k, false);
     enum err err = tcp_queue_add(&k->queue, bytes);
     if (err != ERR_OK) {
         shared_drop(bytes);
@@ -309,7 +280,6 @@ void links_close(struct links *l, link_id id)
         return;
     }
     k->state = LINK_CLOSING;
-    tcp_link_set_idle(k, false);
     set_unauthenticated(k, false);
     uv_update_time(l->options.loop);
     REQUIRE(uv_timer_start(&k->timer, on_close_time, LINK_CLOSE_MS, 0) == 0);
@@ -325,6 +295,24 @@ void links_flush(struct links *l)
         tcp_link_write_start(k);
         if (k->state == LINK_CLOSING) tcp_link_shutdown_if_drained(k);
     }
+}
+
+/* All links are written before any is reported, so that no peer waits for those steps. What they queue is left to the
+ * loop, or a bulk transfer to a fast peer would keep this thread from reading. */
+void links_flush_now(struct links *l)
+{
+    struct tcp_link *written[LINKS_WRITTEN_MAX];
+    uint32_t count = 0;
+    for (struct tcp_link *k = LIST_FIRST(&l->unflushed); k; k = LIST_FIRST(&l->unflushed)) {
+        if (count == LINKS_WRITTEN_MAX) break;
+        remove_from_unflushed(k);
+        if (tcp_link_write_now(k))
+            written[count++] = k;
+        else if (k->state == LINK_CLOSING)
+            tcp_link_shutdown_if_drained(k);
+    }
+    for (uint32_t i = 0; i < count; i++) tcp_link_end_write(written[i], 0); /* links are freed from the loop only */
+    links_flush(l);
 }
 
 void links_set_intake(struct links *l, enum intake intake)

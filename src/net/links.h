@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* links: implements cluster/link.h over TCP. Only the node thread calls these functions, except links_try_send.
+/* links: implements cluster/link.h over TCP. All functions are called on its loop.
  *
  * Results are reported later from the loop through `event`, so that all actions of a step are applied together. Each
  * link ends with exactly one EVENT_LINK_DOWN, after which its ID is unknown here. A call for an unknown ID does
@@ -15,7 +15,6 @@
 #include "net/tls_context.h"
 #include "node/node.h"
 
-#include <sys/uio.h>
 #include <uv.h>
 
 struct links;
@@ -44,12 +43,11 @@ void links_accept(struct links *l, int fd, struct tls *tls, struct bytes first, 
 MUST_USE enum err links_send(struct links *l, link_id id, struct shared *bytes);
 void links_close(struct links *l, link_id id);
 
-/* Any thread, but not concurrently with links_send. If the link is plaintext and has nothing queued, this writes what
- * its socket takes without blocking. Returns the number of bytes, for which the caller reports EVENT_LINK_SENT. */
-size_t links_try_send(struct links *l, link_id id, const struct iovec *parts, uint32_t count);
-
 /* Starts writing the data queued since the last call. Call it once after a batch of actions. */
 void links_flush(struct links *l);
+/* The same, but cheaper: it reports EVENT_LINK_SENT within the call for what the sockets take at once, and flushes what
+ * those events queue. They must not call it again. */
+void links_flush_now(struct links *l);
 /* Sets the backpressure on reading from links; call it after every step. INTAKE_ONE_READ can last for seconds while a
  * backlog is merged, so each link then gets another read at this interval. Its peer would otherwise seem silent. */
 #define LINKS_ONE_READ_RENEWAL_MS 250u

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Link I/O. One uv_write of bounded size runs at a time, and its completion is reported to the core. With TLS, each
+/* Link I/O. One write of bounded size runs at a time, and its completion is reported to the core. With TLS, each
  * write is first encrypted into one buffer. */
 #include "net/links_private.h"
 
@@ -68,9 +68,8 @@ static void recycle_ciphertext(struct tcp_link *k)
     k->ciphertext = (struct buffer){ 0 };
 }
 
-static void on_written(uv_write_t *write, int status)
+void tcp_link_end_write(struct tcp_link *k, int status)
 {
-    struct tcp_link *k = write->data;
     k->is_writing = false;
     recycle_ciphertext(k);
     if (k->state == LINK_ENDED) {
@@ -82,12 +81,16 @@ static void on_written(uv_write_t *write, int status)
         return;
     }
     queue_take(&k->queue, k->writing_bytes);
-    if (k->state == LINK_UP && !k->tls && k->queue.count == 0) tcp_link_set_idle(k, true);
     struct event event = { .kind = EVENT_LINK_SENT };
     const size_t sent = event.as.link.sent = k->writing_bytes; /* the core counts plaintext bytes */
     tcp_link_write_start(k);
     if (k->state == LINK_CLOSING) tcp_link_shutdown_if_drained(k);
     if (sent > 0 && (k->state == LINK_UP || k->state == LINK_CLOSING)) tcp_link_report(k, &event);
+}
+
+static void on_written(uv_write_t *write, int status)
+{
+    tcp_link_end_write(write->data, status);
 }
 
 /* Encrypts the buffers into one, after any pending TLS control records. */
@@ -103,11 +106,11 @@ static enum err encrypt_buffers(struct tcp_link *k, uv_buf_t *bufs, uint32_t *co
     return ERR_OK;
 }
 
-void tcp_link_write_start(struct tcp_link *k)
+/* Returns the number of buffers of the next write, or 0 if there is none to start. */
+static uint32_t prepare_write(struct tcp_link *k, uv_buf_t bufs[LINK_WRITE_BUFS_MAX])
 {
     const bool has_output = k->queue.count > 0 || (k->tls && tls_output(k->tls)->len > 0);
-    if (k->is_writing || !has_output) return;
-    uv_buf_t bufs[LINK_WRITE_BUFS_MAX];
+    if (k->is_writing || !has_output) return 0;
     uint32_t count = 0;
     size_t total = 0, skip = k->queue.sent;
     for (; count < k->queue.count && count < LINK_WRITE_BUFS_MAX && total < LINK_WRITE_BYTES_MAX; count++) {
@@ -120,16 +123,45 @@ void tcp_link_write_start(struct tcp_link *k)
     }
     if (k->tls && encrypt_buffers(k, bufs, &count) != ERR_OK) {
         tcp_link_end(k, tls_reason(k->tls));
-        return;
+        return 0;
     }
-    k->write.data = k;
     k->writing_bytes = total;
+    return count;
+}
+
+static void write_later(struct tcp_link *k, const uv_buf_t *bufs, uint32_t count)
+{
+    k->write.data = k;
     int status = uv_write(&k->write, (uv_stream_t *)&k->tcp, bufs, count, on_written);
     if (status != 0) {
         tcp_link_end(k, loop_strerror(status));
         return;
     }
     k->is_writing = true;
+}
+
+void tcp_link_write_start(struct tcp_link *k)
+{
+    uv_buf_t bufs[LINK_WRITE_BUFS_MAX];
+    const uint32_t count = prepare_write(k, bufs);
+    if (count > 0) write_later(k, bufs, count);
+}
+
+/* uv_write would cost two more system calls and an iteration of the loop. It gets the rest, and reports any error. */
+bool tcp_link_write_now(struct tcp_link *k)
+{
+    uv_buf_t bufs[LINK_WRITE_BUFS_MAX];
+    const uint32_t count = prepare_write(k, bufs);
+    if (count == 0) return false;
+    const int result = uv_try_write((uv_stream_t *)&k->tcp, bufs, count);
+    size_t sent = result > 0 ? (size_t)result : 0;
+    uint32_t whole = 0;
+    for (; whole < count && sent >= bufs[whole].len; whole++) sent -= bufs[whole].len;
+    if (whole == count) return k->is_writing = true;
+    bufs[whole].base += sent;
+    bufs[whole].len -= sent;
+    write_later(k, bufs + whole, count - whole);
+    return false;
 }
 
 static void on_shut_down(uv_shutdown_t *shutdown, int status)

@@ -60,7 +60,6 @@ struct tcp_link {
     uint64_t network;     /* the remote IPv4 address or IPv6 /64 prefix of an incoming link */
     bool is_known;        /* the core knows this link */
     uint32_t handles;     /* open handles: socket and timer */
-    int idle_fd;          /* its socket while links_try_send may write to it, otherwise -1 */
 
     uv_tcp_t tcp;
     uv_timer_t timer; /* connect, authentication and close timeouts */
@@ -85,7 +84,6 @@ struct tcp_link {
 
 struct links {
     struct links_options options;
-    uv_mutex_t lock; /* for links_try_send: held to change `all` or an idle_fd */
     LIST_HEAD(, tcp_link) all;
     LIST_HEAD(, tcp_link) unflushed;
     uint32_t count;                                             /* not reported down yet */
@@ -117,11 +115,13 @@ void tcp_link_read_start(struct tcp_link *k);
 void tcp_link_receive(struct tcp_link *k, struct bytes input); /* plaintext */
 void tcp_link_read_stop(struct tcp_link *k);
 void tcp_link_write_start(struct tcp_link *k);
+/* Likewise. True: the socket has taken the whole write at once, so the caller has to end it. */
+MUST_USE bool tcp_link_write_now(struct tcp_link *k);
+void tcp_link_end_write(struct tcp_link *k, int status);
 void tcp_link_shutdown_if_drained(struct tcp_link *k); /* CLOSING: sends FIN once the queue is empty */
 MUST_USE enum err tcp_queue_add(struct tcp_queue *q, struct shared *bytes);
 void tcp_queue_release(struct tcp_queue *q);
 /* links.c */
-void tcp_link_set_idle(struct tcp_link *k, bool is_idle);
 void tcp_link_handle_closed(uv_handle_t *handle);
 void tcp_link_advance_end(struct tcp_link *k); /* after a handle or the lookup of an ended link finishes */
 

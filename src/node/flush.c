@@ -56,20 +56,16 @@ static uint64_t sync_due_us(const struct flush_state *s)
 struct flush_plan flush_policy(const struct flush_state *s, enum flush_role role, uint64_t now_us)
 {
     const struct flush_plan nothing = { FLUSH_NOTHING, FLUSH_NEVER }, write_now = { FLUSH_WRITE, 0 };
-    const struct flush_plan write = role == flush_writing_role(s) ? plan_write(s, now_us) : nothing;
     const bool is_easy_write = can_write(s) && !s->needs_segment && !s->is_full;
     const bool is_slow = s->is_syncing && now_us > s->sync_began_us + FLUSH_SYNC_SLOW_US;
     const uint64_t sync_us = sync_due_us(s);
     switch (role) {
     case FLUSH_WRITER:
-        return write;
+        return plan_write(s, now_us);
     case FLUSH_SNAPSHOTTER:
         return plan_snapshot(s);
     case FLUSH_SYNCER:
-        return sync_us <= now_us || sync_us < write.due_us ? (struct flush_plan){ FLUSH_SYNC, sync_us } : write;
-    case FLUSH_SYNCING_WORKER:
-        if (sync_us == 0 && s->durability_sync) return (struct flush_plan){ FLUSH_SYNC, 0 };
-        return is_easy_write ? write_now : nothing;
+        return sync_us == FLUSH_NEVER ? nothing : (struct flush_plan){ FLUSH_SYNC, sync_us };
     case FLUSH_WORKER:
         return is_easy_write && !s->durability_sync && !is_slow ? write_now : nothing;
     }

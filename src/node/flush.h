@@ -9,8 +9,8 @@
  *  (2) An urgent append is synced at once. Under `sync` all are urgent, except those with may_defer_sync: they share
  *      the next urgent one's sync, or get their own after FLUSH_SYNC_PERIOD_US. Under `async` syncs start at least
  *      that period apart, unless a peer waits for one. In both modes, later appends are written during a sync.
- *  (3) A worker only does a write that should not block: one that fits the active segment of a healthy disk. Only a
- *      syncing worker does so under `sync`, and syncs it too.
+ *  (3) A worker only does a write that should not block: one that fits the active segment of a healthy disk, under
+ *      `async`.
  *  (4) On a full disk the records are kept, and the write is retried every FLUSH_RETRY_US. Any error that these
  *      functions return is fatal: the process must exit without acknowledging anything more.
  *  (5) Where reserved space is not guaranteed, free space is polled at that same period, and the disk counts as full
@@ -32,8 +32,8 @@
 #define FLUSH_NEVER UINT64_MAX
 #define FLUSH_EVENTS_MAX 4
 
-/* The kind of thread that asks for work. A syncing worker has left its event loop to the standby thread. */
-enum flush_role { FLUSH_WRITER, FLUSH_SNAPSHOTTER, FLUSH_SYNCER, FLUSH_WORKER, FLUSH_SYNCING_WORKER };
+/* Who asks for work. The roles can run at the same time, on different threads. */
+enum flush_role { FLUSH_WRITER, FLUSH_SNAPSHOTTER, FLUSH_SYNCER, FLUSH_WORKER };
 enum flush_task {
     FLUSH_NOTHING,
     FLUSH_WRITE,
@@ -71,12 +71,6 @@ struct flush_plan {
 
 /* The scheduling policy, a pure function: what a thread in this role does next, and when. */
 struct flush_plan flush_policy(const struct flush_state *s, enum flush_role role, uint64_t now_us);
-
-/* The thread for the writes that no worker does. Under `sync`, a free sync thread does them, which saves a wake-up. */
-static inline enum flush_role flush_writing_role(const struct flush_state *s)
-{
-    return s->durability_sync && !s->is_syncing ? FLUSH_SYNCER : FLUSH_WRITER;
-}
 
 /* Replies that depend on commits up to this one may be sent. */
 static inline uint64_t flush_acknowledged(const struct flush_state *s)
@@ -119,7 +113,7 @@ void flush_release(struct flusher *f); /* abandons a running snapshot; leaves th
 
 /* Queues ACTION_APPEND, _ROTATE or _SNAPSHOT, and takes over its records. */
 void flush_submit(struct flusher *f, struct action *action);
-/* Takes node_urgent_append. True if that has risen: the sync thread has to be woken. */
+/* Takes node_urgent_append. True if that has risen: the syncer has to be woken. */
 bool flush_expedite(struct flusher *f, uint64_t append);
 struct flush_state flush_state(struct flusher *f);
 /* The snapshot's walk has ended with this result, so FLUSH_FINISH_SNAPSHOT becomes due. */

@@ -7,9 +7,11 @@ os_sources = files(
   'histogram.c',
   'log.c',
   'loop.c',
+  'loop_task.c',
   'machine.c',
   'notify.c',
   'tar.c',
+  'task_pool.c',
   'text.c',
   'zone_file.c',
 )

@@ -3,7 +3,7 @@ server_sources = files(
   'boot.c',
   'known_hosts.c',
   'memory_limit.c',
-  'node_thread.c',
+  'node_loop.c',
   'notices.c',
   'reload.c',
   'scaling.c',

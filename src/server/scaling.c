@@ -32,11 +32,11 @@ static bool is_down_from(const struct scaling *s, const struct view_member *m, i
 
 static void request_leave(struct scaling *s)
 {
-    if (node_thread_admin_request(s->node_thread, ADMIN_LEAVE, bytes_of_text(""), &s->leave) != ERR_OK)
+    if (node_loop_admin_request(s->node_loop, ADMIN_LEAVE, bytes_of_text(""), &s->leave) != ERR_OK)
         log_line(LOG_ERROR, "cannot leave the cluster: out of memory");
 }
 
-/* On the node thread. A remaining peer may be restarting, and Kubernetes limits the wait with SIGKILL. */
+/* On the node loop. A remaining peer may be restarting, and Kubernetes limits the wait with SIGKILL. */
 static void on_leave_done(struct node_request *request, const struct action *result)
 {
     struct scaling *s = (struct scaling *)(void *)((char *)request - offsetof(struct scaling, leave));
@@ -46,7 +46,7 @@ static void on_leave_done(struct node_request *request, const struct action *res
     atomic_store(&s->is_leave_due, true); /* that refusal can be immediate */
 }
 
-/* On the node thread. After a refusal, a later tick tries again if the member is still down. */
+/* On the node loop. After a refusal, a later tick tries again if the member is still down. */
 static void on_forget_done(struct node_request *request, const struct action *result)
 {
     (void)request;
@@ -56,13 +56,13 @@ static void on_forget_done(struct node_request *request, const struct action *re
 
 static void forget_removed(struct scaling *s)
 {
-    const struct view *view = node_thread_view(s->node_thread);
+    const struct view *view = node_loop_view(s->node_loop);
     for (uint32_t i = 0; i < view->members_count; i++) {
         const struct view_member *m = &view->members[i];
         if (!is_down_from(s, m, s->replicas)) continue;
         log_event(LOG_INFO, "forgetting {peer}: the StatefulSet was scaled to {replicas}", log_kind("scaled_down"),
                   log_text("peer", m->node), log_number("replicas", s->replicas));
-        if (node_thread_admin_request(s->node_thread, ADMIN_FORGET_AUTOMATICALLY, bytes_of_text(m->node), &s->forget) !=
+        if (node_loop_admin_request(s->node_loop, ADMIN_FORGET_AUTOMATICALLY, bytes_of_text(m->node), &s->forget) !=
             ERR_OK)
             log_line(LOG_WARN, "cannot forget a removed pod: out of memory");
     }
@@ -105,7 +105,7 @@ static void on_read(uv_work_t *work, int status)
     case SCALING_OFF:
         break;
     case SCALING_RUNNING:
-        if (!is_removed) node_thread_report_pods(s->node_thread, is_known ? (uint64_t)s->replicas : PODS_UNKNOWN);
+        if (!is_removed) node_loop_report_pods(s->node_loop, is_known ? (uint64_t)s->replicas : PODS_UNKNOWN);
         if (is_known && !is_removed) forget_removed(s);
         break;
     case SCALING_SIGNALLED:
@@ -126,11 +126,11 @@ static void on_read(uv_work_t *work, int status)
 }
 
 /* The first read reports a missing permission long before it matters. */
-void scaling_start(struct scaling *s, uv_loop_t *loop, struct node_thread *node_thread)
+void scaling_start(struct scaling *s, uv_loop_t *loop, struct node_loop *node_loop)
 {
     if (!s->source) return;
     s->loop = loop;
-    s->node_thread = node_thread;
+    s->node_loop = node_loop;
     s->phase = SCALING_RUNNING;
     s->leave.done = on_leave_done;
     s->forget.done = on_forget_done;
@@ -141,7 +141,7 @@ void scaling_tick(struct scaling *s)
 {
     if (atomic_exchange(&s->is_leave_due, false)) request_leave(s);
     if (s->phase != SCALING_RUNNING || s->is_reading) return;
-    const struct view *view = node_thread_view(s->node_thread);
+    const struct view *view = node_loop_view(s->node_loop);
     bool is_needed = bootstrap_is_waiting(view->bootstrap.state);
     for (uint32_t i = 0; i < view->members_count; i++)
         is_needed |= is_down_from(s, &view->members[i], s->source->pod.ordinal);

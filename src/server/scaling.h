@@ -14,7 +14,7 @@
 #ifndef QUIPU_SERVER_SCALING_H
 #define QUIPU_SERVER_SCALING_H
 
-#include "server/node_thread.h"
+#include "server/node_loop.h"
 
 #include <uv.h>
 
@@ -46,7 +46,7 @@ struct scaling {
     void *context;
     /* Private. */
     uv_loop_t *loop;
-    struct node_thread *node_thread;
+    struct node_loop *node_loop;
     enum scaling_phase phase;
     struct node_request leave, forget;
     bool is_reading, has_failed;
@@ -58,8 +58,8 @@ struct scaling {
     char error[SCALING_ERROR_BYTES];
 };
 
-/* The caller has set the public fields and started the node thread. */
-void scaling_start(struct scaling *s, uv_loop_t *loop, struct node_thread *node_thread);
+/* The caller has set the public fields and started the node loop. */
+void scaling_start(struct scaling *s, uv_loop_t *loop, struct node_loop *node_loop);
 /* Call every few seconds. */
 void scaling_tick(struct scaling *s);
 /* Call on SIGTERM. Either the node leaves or `stop` is called, possibly at once. */

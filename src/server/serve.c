@@ -4,7 +4,7 @@
  *     RUNNING    until SIGTERM, SIGINT, SHUTDOWN or a completed leave; then connections and writes are refused
  *     FINISHING  each worker answers the requests it has received and closes its connections (10 s at most)
  *     STOPPING   the node notifies its peers and syncs the journal; the links are flushed and closed
- *     ENDING     the writer thread exits, then the workers and the node thread, both of which it wakes
+ *     ENDING     the writer stops, then the workers and the node loop, both of which it wakes
  *
  * Threads report by updating an atomic and waking the main loop. The first signal moves signal handling out of that
  * loop, so that a second one ends the process even if the main thread is blocked. SHUTDOWN and leave do not count as a
@@ -24,6 +24,7 @@
 #include "os/log.h"
 #include "os/loop.h"
 #include "os/notify.h"
+#include "os/task_pool.h"
 #include "resp/executor.h"
 #include "resp/shared.h"
 #include "server/boot.h"
@@ -33,7 +34,6 @@
 #include "server/service.h"
 #include "server/startup.h"
 #include "server/step_down.h"
-#include "server/worker/standby.h"
 
 #include <fcntl.h>
 #include <signal.h>
@@ -56,7 +56,7 @@
 #define DESCRIPTORS_OF_PEERS 256
 #define DESCRIPTORS_OF_PEERS_PART 8 /* an eighth of all, if that is less */
 
-enum serve_phase { SERVE_RUNNING, SERVE_FINISHING, SERVE_STOPPING, SERVE_ENDING, SERVE_ENDED };
+enum serve_phase { SERVE_RUNNING, SERVE_FINISHING, SERVE_STOPPING, SERVE_ENDING };
 
 struct serve {
     struct server server;
@@ -79,7 +79,7 @@ struct serve {
     int status;
     /* Reported by other threads. */
     atomic_uint workers_finished;
-    atomic_bool node_has_stopped, node_has_ended;
+    atomic_bool node_has_stopped;
 };
 
 /* Callbacks from other threads */
@@ -102,13 +102,6 @@ static void report_node_stopped(void *context)
 {
     struct serve *s = context;
     atomic_store(&s->node_has_stopped, true);
-    loop_wake(&s->report);
-}
-
-static void report_node_ended(void *context)
-{
-    struct serve *s = context;
-    atomic_store(&s->node_has_ended, true);
     loop_wake(&s->report);
 }
 
@@ -176,7 +169,7 @@ static void on_accepted(void *context, int fd, const struct sockaddr_storage *fr
 static void on_found(void *context, const char *node)
 {
     struct serve *s = context;
-    if (node_thread_seed(s->server.node_thread, node, true) != ERR_OK)
+    if (node_loop_seed(s->server.node_loop, node, true) != ERR_OK)
         log_line(LOG_WARN, "cannot contact discovered node %s: out of memory", node);
 }
 
@@ -192,10 +185,8 @@ static _Noreturn void serve_die(const char *why)
 
 static void on_deadline(uv_timer_t *timer)
 {
-    struct serve *s = timer->data;
-    if (s->phase != SERVE_ENDING) serve_die("shutdown timed out before all writes were durable");
-    log_report_suppressed();
-    _exit(s->status); /* all is durable; a DNS lookup hangs */
+    (void)timer;
+    serve_die("shutdown timed out before all writes were durable");
 }
 
 static void deadline_set(struct serve *s, uint64_t ms)
@@ -215,7 +206,7 @@ static void finish(struct serve *s, const char *cause)
     discovery_stop(s->discovery);
     s->discovery = NULL;
     keyspace_refuse_writes(node_keyspace(s->boot.node), ERR_CLOSED);
-    node_thread_shut_down(server->node_thread, SHUTDOWN_REFUSE_WRITES); /* keeps the refusal in force */
+    node_loop_shut_down(server->node_loop, SHUTDOWN_REFUSE_WRITES); /* keeps the refusal in force */
     for (uint32_t i = 0; i < server->workers_count; i++) worker_finish(server->workers[i], clock_ms() + FINISH_MS);
     deadline_set(s, FINISH_MS + STOP_MS); /* a worker may wait for a disk */
 }
@@ -229,7 +220,7 @@ static void on_alarm(int signal_number)
 }
 
 /* All acknowledged writes are durable by now. A thread may still be blocked on the disk, for example in a snapshot's
- * sync, and the loop's timers cannot fire while this thread joins it, hence the alarm. */
+ * sync, or in a DNS lookup. The loop's timers cannot fire while this thread waits for it, hence the alarm. */
 static void end(struct serve *s)
 {
     struct server *server = &s->server;
@@ -242,9 +233,10 @@ static void end(struct serve *s)
         status_at_end = s->status = 1;
     }
     for (uint32_t i = 0; i < server->workers_count; i++) worker_quit(server->workers[i]);
+    log_report_suppressed();
+    (void)alarm(END_MS / 1000);
+    node_loop_quit(server->node_loop);
     (void)alarm(0);
-    node_thread_shut_down(server->node_thread, SHUTDOWN_QUIT);
-    deadline_set(s, END_MS);
 }
 
 static void on_second_signal(int signal_number)
@@ -316,13 +308,11 @@ static void on_report(uv_async_t *async)
     step_down_review(&s->step_down);
     if (s->phase == SERVE_FINISHING && atomic_load(&s->workers_finished) == s->server.workers_count) {
         s->phase = SERVE_STOPPING;
-        node_thread_shut_down(s->server.node_thread, SHUTDOWN_STOP);
+        node_loop_shut_down(s->server.node_loop, SHUTDOWN_STOP);
         deadline_set(s, STOP_MS);
     }
-    if (s->phase == SERVE_STOPPING && atomic_load(&s->node_has_stopped)) end(s);
-    if (s->phase == SERVE_ENDING && atomic_load(&s->node_has_ended)) {
-        s->phase = SERVE_ENDED;
-        node_thread_join(s->server.node_thread);
+    if (s->phase == SERVE_STOPPING && atomic_load(&s->node_has_stopped)) {
+        end(s);
         handles_close(s);
     }
 }
@@ -439,7 +429,7 @@ static enum err loop_init(struct serve *s)
     return ERR_OK;
 }
 
-static enum err make_node_thread_and_writer(struct serve *s)
+static enum err make_node_loop_and_writer(struct serve *s)
 {
     struct server *server = &s->server;
     server->keyspace = node_keyspace(s->boot.node);
@@ -449,23 +439,24 @@ static enum err make_node_thread_and_writer(struct serve *s)
     server->strict_gate = node_strict_gate(s->boot.node);
     server_run_steps(server, s->boot.node, entropy_u64());
     server->files = s->boot.files;
-    struct node_thread_options node_thread = {
+    struct node_loop_options node_loop = {
+        .pool = server->pool,
         .node = s->boot.node,
         .tls = server->tls,
         .secrets = server->secrets,
         .random_seed = entropy_u64(),
         .settings = server->settings,
         .stopped = report_node_stopped,
-        .ended = report_node_ended,
         .measure = measure_usage,
         .read_waits = read_waits,
         .published = report_view,
         .changed = wake_subscribers,
         .context = s,
     };
-    enum err err = node_thread_new(&node_thread, &server->node_thread);
+    enum err err = node_loop_new(&node_loop, &server->node_loop);
     if (err != ERR_OK) return err;
     struct writer_options writer = {
+        .pool = server->pool,
         .flush = { .journal = s->boot.journal,
                    .storage = s->boot.storage,
                    .keyspace = node_keyspace(s->boot.node),
@@ -476,8 +467,8 @@ static enum err make_node_thread_and_writer(struct serve *s)
         .latency = &server->resp->latency,
         .directory = s->boot.files ? server->settings->data_dir : NULL,
         .watermark = &server->watermark,
-        .progress = node_thread_note_progress,
-        .context = server->node_thread,
+        .progress = node_loop_note_progress,
+        .context = server->node_loop,
     };
     return writer_new(&writer, &server->writer);
 }
@@ -534,8 +525,8 @@ static enum err make_threads(struct serve *s)
     if (err == ERR_OK) node_answer_queries(s->boot.node, server_answer_query, server);
     if (err == ERR_OK && users) err = logins_new(users, &server->logins);
     if (err == ERR_OK) err = big_reader_lock_new(wanted, &server->big_reader_lock);
-    if (err == ERR_OK && server->settings->durability_sync) err = standby_new(&server->standby);
-    if (err == ERR_OK) err = make_node_thread_and_writer(s);
+    if (err == ERR_OK) err = task_pool_new(&server->pool);
+    if (err == ERR_OK) err = make_node_loop_and_writer(s);
     server->workers = mem_alloc_zero(wanted, sizeof(struct worker *));
     server->watermark.waiters =
         aligned_alloc(_Alignof(struct watermark_waiter), wanted * sizeof(struct watermark_waiter));
@@ -566,11 +557,11 @@ static void apply_address_space_cap(const struct settings *settings, struct keys
 static enum err start_threads(struct serve *s)
 {
     struct server *server = &s->server;
-    enum err err = writer_start(server->writer);
-    if (err == ERR_OK) err = node_thread_start(server->node_thread, server->writer);
+    writer_start(server->writer);
+    const enum err err = node_loop_start(server->node_loop, server->writer);
     startup_end(s->startup); /* only now, because starting the node may visit every key */
     s->startup = NULL;
-    for (uint32_t i = 0; err == ERR_OK && i < server->workers_count; i++) err = worker_start(server->workers[i]);
+    for (uint32_t i = 0; err == ERR_OK && i < server->workers_count; i++) worker_start(server->workers[i]);
     if (err == ERR_OK) apply_address_space_cap(server->settings, server->keyspace);
     return err;
 }
@@ -617,7 +608,7 @@ static enum err start(struct serve *s)
     if (err == ERR_OK) err = listener_start(s->listener, &s->loop, has_room, on_accepted, s);
     if (err != ERR_OK) return err;
     start_discovery(s);
-    scaling_start(&s->scaling, &s->loop, s->server.node_thread);
+    scaling_start(&s->scaling, &s->loop, s->server.node_loop);
     listener_log_addresses(s->listener, &s->server.settings->listen, &s->server.settings->node);
     log_started(s->server.settings);
     log_event(LOG_INFO, "listening on {address}", log_kind("listening"),
@@ -634,11 +625,11 @@ static void release(struct serve *s)
     mem_free(server->workers);
     logins_free(server->logins);
     resp_shared_free(server->resp);
-    standby_free(server->standby);
     big_reader_lock_free(server->big_reader_lock);
     free(server->watermark.waiters);
     writer_free(server->writer);
-    node_thread_free(server->node_thread);
+    node_loop_free(server->node_loop);
+    task_pool_free(server->pool);
     sample_release(&server->sample);
     boot_release(&s->boot);
     listener_free(s->listener);

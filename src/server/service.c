@@ -26,7 +26,7 @@
 static const struct view *service_view(void *server)
 {
     struct server *s = server;
-    return node_thread_view(s->node_thread);
+    return node_loop_view(s->node_loop);
 }
 
 static enum err service_join(void *server, struct bytes address)
@@ -34,7 +34,7 @@ static enum err service_join(void *server, struct bytes address)
     struct server *s = server;
     struct endpoint endpoint;
     enum err err = endpoint_parse(address, &endpoint);
-    return err == ERR_OK ? node_thread_seed(s->node_thread, endpoint.text, false) : err;
+    return err == ERR_OK ? node_loop_seed(s->node_loop, endpoint.text, false) : err;
 }
 
 /* 0 if it is unavailable. */
@@ -170,7 +170,7 @@ static void *service_await_clear(void *worker, const atomic_bool *flag, uint32_t
 static void service_commit(void *server)
 {
     struct server *s = server;
-    node_thread_note_dirty(s->node_thread);
+    node_loop_note_dirty(s->node_loop);
 }
 
 static void service_stop(void *server)

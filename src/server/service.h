@@ -14,11 +14,11 @@
 #include "node/admission.h"
 #include "node/strict_gate.h"
 #include "server/disk/writer.h"
-#include "server/node_thread.h"
+#include "server/node_loop.h"
 #include "server/worker/logins.h"
 #include "server/worker/worker.h"
 
-/* The threads of the process and their shared state. serve.c sets it up and tears it down; it is fixed in between. */
+/* The tasks of the process and their shared state. serve.c sets it up and tears it down; it is fixed in between. */
 struct server {
     const struct settings *settings;
     struct keyspace *keyspace;
@@ -26,7 +26,8 @@ struct server {
     struct region_table *regions;
     struct admission admission;
     struct strict_gate *strict_gate;
-    struct node_thread *node_thread;
+    struct task_pool *pool;
+    struct node_loop *node_loop;
     struct writer *writer;
     const struct files *files; /* the data directory; NULL without one */
     atomic_uint backups;       /* running */
@@ -44,9 +45,8 @@ struct server {
     struct access access;          /* unused without users */
     struct logins *logins;         /* NULL without users */
     struct big_reader_lock *big_reader_lock;
-    struct standby *standby;             /* NULL under `async` */
     struct stats node_stats, main_stats; /* of node_step, and of the main thread */
-    struct service step_service;         /* for forwarded steps; under the node lock, like the next */
+    struct service step_service;         /* for forwarded steps; on the node loop, like the next */
     struct random step_random;
     uint64_t started_ms, started_at_s;
     atomic_bool is_stop_asked; /* by a client, which then wakes the main thread through `report` */

@@ -10,7 +10,7 @@ static const struct {
 } timeouts[] = {
     [STEP_DOWN_WAITING] = { 4000, STEP_DOWN_DRAINING }, /* covers the default peer timeout */
     [STEP_DOWN_DRAINING] = { 1000, STEP_DOWN_ANNOUNCING },
-    [STEP_DOWN_ANNOUNCING] = { 1000, STEP_DOWN_REDIRECTING }, /* only a stuck node thread takes that long */
+    [STEP_DOWN_ANNOUNCING] = { 1000, STEP_DOWN_REDIRECTING }, /* only a stuck node loop takes that long */
     [STEP_DOWN_SPREADING] = { 100, STEP_DOWN_REDIRECTING },   /* well below valkey-glide's default timeout, 250 ms */
     [STEP_DOWN_REDIRECTING] = { 5000, STEP_DOWN_NONE },
 };
@@ -44,7 +44,7 @@ static void enter(struct step_down *d, enum step_down_state state)
     atomic_store(&d->state, state);
     const bool drains = state >= STEP_DOWN_DRAINING && state <= STEP_DOWN_SPREADING;
     for (uint32_t i = 0; i < d->server->workers_count; i++) worker_drain(d->server->workers[i], drains);
-    if (state == STEP_DOWN_ANNOUNCING) node_thread_shut_down(d->server->node_thread, SHUTDOWN_STEP_DOWN);
+    if (state == STEP_DOWN_ANNOUNCING) node_loop_shut_down(d->server->node_loop, SHUTDOWN_STEP_DOWN);
     if (state != STEP_DOWN_NONE) REQUIRE(uv_timer_start(&d->timer, on_timeout, timeouts[state].ms, 0) == 0);
 }
 
@@ -77,7 +77,7 @@ bool step_down_begin(struct step_down *d)
 {
     REQUIRE(!step_down_is_active(d) && atomic_load(&d->workers_drained) == 0);
     if (!d->server->settings->shard_table) return false;
-    const struct view *view = node_thread_view(d->server->node_thread);
+    const struct view *view = node_loop_view(d->server->node_loop);
     const bool has_successor = view->self->status.is_ready && has_ready_peer(view);
     const bool must_wait = has_suspect_peer(view, d->server->settings);
     view_drop(view);
@@ -95,7 +95,7 @@ void step_down_review(struct step_down *d)
 {
     const enum step_down_state state = atomic_load(&d->state);
     if (state == STEP_DOWN_NONE) return;
-    const struct view *view = node_thread_view(d->server->node_thread);
+    const struct view *view = node_loop_view(d->server->node_loop);
     if (!has_ready_peer(view))
         step_down_end(d);
     else if (state == STEP_DOWN_WAITING && !has_suspect_peer(view, d->server->settings))

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "server/views.h"
 
-#include "os/loop.h"
-
 #define WAIT_NS 1000000000u
 
 void views_init(struct views *v, const struct view *first)
@@ -37,12 +35,12 @@ const struct view *views_hold(struct views *v)
     return view;
 }
 
-void views_refresh(struct views *v, uv_async_t *node_thread)
+void views_refresh(struct views *v, struct loop_task *node_loop)
 {
     uint64_t end_ns = uv_hrtime() + WAIT_NS;
     uv_mutex_lock(&v->lock);
     const uint64_t ticket = ++v->requested;
-    loop_wake(node_thread);
+    loop_task_wake(node_loop);
     for (uint64_t now_ns = uv_hrtime(); v->served < ticket && now_ns < end_ns; now_ns = uv_hrtime())
         (void)uv_cond_timedwait(&v->is_replaced, &v->lock, end_ns - now_ns);
     uv_mutex_unlock(&v->lock);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* wait_ledger: the time that requests have waited, by cause and member, and the warning when one of those is slow.
- * It belongs to the holder of the node lock. docs/reference/monitoring.md describes the method.
+ * It belongs to the node loop. docs/reference/monitoring.md describes the method.
  *
  * The workers know how long their clients wait for each target (command/wait_times.h), and the node knows why
  * (node/bottleneck.h). An episode is the time for which a target has one bottleneck and makes no progress.

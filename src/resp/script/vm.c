@@ -48,8 +48,6 @@ struct vm {
     size_t bytes;
     size_t bytes_low; /* the minimum since the run began or a collection was last requested */
     void *reserve;    /* freed when malloc fails, so that cjson can finish and release its own buffer */
-    timer_t timer;    /* always armed, which saves two system calls per run; an idle thread gets no ticks */
-    pthread_t thread; /* the one that the timer measures and signals */
     sigjmp_buf exit;
     volatile sig_atomic_t ticks_left, deferrals, outcome;
     atomic_int activity;
@@ -57,6 +55,10 @@ struct vm {
 };
 
 static _Thread_local struct vm *volatile running;
+/* Each thread that has run a script has a timer. It is always armed, which saves two system calls per run; an idle
+ * thread gets no ticks. */
+static _Thread_local timer_t timer;
+static pthread_key_t timer_key; /* points to it once it exists */
 
 void vm_abort(enum vm_outcome outcome)
 {
@@ -231,8 +233,21 @@ static void *allocate(void *context, void *memory, size_t old_size, size_t size)
     return block;
 }
 
-static bool start_timer(timer_t *ret_timer)
+static void delete_timer(void *own)
 {
+    REQUIRE(timer_delete(*(timer_t *)own) == 0);
+}
+
+static void create_timer_key(void)
+{
+    REQUIRE(pthread_key_create(&timer_key, delete_timer) == 0);
+}
+
+static bool ensure_timer(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    REQUIRE(pthread_once(&once, create_timer_key) == 0);
+    if (pthread_getspecific(timer_key)) return true;
     /* SA_NODEFER: the handler may not return, and must not leave the signal blocked. */
     const struct sigaction action = { .sa_handler = on_tick, .sa_flags = SA_RESTART | SA_NODEFER };
     sigset_t tick;
@@ -240,20 +255,17 @@ static bool start_timer(timer_t *ret_timer)
     REQUIRE(sigaction(TICK_SIGNAL, &action, NULL) == 0 && pthread_sigmask(SIG_UNBLOCK, &tick, NULL) == 0);
     struct sigevent event = { .sigev_notify = SIGEV_THREAD_ID, .sigev_signo = TICK_SIGNAL };
     event.sigev_notify_thread_id = (pid_t)syscall(SYS_gettid);
-    if (timer_create(CLOCK_THREAD_CPUTIME_ID, &event, ret_timer) != 0) return false;
+    if (timer_create(CLOCK_THREAD_CPUTIME_ID, &event, &timer) != 0) return false;
     const struct timespec period = { .tv_nsec = TICK_MS * 1000000L };
-    REQUIRE(timer_settime(*ret_timer, 0, &(struct itimerspec){ period, period }, NULL) == 0);
+    REQUIRE(timer_settime(timer, 0, &(struct itimerspec){ period, period }, NULL) == 0);
+    REQUIRE(pthread_setspecific(timer_key, &timer) == 0);
     return true;
 }
 
 struct vm *vm_new(void (*setup)(lua_State *lua, void *context), void *context)
 {
     struct vm *vm = mem_alloc_zero(1, sizeof *vm);
-    if (!vm || !start_timer(&vm->timer)) {
-        mem_free(vm);
-        return NULL;
-    }
-    vm->thread = pthread_self();
+    if (!vm) return NULL;
     vm->setup = setup;
     vm->context = context;
     vm->allocations.previous = vm->allocations.next = &vm->allocations;
@@ -277,7 +289,6 @@ void vm_reset(struct vm *vm)
 void vm_free(struct vm *vm)
 {
     vm_reset(vm);
-    REQUIRE(timer_delete(vm->timer) == 0);
     mem_free(vm);
 }
 
@@ -286,22 +297,10 @@ size_t vm_bytes(const struct vm *vm)
     return vm->bytes;
 }
 
-/* During a slow sync, the standby thread runs a worker's scripts. */
-static bool move_timer_here(struct vm *vm)
-{
-    timer_t timer;
-    if (pthread_equal(vm->thread, pthread_self())) return true;
-    if (!start_timer(&timer)) return false;
-    REQUIRE(timer_delete(vm->timer) == 0);
-    vm->timer = timer;
-    vm->thread = pthread_self();
-    return true;
-}
-
 enum vm_outcome vm_run(struct vm *vm, uint32_t timeout_ms, void (*body)(lua_State *lua, void *context))
 {
     REQUIRE(!running);
-    const volatile bool has_timer = move_timer_here(vm);
+    const volatile bool has_timer = ensure_timer();
     vm->ticks_left = ticks_in(timeout_ms);
     vm->bytes_low = vm->bytes;
     vm->deferrals = 0;

@@ -9,44 +9,32 @@
 #define QUIPU_SERVER_DISK_COMMIT_WATERMARK_H
 
 #include "base/err.h"
-#include "os/loop.h"
+#include "os/loop_task.h"
 
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
-#include <uv.h>
 
 #define WATERMARK_NONE UINT64_MAX
-#define WATERMARK_BLOCK_US 1000u /* the longest that a worker blocks for a sync */
+#define WATERMARK_QUICK_US 1000u /* the longest that a worker leaves its input unread for a sync */
 
 /* One per worker. Written by the worker, read by the thread that advances the watermark. */
 struct watermark_waiter {
     _Alignas(64) atomic_uint_fast64_t wanted; /* lowest commit that a reply waits for, or WATERMARK_NONE */
-    uv_async_t *wake;
-    atomic_bool is_blocked; /* in watermark_block, waiting on `advanced` */
-    uv_mutex_t lock;
-    uv_cond_t advanced;
+    struct loop_task *worker;
 };
 
 struct commit_watermark {
     _Alignas(64) atomic_uint_fast64_t released;
-    atomic_bool is_quick; /* replies wait for syncs, and the last one took less than WATERMARK_BLOCK_US */
+    atomic_bool is_quick; /* replies wait for syncs, and the last one took less than WATERMARK_QUICK_US */
     struct watermark_waiter *waiters;
     uint32_t waiters_count;
 };
 
-static inline void watermark_waiter_init(struct watermark_waiter *w, uv_async_t *wake)
+static inline void watermark_waiter_init(struct watermark_waiter *w, struct loop_task *worker)
 {
     atomic_init(&w->wanted, WATERMARK_NONE);
-    atomic_init(&w->is_blocked, false);
-    w->wake = wake;
-    REQUIRE(uv_mutex_init(&w->lock) == 0 && uv_cond_init(&w->advanced) == 0);
-}
-
-static inline void watermark_waiter_release(struct watermark_waiter *w)
-{
-    uv_cond_destroy(&w->advanced);
-    uv_mutex_destroy(&w->lock);
+    w->worker = worker;
 }
 
 static inline uint64_t watermark_released(const struct commit_watermark *mark)
@@ -59,11 +47,7 @@ static inline void watermark_advance(struct commit_watermark *mark, uint64_t com
 {
     atomic_store(&mark->released, commit);
     for (uint32_t i = 0; i < mark->waiters_count; i++) {
-        if (atomic_load(&mark->waiters[i].wanted) <= commit) loop_wake(mark->waiters[i].wake);
-        if (!atomic_load(&mark->waiters[i].is_blocked)) continue;
-        uv_mutex_lock(&mark->waiters[i].lock); /* ensures that the waiter is in its wait */
-        uv_mutex_unlock(&mark->waiters[i].lock);
-        uv_cond_signal(&mark->waiters[i].advanced);
+        if (atomic_load(&mark->waiters[i].wanted) <= commit) loop_task_wake(mark->waiters[i].worker);
     }
 }
 
@@ -78,19 +62,6 @@ static inline bool watermark_wait(const struct commit_watermark *mark, struct wa
 {
     if (commit < atomic_load_explicit(&w->wanted, memory_order_relaxed)) atomic_store(&w->wanted, commit);
     return atomic_load(&mark->released) < commit;
-}
-
-/* Worker, while unregistered. Blocks until the commit is released, or for about timeout_ns. */
-static inline void watermark_block(const struct commit_watermark *mark, struct watermark_waiter *w, uint64_t commit,
-                                   uint64_t timeout_ns)
-{
-    const uint64_t until_ns = uv_hrtime() + timeout_ns;
-    uv_mutex_lock(&w->lock);
-    atomic_store(&w->is_blocked, true);
-    for (uint64_t now_ns = 0; atomic_load(&mark->released) < commit && now_ns < until_ns; now_ns = uv_hrtime())
-        (void)uv_cond_timedwait(&w->advanced, &w->lock, now_ns > 0 ? until_ns - now_ns : timeout_ns);
-    atomic_store(&w->is_blocked, false);
-    uv_mutex_unlock(&w->lock);
 }
 
 /* Like watermark_wait, but replaces the wanted commit. A worker passes the lowest one that its replies still wait

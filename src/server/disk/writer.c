@@ -6,22 +6,24 @@
 #include "os/histogram.h"
 #include "os/log.h"
 #include "os/loop.h"
+#include "os/task_pool.h"
 #include "resp/diagnostics/latency.h"
 #include "server/disk/boot_id.h"
 #include "server/disk/files.h"
 #include "server/disk/snapshotter.h"
+#include "server/task_ranks.h"
 
 #include <stdlib.h>
 #include <unistd.h>
 
-#define THREADS_MAX FLUSH_WORKER /* one for each role before it */
+#define TASKS FLUSH_WORKER /* one for each role before it */
 
-struct writer_thread {
+_Static_assert(FLUSH_NEVER == TASK_NEVER, "a flush plan's time is a task's");
+
+struct writer_task {
     struct writer *writer;
     enum flush_role role;
-    uv_thread_t id;
-    uv_cond_t wake;
-    uint64_t sleeps_until_us; /* under sleep_lock; 0: it is awake */
+    struct task *task;
 };
 
 struct writer {
@@ -33,10 +35,8 @@ struct writer {
     struct writer_options options;
     struct flusher flush;
     struct snapshotter snapshotter;
-    uv_mutex_t journal_lock, turnstile, sleep_lock;
-    struct writer_thread threads[THREADS_MAX];
-    uint32_t started;
-    atomic_bool is_quitting;
+    uv_mutex_t journal_lock, turnstile;
+    struct writer_task tasks[TASKS];
 };
 
 static void exit_on_error(const struct writer *w, const char *what, enum err err)
@@ -54,7 +54,7 @@ static void exit_on_error(const struct writer *w, const char *what, enum err err
     _exit(1);
 }
 
-/* A mutex is not fair. Without the turnstile, a busy writer thread retakes the lock before a waiting snapshot or backup
+/* A mutex is not fair. Without the turnstile, a busy writer retakes the lock before a waiting snapshot or backup
  * has woken up, sync after sync. */
 static void lock_journal(struct writer *w)
 {
@@ -73,12 +73,10 @@ static bool try_lock_journal(struct writer *w)
 
 /* A rotation or a snapshot may sync the same file meanwhile, and consume this sync's error. It then exits while it
  * holds the lock, so nothing is acknowledged. */
-static void complete_sync(struct writer *w, bool has_unreported_write)
+static void complete_sync(struct writer *w)
 {
     const bool is_async = !w->options.flush.durability_sync;
     uv_mutex_unlock(&w->journal_lock);
-    writer_wake(w); /* the writer thread takes over the writes */
-    if (has_unreported_write) w->options.progress(w->options.context, WRITER_CALLER_IDLE);
     const uint64_t began_us = clock_us();
     if (!is_async) io_timer_begin(&w->sync_timer, began_us);
     exit_on_error(w, "fdatasync", flush_sync(&w->flush));
@@ -91,15 +89,15 @@ static void complete_sync(struct writer *w, bool has_unreported_write)
     if (w->options.latency && latency_is_spike(w->options.latency, us))
         latency_record(w->options.latency, is_async ? LATENCY_BACKGROUND_FSYNC : LATENCY_FSYNC, clock_wall_us(), us);
     if (!is_async)
-        atomic_store_explicit(&w->options.watermark->is_quick, us < WATERMARK_BLOCK_US, memory_order_relaxed);
+        atomic_store_explicit(&w->options.watermark->is_quick, us < WATERMARK_QUICK_US, memory_order_relaxed);
 }
 
-/* The snapshot thread goes on for long, so it reports the end of the pause first. */
+/* The snapshotter goes on for long, so it reports the end of the pause first. */
 static void unlock_after_pause(struct writer *w)
 {
     uv_mutex_unlock(&w->journal_lock);
     writer_wake(w);
-    w->options.progress(w->options.context, WRITER_CALLER_BUSY);
+    w->options.progress(w->options.context);
 }
 
 static void walk_snapshot(struct writer *w)
@@ -139,87 +137,69 @@ static bool is_sync_deferred(struct writer *w)
     return state.durability_sync && state.urgent < state.submitted;
 }
 
-/* Under `async`, the sync thread must not be late for its next sync. */
-static enum writer_caller caller_of(const struct writer *w, enum flush_role role)
-{
-    if (role >= FLUSH_WORKER) return WRITER_CALLER_WORKER;
-    const bool has_time = role == FLUSH_WRITER || (role == FLUSH_SYNCER && w->options.flush.durability_sync);
-    return has_time ? WRITER_CALLER_IDLE : WRITER_CALLER_BUSY;
-}
-
 /* The only route to the disk, for every thread. False: nothing was done. */
-static bool flush_once(struct writer *w, enum flush_role role, uint64_t now_us)
+static bool flush_once(struct writer *w, enum flush_role role)
 {
-    if (role < FLUSH_WORKER)
+    const bool was_deferring = task_hand_off();
+    const uint64_t now_us = clock_us();
+    if (role < FLUSH_WORKER) {
         lock_journal(w);
-    else if (!try_lock_journal(w))
+    } else if (!try_lock_journal(w)) {
+        if (was_deferring) (void)task_defer_wakes();
         return false;
+    }
     enum flush_task task;
     io_timer_begin(&w->write_timer, now_us);
     const enum err err = flush_step(&w->flush, role, now_us, &task);
     io_timer_end(&w->write_timer, task == FLUSH_NOTHING || task == FLUSH_SYNC ? 0 : clock_us() - now_us);
     exit_on_error(w, operation_of(task), err);
     if (task == FLUSH_WRITE && w->commit_began_us == 0 && !is_sync_deferred(w)) w->commit_began_us = now_us;
-    const bool has_worked = task != FLUSH_NOTHING;
-    const bool syncs_next = task == FLUSH_WRITE && role == FLUSH_SYNCING_WORKER; /* before the sync thread is woken */
-    if (syncs_next) exit_on_error(w, "write", flush_step(&w->flush, role, now_us, &task));
-    if (task == FLUSH_SYNC) complete_sync(w, syncs_next);
+    if (task == FLUSH_SYNC) complete_sync(w);
     if (task == FLUSH_SNAPSHOT && w->flush.snapshot) walk_snapshot(w);
     if (task == FLUSH_FINISH_SNAPSHOT && w->flush.snapshot) remove_replaced(w);
+    if (was_deferring) (void)task_defer_wakes();
     const struct flush_state state = flush_state(&w->flush);
     const uint64_t commit = flush_acknowledged(&state);
     if (commit > watermark_released(w->options.watermark)) acknowledge(w, commit);
     uv_mutex_unlock(&w->journal_lock);
-    if (!has_worked) return false;
+    if (task == FLUSH_NOTHING) return false;
     writer_wake(w);
-    w->options.progress(w->options.context, caller_of(w, role));
+    w->options.progress(w->options.context);
     return true;
 }
 
-void writer_try_flush(struct writer *w, enum flush_role role)
+static struct task_plan plan_of(struct writer *w, enum flush_role role)
 {
-    if (atomic_load(&w->is_quitting) || !flush_once(w, role, clock_us())) writer_wake(w);
+    const struct flush_state state = flush_state(&w->flush);
+    return (struct task_plan){ .due_us = flush_policy(&state, role, clock_us()).due_us };
 }
 
-/* No wake-up is lost: a thread holds sleep_lock from reading the state until it sleeps. */
+/* The worker claims the writer's task, which is due for the same write. */
+bool writer_try_write(struct writer *w)
+{
+    struct task *writer = w->tasks[FLUSH_WRITER].task;
+    if (plan_of(w, FLUSH_WORKER).due_us > 0 || !task_claim(writer)) return false;
+    const bool has_written = flush_once(w, FLUSH_WORKER);
+    task_release(writer, plan_of(w, FLUSH_WRITER));
+    return has_written;
+}
+
 void writer_wake(struct writer *w)
 {
     const struct flush_state state = flush_state(&w->flush);
     const uint64_t now_us = clock_us();
-    for (struct writer_thread *t = w->threads; t < w->threads + THREADS_MAX; t++) {
-        const uint64_t due_us = atomic_load(&w->is_quitting) ? 0 : flush_policy(&state, t->role, now_us).due_us;
-        if (due_us == FLUSH_NEVER) continue;
-        uv_mutex_lock(&w->sleep_lock);
-        const bool is_late = due_us < t->sleeps_until_us;
-        uv_mutex_unlock(&w->sleep_lock);
-        if (is_late) uv_cond_signal(&t->wake);
+    for (struct writer_task *t = w->tasks; t < w->tasks + TASKS; t++) {
+        const uint64_t due_us = flush_policy(&state, t->role, now_us).due_us;
+        if (due_us != FLUSH_NEVER) task_wake(t->task, due_us);
     }
 }
 
-/* False: the thread is to end. */
-static bool wait_for_task(struct writer_thread *t)
+static struct task_plan run(void *context, bool has_input)
 {
-    struct writer *w = t->writer;
-    uv_mutex_lock(&w->sleep_lock);
-    while (!atomic_load(&w->is_quitting)) {
-        const struct flush_state state = flush_state(&w->flush);
-        const uint64_t now_us = clock_us();
-        t->sleeps_until_us = flush_policy(&state, t->role, now_us).due_us;
-        if (t->sleeps_until_us <= now_us) break;
-        if (t->sleeps_until_us == FLUSH_NEVER)
-            uv_cond_wait(&t->wake, &w->sleep_lock);
-        else
-            (void)uv_cond_timedwait(&t->wake, &w->sleep_lock, (t->sleeps_until_us - now_us) * 1000);
-    }
-    t->sleeps_until_us = 0;
-    uv_mutex_unlock(&w->sleep_lock);
-    return !atomic_load(&w->is_quitting);
-}
-
-static void run(void *context)
-{
-    struct writer_thread *t = context;
-    while (wait_for_task(t)) (void)flush_once(t->writer, t->role, clock_us());
+    (void)has_input;
+    const struct writer_task *t = context;
+    if (plan_of(t->writer, t->role).due_us <= clock_us()) (void)flush_once(t->writer, t->role);
+    return plan_of(t->writer, t->role);
 }
 
 enum err writer_new(const struct writer_options *options, struct writer **ret_writer)
@@ -232,31 +212,29 @@ enum err writer_new(const struct writer_options *options, struct writer **ret_wr
     flush_init(&w->flush, &w->options.flush);
     /* On Linux, initializing a mutex or a condition variable cannot fail. */
     REQUIRE(uv_mutex_init(&w->journal_lock) == 0 && uv_mutex_init(&w->turnstile) == 0);
-    REQUIRE(uv_mutex_init(&w->sleep_lock) == 0);
-    for (enum flush_role role = 0; role < THREADS_MAX; role++) {
-        w->threads[role] = (struct writer_thread){ .writer = w, .role = role };
-        REQUIRE(uv_cond_init(&w->threads[role].wake) == 0);
+    for (enum flush_role role = 0; role < TASKS; role++) {
+        w->tasks[role] = (struct writer_task){ .writer = w, .role = role };
+        const struct task_options task = { run, &w->tasks[role], -1, RANK_DISK };
+        if (task_new(options->pool, &task, &w->tasks[role].task) == ERR_OK) continue;
+        writer_free(w);
+        return ERR_NOMEM;
     }
     *ret_writer = w;
     return ERR_OK;
 }
 
-enum err writer_start(struct writer *w)
+void writer_start(struct writer *w)
 {
-    for (; w->started < THREADS_MAX; w->started++)
-        if (uv_thread_create(&w->threads[w->started].id, run, &w->threads[w->started]) != 0) return ERR_NOMEM;
-    return ERR_OK;
+    for (enum flush_role role = 0; role < TASKS; role++) task_start(w->tasks[role].task);
 }
 
 bool writer_quit(struct writer *w)
 {
     atomic_store(&w->snapshotter.is_cancelled, true);
-    atomic_store(&w->is_quitting, true);
-    writer_wake(w);
-    while (w->started > 0) REQUIRE(uv_thread_join(&w->threads[--w->started].id) == 0);
-    const uint64_t submitted = flush_state(&w->flush).submitted, now_us = clock_us();
+    for (enum flush_role role = 0; role < TASKS; role++) task_stop(w->tasks[role].task);
+    const uint64_t submitted = flush_state(&w->flush).submitted;
     (void)flush_expedite(&w->flush, submitted);
-    while (flush_once(w, FLUSH_WRITER, now_us) || flush_once(w, FLUSH_SYNCER, now_us)) continue;
+    while (flush_once(w, FLUSH_WRITER) || flush_once(w, FLUSH_SYNCER)) continue;
     return flush_state(&w->flush).synced >= submitted;
 }
 
@@ -264,8 +242,6 @@ void writer_free(struct writer *w)
 {
     if (!w) return;
     flush_release(&w->flush);
-    for (uint32_t i = 0; i < THREADS_MAX; i++) uv_cond_destroy(&w->threads[i].wake);
-    uv_mutex_destroy(&w->sleep_lock);
     uv_mutex_destroy(&w->turnstile);
     uv_mutex_destroy(&w->journal_lock);
     free(w);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* writer: the threads and the journal lock around node/flush.h. The writer thread, the snapshot thread and the sync
- * thread run the same loop: sleep until flush_policy has a task for the role, do it, report it.
+/* writer: the tasks (os/task_pool.h) and the journal lock around node/flush.h. The writer, the snapshotter and the
+ * syncer all work alike: wait until flush_policy has something for the role, do it, report it.
  *
- *  (1) The commit watermark advances before the node is notified, so replies never wait for the node lock.
+ *  (1) The commit watermark advances before the node is notified, so replies do not depend on the node loop.
  *  (2) A failed write or sync ends the process at once. */
 #ifndef QUIPU_SERVER_DISK_WRITER_H
 #define QUIPU_SERVER_DISK_WRITER_H
@@ -15,39 +15,33 @@ struct files;
 struct latency;
 struct writer;
 
-/* The thread that reports progress. */
-enum writer_caller {
-    WRITER_CALLER_IDLE,   /* it has time to step the node */
-    WRITER_CALLER_BUSY,   /* another thread has to */
-    WRITER_CALLER_WORKER, /* it is returning from writer_try_flush, and will look for events itself */
-};
-
 struct writer_options {
+    struct task_pool *pool;
     struct flush_options flush; /* the writer supplies `stats` */
     const struct files *files;  /* both NULL without a data directory */
     const char *directory;
     struct commit_watermark *watermark;
     struct latency *latency; /* records slow syncs; may be NULL */
     /* flush_events may have something. Called with no lock held. */
-    void (*progress)(void *context, enum writer_caller caller);
+    void (*progress)(void *context);
     void *context;
 };
 
 MUST_USE enum err writer_new(const struct writer_options *options, struct writer **ret_writer);
-MUST_USE enum err writer_start(struct writer *w);
-/* Abandons a snapshot, ends the threads, then writes and syncs what is left. False: not everything is durable. */
+void writer_start(struct writer *w);
+/* Abandons a snapshot, stops the tasks, then writes and syncs what is left. False: not everything is durable. */
 MUST_USE bool writer_quit(struct writer *w);
 /* After writer_quit, or if it was never started. Leaves the journal open. NULL is fine. */
 void writer_free(struct writer *w);
 
 /* --- Any thread --- */
 
-/* For flush_submit, flush_events and flush_state. writer_wake or writer_try_flush must follow a flush_submit. */
+/* For flush_submit, flush_events and flush_state. writer_wake must follow a flush_submit. */
 struct flusher *writer_queue(struct writer *w);
-/* Wakes the threads that have a task. Never waits for the disk. */
+/* Wakes the tasks that have work. Never waits for the disk. */
 void writer_wake(struct writer *w);
-/* The same, but first writes on this thread if the policy lets a worker: that costs less than a wake-up. */
-void writer_try_flush(struct writer *w, enum flush_role role);
+/* Writes on this thread if the policy lets a worker, and returns whether it did. */
+bool writer_try_write(struct writer *w);
 void writer_hurry(struct writer *w, bool is_snapshot_awaited);
 const struct stats *writer_stats(const struct writer *w);
 uint64_t writer_sync_p99_us(const struct writer *w);

@@ -10,14 +10,14 @@ struct node_call {
     void *waker;
     struct action result;
     atomic_bool has_result; /* publishes the result to the worker */
-    struct node_thread *node_thread;
+    struct node_loop *node_loop;
     admin_request_done *admin_done;
     query_done *queried;
     ack_done *acked; /* one of the three; none once cancelled */
     void *context;
 };
 
-/* On the node thread. */
+/* On the node loop. */
 static void on_result(struct node_request *request, const struct action *result)
 {
     struct node_call *call = (struct node_call *)request;
@@ -55,7 +55,7 @@ static struct node_call *call_new(void *worker, admin_request_done *admin_done, 
     if (!call) return NULL;
     *call =
         (struct node_call){ .request.done = on_result, .admin_done = admin_done, .acked = acked, .context = context };
-    call->node_thread = worker_server(worker)->node_thread;
+    call->node_loop = worker_server(worker)->node_loop;
     call->waker = waker_new(worker, on_wake, call);
     if (call->waker) return call;
     call_free(call);
@@ -68,7 +68,7 @@ void *node_call_admin_request(void *worker, enum admin_request_kind kind, struct
     char room[ADDRESS_BYTES_MAX];
     if (admin_request_forgets(kind)) name = endpoint_unbracket_ipv4(name, room);
     struct node_call *call = call_new(worker, done, NULL, context);
-    if (call && node_thread_admin_request(call->node_thread, kind, name, &call->request) == ERR_OK) return call;
+    if (call && node_loop_admin_request(call->node_loop, kind, name, &call->request) == ERR_OK) return call;
     call_free(call);
     return NULL;
 }
@@ -84,7 +84,7 @@ void *node_call_query(void *worker, enum admin_request_kind kind, struct bytes q
 void *node_call_ack(void *worker, const struct ack_wanted *wanted, ack_done *done, void *context)
 {
     struct node_call *call = call_new(worker, NULL, done, context);
-    if (call && node_thread_ack(call->node_thread, wanted, &call->request) == ERR_OK) return call;
+    if (call && node_loop_ack(call->node_loop, wanted, &call->request) == ERR_OK) return call;
     call_free(call);
     return NULL;
 }
@@ -93,7 +93,7 @@ void *node_call_ack(void *worker, const struct ack_wanted *wanted, ack_done *don
 void node_call_cancel(void *handle)
 {
     struct node_call *call = handle;
-    if (call->acked) (void)!node_thread_ack(call->node_thread, NULL, &call->request);
+    if (call->acked) (void)!node_loop_ack(call->node_loop, NULL, &call->request);
     call->admin_done = NULL;
     call->queried = NULL;
     call->acked = NULL;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_call: an asynchronous call from a worker to the node thread: an admin request, a query or a wait for
+/* node_call: an asynchronous call from a worker to the node loop: an admin request, a query or a wait for
  * acknowledgements (see service_ops). Each call keeps its worker's loop alive until the node has replied, which it does
  * at the latest when it stops. */
 #ifndef QUIPU_SERVER_OPS_NODE_CALL_H

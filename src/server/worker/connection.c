@@ -154,7 +154,7 @@ static void begin_session(struct connection *c, enum sniff kind)
     connection_close(c);
 }
 
-/* The socket moves to the node thread as a duplicate descriptor; this loop closes the original. */
+/* The socket moves to the node loop as a duplicate descriptor; this loop closes the original. */
 static void hand_over_peer(struct connection *c, struct bytes first)
 {
     int moved = fcntl(connection_fd(c), F_DUPFD_CLOEXEC, 0);
@@ -281,6 +281,7 @@ static void feed_once(struct connection *c, struct bytes input, struct session_r
     struct buffer *out = &c->out.bytes;
     if (!out->ptr) *out = connections_get_buffer(c->set);
     size_t before = out->len;
+    (void)task_hand_off(); /* a command can run for long, or wait for a lock */
     big_reader_lock_shared(c->set->options.big_reader_lock, c->set->options.worker);
     alloc_guard_enter();
     if (c->protocol == PROTOCOL_RESP) {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* connection: the clients of one worker. Everything belongs to that worker's thread, except the commit watermark, the
+/* connection: the clients of one worker. Everything belongs to that worker's loop, except the commit watermark, the
  * counts in `struct traffic` and the keyspace.
  *
  * Input is read into a buffer that all the worker's connections share, and fed to the session from there; only an

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "access/password.h"
 #include "base/alloc.h"
+#include "os/clock.h"
 #include "os/log.h"
 #include "server/worker/connection_private.h"
 
@@ -231,7 +232,9 @@ static uint64_t release_once(struct connections *set)
     struct connection *next;
     for (struct connection *c = LIST_FIRST(&set->waiting); c; c = next) {
         next = LIST_NEXT(c, waiting_entry); /* advancing unlinks at most c, and inserts only at the front */
-        if (outbox_waits_for(&c->out).commit <= watermark_released(set->options.watermark)) connection_advance(c);
+        if (outbox_waits_for(&c->out).commit > watermark_released(set->options.watermark)) continue;
+        task_hand_off_if_late(clock_us());
+        connection_advance(c);
     }
     for (struct connection *c = LIST_FIRST(&set->waiting); c; c = LIST_NEXT(c, waiting_entry)) {
         uint64_t commit = outbox_waits_for(&c->out).commit;

@@ -14,7 +14,6 @@ server_sources += files(
   'outbox.c',
   'request_timer.c',
   'big_reader_lock.c',
-  'standby.c',
   'scheduler.c',
   'verifier.c',
   'waker.c',

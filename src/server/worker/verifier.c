@@ -42,7 +42,7 @@ static void walk_slice(uv_work_t *work)
 {
     struct verifier *v = work->data;
     v->is_complete = !keyspace_walk(v->server->keyspace, &v->walk, CELLS_PER_SLICE, visit_counter, v);
-    if (v->is_complete) node_thread_refresh_view(v->server->node_thread);
+    if (v->is_complete) node_loop_refresh_view(v->server->node_loop);
 }
 
 /* Requests */

@@ -7,12 +7,12 @@
 #include "command/key_locks.h"
 #include "command/waits.h"
 #include "os/clock.h"
-#include "os/loop.h"
+#include "os/loop_task.h"
 #include "resp/shared.h"
 #include "server/service.h"
+#include "server/task_ranks.h"
 #include "server/worker/copy_resumer.h"
 #include "server/worker/scheduler.h"
-#include "server/worker/standby.h"
 #include "server/worker/verifier.h"
 
 #include <stdlib.h>
@@ -39,7 +39,7 @@ struct worker_inbox {
     struct arrival *first, *last;
     struct connection *moved;
     uint64_t finish_deadline_ms; /* 0: not asked */
-    bool is_draining, end_killed, quit;
+    bool is_draining, end_killed;
 };
 
 struct worker {
@@ -47,13 +47,10 @@ struct worker {
     struct server *server;
     struct watermark_waiter *waiter;
     struct worker_inbox inbox;
-    uv_loop_t loop;
-    uv_async_t async;
+    struct loop_task task;
     uv_timer_t sweep, dispatch_timer;
-    uv_prepare_t prepare;
-    uv_thread_t thread;
-    bool is_started;
-    /* Only for the thread that runs the loop. */
+    bool has_quit;
+    /* On the loop only. */
     struct connections connections;
     struct verifier verifier;
     struct scheduler scheduler;
@@ -62,16 +59,16 @@ struct worker {
     struct wait_queue waits;
     struct dispatcher *values, *events; /* as in struct service */
     uint64_t dispatch_ms;               /* when the dispatchers are due */
-    uint64_t announced;                 /* the last feed change that this thread has announced */
+    uint64_t announced;                 /* the last feed change that this worker has announced */
     uint64_t iteration_bytes;           /* fed and committed in this loop iteration */
     uint64_t busy_us;                   /* not yet reported to the balance */
-    uint64_t counted_until_us;          /* earlier time is in busy_us, or was spent on a sync */
+    uint64_t counted_until_us;          /* earlier time is in busy_us */
     struct random random;
     struct command_stats *command_stats;
     uint64_t finish_since_ms, finish_deadline_ms; /* 0: not asked */
     bool is_input_over, is_drain_reported, is_finish_reported;
     atomic_bool listens; /* wants a wake-up for feed changes; cleared by the waker */
-    /* Written by the worker's thread, read by all. */
+    /* Written on the loop, read by all. */
     struct stats stats;
     struct response_counts responses;
 };
@@ -109,18 +106,6 @@ static void finish_begin(struct worker *w, uint64_t deadline_ms)
     w->finish_deadline_ms = deadline_ms;
     REQUIRE(uv_timer_start(&w->sweep, on_sweep, FINISH_SWEEP_MS, FINISH_SWEEP_MS) == 0);
     finish_check(w);
-}
-
-static void quit(struct worker *w)
-{
-    copy_resumer_stop(&w->resumer);
-    connections_close_all(&w->connections);
-    wait_queue_close(&w->waits);
-    uv_close((uv_handle_t *)&w->async, NULL);
-    uv_close((uv_handle_t *)&w->sweep, NULL);
-    uv_close((uv_handle_t *)&w->dispatch_timer, NULL);
-    uv_close((uv_handle_t *)&w->prepare, NULL);
-    scheduler_close(&w->scheduler);
 }
 
 /* Waiting time */
@@ -180,7 +165,7 @@ static void move_connection(void *context, uint32_t number, struct connection *c
     uv_mutex_lock(&to->inbox.lock);
     connection_queue(&to->inbox.moved, c);
     uv_mutex_unlock(&to->inbox.lock);
-    loop_wake(&to->async);
+    loop_task_wake(&to->task);
 }
 
 /* Loop callbacks */
@@ -197,6 +182,7 @@ static void on_sweep(uv_timer_t *timer)
 static void dispatch(void *context)
 {
     struct worker *w = context;
+    (void)task_hand_off();
     keyspace_tick_clock(w->server->keyspace, clock_wall_us(), clock_us());
     big_reader_lock_shared(w->server->big_reader_lock, w->options.number);
     key_locks_take(&w->connections.options.service, LOCKS_ALL); /* never report half a transaction */
@@ -215,7 +201,7 @@ static void on_dispatch(uv_timer_t *timer)
     wait_queue_run_in_gate(&w->waits, dispatch, w);
 }
 
-/* Schedules the dispatchers. No change is missed: this thread sets `listens` and then reads the feed, while others
+/* Schedules the dispatchers. No change is missed: this worker sets `listens` and then reads the feed, while others
  * append to the feed and then read `listens`. */
 static void arm_dispatchers(struct worker *w)
 {
@@ -229,31 +215,14 @@ static void arm_dispatchers(struct worker *w)
     REQUIRE(uv_timer_start(&w->dispatch_timer, on_dispatch, due_ms > now_ms ? due_ms - now_ms : 0, 0) == 0);
 }
 
-/* If no reply was sent in this iteration, all active clients wait for the disk. Blocking is then best if the disk is
- * fast: input that arrives meanwhile shares one commit, which saves syncs and wake-ups. A slow or hung sync delays
- * other clients only briefly. */
+/* If no reply was sent in this iteration, all active clients wait for the disk. If that is fast, the worker reads no
+ * input until the sync ends: what arrives meanwhile then shares one commit, which saves syncs and wake-ups. A slow or
+ * hung sync delays other clients only briefly. */
 static bool may_await_sync(const struct worker *w)
 {
     const bool is_quick = atomic_load_explicit(&w->server->watermark.is_quick, memory_order_relaxed);
     return is_quick && !w->connections.has_immediate_reply &&
            w->iteration_bytes + w->connections.fed_bytes <= AWAIT_BYTES_MAX;
-}
-
-/* Runs between loop iterations, where the standby thread can take over the loop. Syncing here saves two wake-ups. */
-static void sync_fed(struct worker *w)
-{
-    struct server *server = w->server;
-    if (!w->connections.fed || !may_await_sync(w) || !keyspace_is_dirty(server->keyspace)) return;
-    if (!standby_claim(server->standby)) return;
-    count_busy(w, w->connections.fed_at_us);
-    stamp_waits(w);
-    (void)watermark_unregister(w->waiter); /* the next thread to run the loop sends replies and registers again */
-    w->waits.needs_step = false;           /* the commit is that step */
-    standby_leave(server->standby, &w->async, WATERMARK_BLOCK_US);
-    node_thread_commit(server->node_thread, FLUSH_SYNCING_WORKER);
-    standby_return(server->standby);
-    w->counted_until_us = clock_us();
-    send_replies(w);
 }
 
 /* Commits inline, while the counters are still in the CPU cache and without waking another thread, then sends the
@@ -262,7 +231,7 @@ static void commit_fed(struct worker *w, bool is_iteration_over)
 {
     struct connections *set = &w->connections;
     const bool is_small = set->fed_bytes <= INLINE_COMMIT_BYTES_MAX;
-    const bool may_block = is_iteration_over && may_await_sync(w);
+    const bool may_pause = is_iteration_over && may_await_sync(w);
     w->iteration_bytes += set->fed_bytes;
     set->fed_bytes = 0;
     if (is_iteration_over) {
@@ -272,21 +241,25 @@ static void commit_fed(struct worker *w, bool is_iteration_over)
     }
     if (!keyspace_is_dirty(w->server->keyspace)) return;
     if (!is_small) {
-        node_thread_note_dirty(w->server->node_thread);
+        node_loop_note_dirty(w->server->node_loop);
         return;
     }
     stamp_waits(w);
+    (void)task_defer_wakes();
     const uint64_t wanted = watermark_unregister(w->waiter);
-    node_thread_commit(w->server->node_thread, FLUSH_WORKER);
-    if (may_block && wanted != WATERMARK_NONE)
-        watermark_block(&w->server->watermark, w->waiter, wanted, WATERMARK_BLOCK_US * 1000);
-    if (!watermark_rearm(&w->server->watermark, w->waiter, wanted)) send_replies(w);
+    w->waits.needs_step = false; /* the commit is that step */
+    node_loop_commit(w->server->node_loop);
+    if (!watermark_rearm(&w->server->watermark, w->waiter, wanted))
+        send_replies(w);
+    else if (may_pause && wanted != WATERMARK_NONE)
+        loop_task_pause(&w->task, clock_us() + WATERMARK_QUICK_US);
 }
 
 /* In a long iteration, replies to the first clients while later ones are still being served. */
 static void on_commit_early(void *context)
 {
     commit_fed(context, false);
+    (void)task_hand_off();
 }
 
 static uint64_t node_clock_ms(void *server)
@@ -295,15 +268,14 @@ static uint64_t node_clock_ms(void *server)
     return clock_ms();
 }
 
-/* If the turn was reserved, there is nothing to send, and an inline step saves waking the node thread. A commit that
- * commit_fed has left to that thread may be too large for one. */
+/* A commit that commit_fed has left to the node loop may be too large to make here. */
 static void step_for_waits(struct worker *w)
 {
     w->waits.needs_step = false;
     if (keyspace_is_dirty(w->server->keyspace))
-        node_thread_note_dirty(w->server->node_thread);
+        node_loop_note_dirty(w->server->node_loop);
     else
-        node_thread_commit(w->server->node_thread, FLUSH_WORKER);
+        node_loop_commit(w->server->node_loop);
 }
 
 /* A reply that only shows peers' unsynced entries has no commit of its own, whose sync they could share. */
@@ -314,15 +286,15 @@ static void expedite_reads(struct worker *w)
     if (flush_expedite(writer_queue(w->server->writer), wanted)) writer_wake(w->server->writer);
 }
 
-/* Runs before the loop sleeps. (A check handle would not do: write callbacks also feed sessions, and may run between
- * the check and the sleep.) Sending replies may let buffered input be fed. */
-static void on_prepare(uv_prepare_t *prepare)
+/* Sending replies may let buffered input be fed. */
+static void on_idle(void *context)
 {
-    struct worker *w = prepare->data;
+    struct worker *w = context;
     const struct feed *feed = keyspace_feed(w->server->keyspace);
     const bool was_fed = w->connections.fed;
     while (w->connections.fed) commit_fed(w, true);
     stamp_waits(w);
+    (void)task_defer_wakes();
     if (w->waits.needs_step) step_for_waits(w);
     expedite_reads(w);
     arm_dispatchers(w);
@@ -333,7 +305,9 @@ static void on_prepare(uv_prepare_t *prepare)
         w->options.changed(w->options.context);
     }
     const uint32_t pause_us = batching_pause_us(&w->connections.batching, clock_us());
-    if (LIST_EMPTY(&w->connections.waiting)) batching_pause(pause_us); /* a pause would delay waiting replies */
+    if (pause_us == 0 || !LIST_EMPTY(&w->connections.waiting)) return; /* a pause would delay waiting replies */
+    (void)task_hand_off();
+    batching_pause(pause_us);
 }
 
 static void take_arrivals(struct worker *w, struct arrival *a, struct connection *moved)
@@ -348,9 +322,9 @@ static void take_arrivals(struct worker *w, struct arrival *a, struct connection
     connections_adopt(&w->connections, moved, w->is_input_over);
 }
 
-static void on_async(uv_async_t *async)
+static void on_woken(void *context)
 {
-    struct worker *w = async->data;
+    struct worker *w = context;
     struct worker_inbox *in = &w->inbox;
     uv_mutex_lock(&in->lock);
     struct arrival *arrivals = in->first;
@@ -358,7 +332,7 @@ static void on_async(uv_async_t *async)
     in->first = in->last = NULL;
     in->moved = NULL;
     uint64_t finish_deadline_ms = in->finish_deadline_ms;
-    bool asked_to_quit = in->quit, asked_to_end_killed = in->end_killed, is_draining = in->is_draining;
+    bool asked_to_end_killed = in->end_killed, is_draining = in->is_draining;
     in->end_killed = false;
     uv_mutex_unlock(&in->lock);
     take_arrivals(w, arrivals, moved);
@@ -368,38 +342,33 @@ static void on_async(uv_async_t *async)
     connections_release_events(&w->connections);
     resume_waits(w);
     finish_begin(w, finish_deadline_ms);
-    if (asked_to_quit) quit(w);
-}
-
-static void run(void *context)
-{
-    struct worker *w = context;
-    while (uv_run(&w->loop, UV_RUN_ONCE)) sync_fed(w);
 }
 
 /* Starting and stopping */
 
 static enum err loop_init(struct worker *w)
 {
-    if (!loop_open(&w->loop, &w->async, on_async, w)) return ERR_NOMEM;
-    REQUIRE(uv_timer_init(&w->loop, &w->sweep) == 0);
-    REQUIRE(uv_timer_init(&w->loop, &w->dispatch_timer) == 0);
-    REQUIRE(uv_prepare_init(&w->loop, &w->prepare) == 0);
-    REQUIRE(uv_prepare_start(&w->prepare, on_prepare) == 0);
-    scheduler_init(&w->scheduler, &w->loop);
+    const struct loop_task_options options = {
+        .pool = w->server->pool, .rank = RANK_WORKER, .on_wake = on_woken, .on_idle = on_idle, .context = w
+    };
+    if (loop_task_open(&w->task, &options) != ERR_OK) return ERR_NOMEM;
+    REQUIRE(uv_timer_init(&w->task.loop, &w->sweep) == 0);
+    REQUIRE(uv_timer_init(&w->task.loop, &w->dispatch_timer) == 0);
+    scheduler_init(&w->scheduler, &w->task.loop);
     w->sweep.data = w;
     w->dispatch_timer.data = w;
-    w->prepare.data = w;
     return ERR_OK;
 }
 
-static void loop_release(struct worker *w)
+static void close_loop(struct worker *w)
 {
-    if (!w->is_started) {
-        quit(w);
-        run(w);
-    }
-    REQUIRE(uv_loop_close(&w->loop) == 0);
+    copy_resumer_stop(&w->resumer);
+    connections_close_all(&w->connections);
+    wait_queue_close(&w->waits);
+    uv_close((uv_handle_t *)&w->sweep, NULL);
+    uv_close((uv_handle_t *)&w->dispatch_timer, NULL);
+    scheduler_close(&w->scheduler);
+    loop_task_close(&w->task);
 }
 
 static struct service service_of(struct worker *w)
@@ -422,7 +391,7 @@ static enum err connections_open(struct worker *w)
 {
     struct server *server = w->server;
     struct connections_options options = {
-        .loop = &w->loop,
+        .loop = &w->task.loop,
         .service = service_of(w),
         .catch_up = server->admission.catch_up,
         .big_reader_lock = server->big_reader_lock,
@@ -435,8 +404,8 @@ static enum err connections_open(struct worker *w)
         .wait_times = &w->waits.times,
         .traffic = &server->traffic,
         .commit_early = on_commit_early,
-        .peer = node_thread_take_peer,
-        .peer_context = server->node_thread,
+        .peer = node_loop_take_peer,
+        .peer_context = server->node_loop,
         .balance = server->settings->balances_workers ? &server->balance : NULL,
         .can_take = can_take,
         .move = move_connection,
@@ -470,12 +439,12 @@ enum err worker_new(const struct worker_options *options, struct worker **ret_wo
     random_init(&w->random, options->random_seed);
     wait_queue_init(&w->waits, &(struct wait_queue_options){ w->server->admission, w->server->strict_gate,
                                                              node_clock_ms, connection_is_closed });
-    verifier_init(&w->verifier, &w->loop, options->server);
+    verifier_init(&w->verifier, &w->task.loop, options->server);
     w->command_stats = command_stats_new(&w->server->resp->stats);
     if (!w->command_stats || dispatchers_new(w) != ERR_OK || connections_open(w) != ERR_OK) goto failed;
     if (loop_init(w) != ERR_OK) goto failed_connections;
     REQUIRE(uv_mutex_init(&w->inbox.lock) == 0);
-    watermark_waiter_init(w->waiter, &w->async);
+    watermark_waiter_init(w->waiter, &w->task);
     *ret_worker = w;
     return ERR_OK;
 failed_connections:
@@ -487,26 +456,30 @@ failed:
     return ERR_NOMEM;
 }
 
-enum err worker_start(struct worker *w)
+void worker_start(struct worker *w)
 {
-    const uv_thread_options_t options = { UV_THREAD_HAS_STACK_SIZE, WORKER_STACK_BYTES };
     const struct service service = service_of(w);
-    if (w->options.number == 0) copy_resumer_start(&w->resumer, &w->loop, &service, w->server->big_reader_lock, 0);
-    if (uv_thread_create_ex(&w->thread, &options, run, w) != 0) return ERR_NOMEM;
-    w->is_started = true;
-    return ERR_OK;
+    if (w->options.number == 0) copy_resumer_start(&w->resumer, &w->task.loop, &service, w->server->big_reader_lock, 0);
+    loop_task_start(&w->task);
+}
+
+void worker_quit(struct worker *w)
+{
+    loop_task_stop(&w->task);
+    on_woken(w);
+    close_loop(w);
+    w->has_quit = true;
 }
 
 void worker_free(struct worker *w)
 {
     if (!w) return;
-    loop_release(w);
+    if (!w->has_quit) close_loop(w);
     verifier_release(&w->verifier);
     connections_release(&w->connections);
-    watermark_waiter_release(w->waiter);
     dispatcher_free(w->events);
     dispatcher_free(w->values);
-    REQUIRE(!w->inbox.first && !w->inbox.moved); /* the thread empties its inbox before it quits */
+    REQUIRE(!w->inbox.first && !w->inbox.moved); /* worker_quit empties the inbox */
     uv_mutex_destroy(&w->inbox.lock);
     free(w);
 }
@@ -523,7 +496,7 @@ enum err worker_take(struct worker *w, int fd, const struct sockaddr_storage *fr
     *(in->last ? &in->last->next : &in->first) = a;
     in->last = a;
     uv_mutex_unlock(&in->lock);
-    loop_wake(&w->async);
+    loop_task_wake(&w->task);
     return ERR_OK;
 }
 
@@ -532,7 +505,7 @@ void worker_drain(struct worker *w, bool is_draining)
     uv_mutex_lock(&w->inbox.lock);
     w->inbox.is_draining = is_draining;
     uv_mutex_unlock(&w->inbox.lock);
-    loop_wake(&w->async);
+    loop_task_wake(&w->task);
 }
 
 void worker_finish(struct worker *w, uint64_t deadline_ms)
@@ -540,7 +513,7 @@ void worker_finish(struct worker *w, uint64_t deadline_ms)
     uv_mutex_lock(&w->inbox.lock);
     w->inbox.finish_deadline_ms = deadline_ms;
     uv_mutex_unlock(&w->inbox.lock);
-    loop_wake(&w->async);
+    loop_task_wake(&w->task);
 }
 
 void worker_end_killed(struct worker *w)
@@ -548,24 +521,14 @@ void worker_end_killed(struct worker *w)
     uv_mutex_lock(&w->inbox.lock);
     w->inbox.end_killed = true;
     uv_mutex_unlock(&w->inbox.lock);
-    loop_wake(&w->async);
+    loop_task_wake(&w->task);
 }
 
 void worker_notify(struct worker *w)
 {
-    if (atomic_load(&w->listens) && atomic_exchange(&w->listens, false)) loop_wake(&w->async);
-    if (wait_queue_claim_wakeup(&w->waits)) loop_wake(&w->async);
-    if (connections_claim_wakeup(&w->connections)) loop_wake(&w->async);
-}
-
-void worker_quit(struct worker *w)
-{
-    if (!w->is_started) return;
-    uv_mutex_lock(&w->inbox.lock);
-    w->inbox.quit = true;
-    uv_mutex_unlock(&w->inbox.lock);
-    loop_wake(&w->async);
-    (void)uv_thread_join(&w->thread);
+    if (atomic_load(&w->listens) && atomic_exchange(&w->listens, false)) loop_task_wake(&w->task);
+    if (wait_queue_claim_wakeup(&w->waits)) loop_task_wake(&w->task);
+    if (connections_claim_wakeup(&w->connections)) loop_task_wake(&w->task);
 }
 
 const struct stats *worker_stats(const struct worker *w)
@@ -587,7 +550,7 @@ void worker_merge_metrics(const struct worker *w, struct request_metrics *sum)
 
 uv_loop_t *worker_loop(struct worker *w)
 {
-    return &w->loop;
+    return &w->task.loop;
 }
 
 struct server *worker_server(struct worker *w)

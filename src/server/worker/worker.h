@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* worker: a thread with an event loop that serves the clients that the main thread assigns to it. It commits their
- * changes itself, and leaves only large batches to the node thread. It is woken when replies are released, and when the
+/* worker: an event loop (os/loop_task.h) that serves the clients that the main thread assigns to it. It commits their
+ * changes itself, and leaves only large batches to another thread. It is woken when replies are released, and when the
  * change feed grows while it has idle subscribers.
  *
  * Lifecycle: worker_new, worker_start, worker_take ..., worker_finish, worker_quit, worker_free. It must outlive the
- * writer thread, which wakes it. */
+ * writer, which wakes it. */
 #ifndef QUIPU_SERVER_WORKER_WORKER_H
 #define QUIPU_SERVER_WORKER_WORKER_H
 
@@ -21,13 +21,13 @@ struct worker_options {
     uint32_t number;               /* this worker's index */
     uint64_t random_seed;
     void (*changed)(void *context);  /* the feed may have changed: wakes the workers with subscribers */
-    void (*drained)(void *context);  /* called on the worker's thread; see worker_drain */
-    void (*finished)(void *context); /* called on the worker's thread once worker_finish has closed all connections */
+    void (*drained)(void *context);  /* called on the worker's loop; see worker_drain */
+    void (*finished)(void *context); /* called on the worker's loop once worker_finish has closed all connections */
     void *context;
 };
 
 MUST_USE enum err worker_new(const struct worker_options *options, struct worker **ret_worker);
-MUST_USE enum err worker_start(struct worker *w);
+void worker_start(struct worker *w);
 /* After worker_quit, or when it was never started. NULL is fine. */
 void worker_free(struct worker *w);
 
@@ -42,12 +42,12 @@ void worker_finish(struct worker *w, uint64_t deadline_ms);
 void worker_end_killed(struct worker *w);
 /* The feed may have new changes, or a wait for the node may have ended. Cheap when no client waits for either. */
 void worker_notify(struct worker *w);
-/* Closes the remaining connections, ends the thread and joins it. */
+/* Stops the loop, and closes it and the remaining connections on this thread. */
 void worker_quit(struct worker *w);
 
 const struct stats *worker_stats(const struct worker *w);
 const struct wait_times *worker_wait_times(const struct worker *w);
-/* For service_ops; call on the worker's thread. */
+/* For service_ops; call on the worker's loop. */
 uv_loop_t *worker_loop(struct worker *w);
 struct server *worker_server(struct worker *w);
 void *worker_verify(void *worker, verify_done *done, void *context);

@@ -34,7 +34,7 @@ static void test_sync_acknowledges_after_the_sync_and_reports_once(void **state)
     begin(true);
     submit(&f, 1, 1);
     assert_int_equal(step(FLUSH_WORKER), FLUSH_NOTHING);
-    assert_int_equal(step(FLUSH_SYNCER), FLUSH_WRITE);
+    assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
     assert_int_equal(step(FLUSH_SYNCER), FLUSH_SYNC);
     assert_int_equal(flush_acknowledged(&f.state), 0);
     flush_sync_end(&f);
@@ -44,33 +44,17 @@ static void test_sync_acknowledges_after_the_sync_and_reports_once(void **state)
     assert_int_equal(flush_events(&f, events), 0);
 }
 
-static void test_a_syncing_worker_writes_and_syncs_but_starts_no_segment(void **state)
-{
-    (void)state;
-    begin(true);
-    submit(&f, 1, 1);
-    assert_int_equal(step(FLUSH_SYNCING_WORKER), FLUSH_WRITE);
-    assert_int_equal(step(FLUSH_SYNCING_WORKER), FLUSH_SYNC);
-    assert_int_equal(flush_acknowledged(&f.state), 0);
-    flush_sync_end(&f);
-    assert_int_equal(flush_acknowledged(&f.state), 1);
-    submit(&f, 2, SEGMENT_BYTES);
-    assert_int_equal(step(FLUSH_SYNCING_WORKER), FLUSH_WRITE);
-    assert_int_equal(step(FLUSH_SYNCING_WORKER), FLUSH_NOTHING);
-    assert_int_equal(f.state.written, 1);
-}
-
 static void write_deferred(uint64_t number)
 {
     submit_as(&f, number, 1, true);
-    assert_int_equal(step(FLUSH_SYNCER), FLUSH_WRITE);
+    assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
     assert_int_equal(step(FLUSH_SYNCER), FLUSH_NOTHING);
 }
 
-static void expect_sync(enum flush_role role, uint64_t append)
+static void expect_sync(uint64_t append)
 {
     assert_true(flush_acknowledged(&f.state) < append);
-    assert_int_equal(step(role), FLUSH_SYNC);
+    assert_int_equal(step(FLUSH_SYNCER), FLUSH_SYNC);
     flush_sync_end(&f);
     assert_int_equal(flush_acknowledged(&f.state), append);
 }
@@ -82,12 +66,12 @@ static void test_deferred_appends_share_the_next_sync(void **state)
     write_deferred(1);
     write_deferred(2);
     submit(&f, 3, 1);
-    assert_int_equal(step(FLUSH_SYNCING_WORKER), FLUSH_WRITE);
-    expect_sync(FLUSH_SYNCING_WORKER, 3);
+    assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
+    expect_sync(3);
     write_deferred(4);
     assert_true(flush_expedite(&f, 4));
     submit_as(&f, 5, 1, true);
-    expect_sync(FLUSH_SYNCER, 4);
+    expect_sync(4);
 }
 
 static void test_a_sync_is_deferred_for_one_period_from_the_first_write(void **state)
@@ -99,29 +83,29 @@ static void test_a_sync_is_deferred_for_one_period_from_the_first_write(void **s
     write_deferred(2);
     now_us++;
     submit_as(&f, 3, 1, true);
-    expect_sync(FLUSH_SYNCER, 2);
-    assert_int_equal(step(FLUSH_SYNCER), FLUSH_WRITE);
+    expect_sync(2);
+    assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
     atomic_store(&is_disk_full, true);
     submit(&f, 4, 1);
-    assert_int_equal(step(FLUSH_SYNCER), FLUSH_WRITE);
+    assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
     atomic_store(&is_disk_full, false);
-    expect_sync(FLUSH_SYNCER, 3); /* an append that finds no room does not hold it up */
+    expect_sync(3); /* an append that finds no room does not hold it up */
 }
 
-static void test_under_sync_the_writer_thread_writes_during_a_sync(void **state)
+static void test_under_sync_the_writer_writes_during_a_sync(void **state)
 {
     (void)state;
     begin(true);
     submit(&f, 1, 1);
-    assert_int_equal(step(FLUSH_WRITER), FLUSH_NOTHING);
-    assert_int_equal(step(FLUSH_SYNCER), FLUSH_WRITE);
+    assert_int_equal(step(FLUSH_SYNCER), FLUSH_NOTHING);
+    assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
     assert_int_equal(step(FLUSH_SYNCER), FLUSH_SYNC);
     submit(&f, 2, 1);
     assert_int_equal(step(FLUSH_WORKER), FLUSH_NOTHING);
     assert_int_equal(step(FLUSH_WRITER), FLUSH_WRITE);
     flush_sync_end(&f);
     assert_int_equal(flush_acknowledged(&f.state), 1);
-    expect_sync(FLUSH_SYNCER, 2);
+    expect_sync(2);
 }
 
 static struct journal_pause pause_state;
@@ -257,11 +241,10 @@ static void test_a_full_disk_is_retried_once_a_period(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_a_syncing_worker_writes_and_syncs_but_starts_no_segment, end),
         cmocka_unit_test_teardown(test_sync_acknowledges_after_the_sync_and_reports_once, end),
         cmocka_unit_test_teardown(test_deferred_appends_share_the_next_sync, end),
         cmocka_unit_test_teardown(test_a_sync_is_deferred_for_one_period_from_the_first_write, end),
-        cmocka_unit_test_teardown(test_under_sync_the_writer_thread_writes_during_a_sync, end),
+        cmocka_unit_test_teardown(test_under_sync_the_writer_writes_during_a_sync, end),
         cmocka_unit_test_teardown(test_the_next_segment_starts_early_in_a_pause, end),
         cmocka_unit_test_teardown(test_a_rotation_waits_for_a_pause, end),
         cmocka_unit_test_teardown(test_an_append_that_does_not_fit_announces_its_pause, end),

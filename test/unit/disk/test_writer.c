@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The writer's threads beside a worker. Run it under ThreadSanitizer too. */
+/* The writer's tasks beside a worker. Run it under ThreadSanitizer too. */
 #include "test/unit/disk/flush_fixture.h"
 
+#include "os/loop.h"
 #include "server/disk/writer.h"
 
 #include <errno.h>
@@ -9,6 +10,7 @@
 #include <sched.h>
 #include <semaphore.h>
 
+static struct task_pool *pool;
 static struct writer *w;
 static struct flusher *queue;
 static struct commit_watermark watermark;
@@ -20,9 +22,9 @@ static void await(sem_t *semaphore)
     REQUIRE(sem_timedwait(semaphore, &deadline) == 0);
 }
 
-static void on_progress(void *context, enum writer_caller caller)
+static void on_progress(void *context)
 {
-    (void)context, (void)caller;
+    (void)context;
     REQUIRE(sem_post(&progress) == 0);
 }
 
@@ -35,14 +37,15 @@ static enum err sync_when_allowed(struct storage_file *file)
     return ERR_OK;
 }
 
-static void begin_with(bool is_sync, void (*report)(void *context, enum writer_caller caller), void *context)
+static void begin_with(bool is_sync, void (*report)(void *context), void *context)
 {
+    assert_ok(task_pool_new(&pool));
     const struct writer_options options = {
-        .flush = open_journal(is_sync), .watermark = &watermark, .progress = report, .context = context
+        .pool = pool, .flush = open_journal(is_sync), .watermark = &watermark, .progress = report, .context = context
     };
     atomic_store(&watermark.released, 0);
     assert_ok(writer_new(&options, &w));
-    assert_ok(writer_start(w));
+    writer_start(w);
     queue = writer_queue(w);
 }
 
@@ -56,6 +59,7 @@ static bool quit(void)
     struct journal *journal = queue->options.journal;
     const bool is_durable = writer_quit(w);
     writer_free(w);
+    task_pool_free(pool);
     journal_close(journal);
     return is_durable;
 }
@@ -63,10 +67,7 @@ static bool quit(void)
 static void commit(uint64_t number)
 {
     submit(queue, number, 100);
-    if (number % 3 == 0)
-        writer_wake(w);
-    else
-        writer_try_flush(w, number % 3 == 1 ? FLUSH_WORKER : FLUSH_SYNCING_WORKER);
+    if (number % 3 == 0 || !writer_try_write(w)) writer_wake(w);
     while (watermark_released(&watermark) < number) await(&progress);
 }
 
@@ -100,7 +101,7 @@ static void test_writer_retries_a_worker_write_after_a_full_disk(void **state)
     begin(false);
     atomic_store(&is_disk_full, true);
     submit(queue, 1, 1);
-    writer_try_flush(w, FLUSH_WORKER);
+    if (!writer_try_write(w)) writer_wake(w);
     while (!flush_state(queue).is_full) await(&progress);
     atomic_store(&is_disk_full, false);
     while (watermark_released(&watermark) < 1) await(&progress);
@@ -129,11 +130,12 @@ static enum err sync_slowly(struct storage_file *file)
 }
 
 /* As under steady load: the next commit is ready as soon as the last one is durable. */
-static void submit_next(void *is_loaded, enum writer_caller caller)
+static void submit_next(void *is_loaded)
 {
-    (void)caller;
     const struct flush_state s = flush_state(queue);
-    if (atomic_load((atomic_bool *)is_loaded) && s.synced == s.submitted) submit(queue, s.submitted + 1, 1);
+    if (!atomic_load((atomic_bool *)is_loaded) || s.synced < s.submitted) return;
+    submit(queue, s.submitted + 1, 1);
+    writer_wake(w);
 }
 
 static void note_commit(void *ret_commit, const char *name, const char *name_corrupt, uint64_t bytes)

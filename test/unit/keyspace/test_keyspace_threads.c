@@ -350,7 +350,7 @@ static void *try_to_grow(void *keyspace)
     return keyspace_may_grow(keyspace, 0) ? keyspace : NULL;
 }
 
-/* A client's requests change threads when the standby takes over a worker's loop. */
+/* A client's requests change threads with their worker's loop. */
 static void test_a_capped_keyspace_is_full_for_all_threads(void **state)
 {
     (void)state;

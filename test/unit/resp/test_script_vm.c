@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The Lua state, which a worker and its standby thread use alternately, and the conversion of replies to Lua values. */
+/* The Lua state, which changes threads with its worker, and the conversion of replies to Lua values. */
 #include "test/unit/testing.h"
 
 #include "resp/script/convert.h"

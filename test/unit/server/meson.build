@@ -11,5 +11,4 @@ unit_tests = {
   'big_reader_lock': { 'link': server, 'threaded': true },
   'wait_ledger': { 'link': server, 'threaded': false },
   'shard_message': { 'link': server, 'threaded': false },
-  'standby': { 'link': server, 'threaded': true },
 }
