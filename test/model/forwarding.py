@@ -8,9 +8,13 @@ and a probe with phase 1 is atomic (see strict.py). Links keep their order, but 
 
 Only the order of two links' steps within one turn rests on timers. So even seeds have no timers, and a turn there runs
 the steps of one link. Odd seeds assume that UNCONFIRMED comes at least a timeout after the last permit. The server does
-not enforce that: it takes so long after one failure, but may not after two. `unconfirmed_at_once` shows that limit."""
+not enforce that: it takes so long after one failure, but may not after two. `unconfirmed_at_once` shows that limit.
+
+Each seed also runs with origins that learn the outcome from their own vote and the runner's. strict.py checks that rule
+with syncs, power losses and other voters."""
 import random
 import sys
+from collections import Counter
 from dataclasses import dataclass, field
 from itertools import permutations
 from typing import NamedTuple
@@ -25,6 +29,11 @@ MUTATIONS = {"no_fence": 0, "ballot_fence": 205, "permits_two_turns": 660, "perm
              "unconfirmed_at_once": 827, "noreplicas_after_recall": 0, "returns_failed_turn": 10,
              "keeps_returned_step": 0, "result_before_chosen": 30, "answers_without_writes": 5,
              "skips_earlier_writes": 5, "recall_drops_id": 8}
+LEARNING_MUTATIONS = {"proposal_is_a_vote": 46, "message_of_any_number": 158, "origin_needs_no_vote": 20,
+                      "origin_takes_later_value": 556, "replies_without_merging": 26, "obeys_later_unknown": 2724}
+# What the random histories have to reach.
+LEARNING_CASES = ("a write", "a refusal", "a turn without writes", "an abort after the reply", "a reply after an abort",
+                  "a later result", "a later unknown", "another value", "a recall before the merge")
 
 
 class Number(NamedTuple):
@@ -76,10 +85,13 @@ class Link:
     runner: int
     open_steps: list[Request] = field(default_factory=list)
     permits: list[Permit] = field(default_factory=list)  # in flight
-    results: list[Result] = field(default_factory=list)  # in flight
+    results: list["Result | Turn | Number"] = field(default_factory=list)  # in flight; see LearningWorld
     queue: list[Request] = field(default_factory=list)
     after: Number = Number(0, 0)
     is_stalled: bool = False
+    proposed: "Turn | None" = None  # the latest results that came with a proposal
+    vote: Number | None = None  # the runner's latest
+    learned: list[Result] = field(default_factory=list)  # waiting for the merge
 
 
 @dataclass
@@ -103,6 +115,7 @@ class Node:
     turn: Turn | None = None
     probes: list[Number] = field(default_factory=list)  # its own, without phase 1
     own_step_at: int = -max(TIMEOUTS)
+    staged: Log = ()  # chosen, and not merged yet
 
 
 class World:
@@ -163,9 +176,12 @@ class World:
                 self.take_result(node, link)
 
     def take_result(self, node: Node, link: Link) -> None:
-        if len(node.log) < link.results[0].length and self.mutation != "answers_without_writes":
+        result = link.results[0]
+        assert isinstance(result, Result)
+        if len(node.log) < result.length and self.mutation != "answers_without_writes":
             return
-        step, outcome, _ = link.results.pop(0)
+        del link.results[0]
+        step, outcome, _ = result
         if step not in link.open_steps:
             return
         link.open_steps.remove(step)
@@ -279,8 +295,11 @@ class World:
             voter, turn = self.proposals.pop(self.random.randrange(len(self.proposals)))
             self.see(voter, turn.number)
             if turn.number >= voter.promised:
-                voter.promised, voter.accepted = turn.number, (turn.number, turn.log)
-                turn.votes += 1
+                self.accept(voter, turn)
+
+    def accept(self, voter: Node, turn: Turn) -> None:
+        voter.promised, voter.accepted = turn.number, (turn.number, turn.log)
+        turn.votes += 1
 
     def end_turn(self, node: Node) -> None:
         turn, times_out = node.turn, self.random.random() < 0.15
@@ -322,6 +341,109 @@ class World:
         self.probe(self.nodes[0])
 
 
+class LearningWorld(World):
+    """A runner sends the results (a Turn) with its proposal, and later its own vote (a Number)."""
+
+    def __init__(self, seed: int, mutation: str):
+        super().__init__(seed, mutation)
+        self.learned: set[Request] = set()  # answered before their ordinary results
+        self.aborted: set[Execution] = set()
+        self.cases: Counter[str] = Counter()
+
+    @staticmethod
+    def links_of(turn: Turn) -> list[Link]:
+        return list({id(link): link for link, _ in turn.executions if link}.values())
+
+    def propose(self, node: Node, turn: Turn) -> None:
+        super().propose(node, turn)
+        if self.random.random() < 0.3:
+            deaf = self.random.sample([peer for peer in self.nodes if peer is not node], self.random.choice((1, 2)))
+            self.proposals = [(voter, other) for voter, other in self.proposals
+                              if other is not turn or all(voter is not peer for peer in deaf)]
+        for link in self.links_of(turn):
+            link.results += [turn, turn.number] if self.mutation == "proposal_is_a_vote" else [turn]
+
+    def accept(self, voter: Node, turn: Turn) -> None:
+        super().accept(voter, turn)
+        for link in self.links_of(turn) if voter.turn is turn else ():
+            link.results.append(turn.number)
+
+    def end_turn(self, node: Node) -> None:
+        turn = node.turn
+        super().end_turn(node)
+        if turn and not node.turn and node.right != turn.number.next():
+            self.aborted.update(run for _, run in turn.executions)
+            self.cases["an abort after the reply"] += any(run.request in self.learned for _, run in turn.executions)
+
+    def take_result(self, node: Node, link: Link) -> None:
+        message = link.results[0]
+        if isinstance(message, Turn):
+            link.proposed = message
+        elif isinstance(message, Number):
+            link.vote = message
+        elif message.step in self.learned:
+            self.cases["a later unknown" if message.outcome == "unknown" else "a later result"] += 1
+            if message.outcome == "unknown" and self.mutation == "obeys_later_unknown":
+                node.waiting.append(message.step)
+        else:
+            super().take_result(node, link)
+            return
+        del link.results[0]
+
+    def learn(self, node: Node, link: Link) -> None:
+        turn, (number, log) = link.proposed, node.accepted
+        if not turn or not link.vote or (link.vote != turn.number and self.mutation != "message_of_any_number"):
+            return
+        if number < turn.number and self.mutation != "origin_needs_no_vote":
+            return
+        link.proposed = None
+        if number > turn.number and self.mutation != "origin_takes_later_value":
+            self.cases["another value"] += 1
+            return
+        node.staged = max(node.staged, log if number >= turn.number else turn.log, key=len)
+        link.learned += [Result(run.request, run, len(turn.log)) for source, run in turn.executions if source is link]
+        self.cases["a turn without writes"] += not any(run.has_effect for _, run in turn.executions)
+
+    def reply(self, node: Node, link: Link) -> None:
+        while link.learned and (link.learned[0].length <= len(node.log) or self.mutation == "replies_without_merging"):
+            step, run, _ = link.learned.pop(0)
+            if step in link.open_steps and isinstance(run, Execution):
+                link.open_steps.remove(step)
+                self.answer(step, run)
+                self.learned.add(step)
+                is_refusal = step.amount == CHARGE and not run.has_effect and run.balance == 0
+                self.cases.update({"a write": run.has_effect, "a refusal": is_refusal,
+                                   "a reply after an abort": run in self.aborted})
+
+    def begin_turn(self, node: Node) -> None:
+        super().begin_turn(node)
+        for peer in self.nodes * self.random.randrange(3):  # or most turns would end before an origin hears of them
+            self.deliver(peer)
+
+    def recall(self, link: Link) -> None:
+        self.cases["a recall before the merge"] += any(result.step in link.open_steps for result in link.learned)
+        super().recall(link)
+
+    def deliver(self, node: Node) -> None:
+        links = [link for link in self.current.values() if link.origin == node.index]
+        for _ in range(self.random.randint(1, 3)):
+            self.vote(node)
+            super().deliver(node)
+            for link in links:
+                self.learn(node, link)
+        if self.random.random() < 0.7:
+            node.log = max(node.log, node.staged, key=len)
+        for link in links:
+            self.reply(node, link)
+
+    def answer(self, request: Request, answer: Execution | str) -> None:
+        """The client keeps the first answer."""
+        if not request.answer:
+            super().answer(request, answer)
+        elif self.mutation != "obeys_later_unknown":
+            self.faults.append("a step is answered twice")
+
+
 def check(log: Log, requests: list[Request]) -> str | None:
     """What an application expects. An UNCONFIRMED step precedes every request that is sent later, or has no effect."""
     ids, latest_start = set(), 0
@@ -345,14 +467,21 @@ def check(log: Log, requests: list[Request]) -> str | None:
     return "an acknowledged step is lost" if is_lost else None
 
 
-def failure(seed: int, mutation: str = "") -> str | None:
-    world = World(seed, mutation)
+def failure_of(world: World) -> str | None:
     world.run(600)
     return world.faults[0] if world.faults else check(world.nodes[0].log, world.requests)
 
 
+def failure(seed: int, mutation: str = "") -> str | None:
+    return failure_of(World(seed, mutation))
+
+
+def learning_failure(seed: int, mutation: str = "") -> str | None:
+    return failure_of(LearningWorld(seed, mutation))
+
+
 if __name__ == "__main__":
     count = int(sys.argv[1]) if len(sys.argv) > 1 else 1000
-    wrong = sum(bool(failure(seed, *sys.argv[2:3])) for seed in range(count))
+    wrong = sum(bool(failure(seed, *sys.argv[2:3]) or learning_failure(seed, *sys.argv[2:3])) for seed in range(count))
     print(f"{count} histories, {wrong} wrong")
     sys.exit(1 if wrong else 0)

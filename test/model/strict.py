@@ -11,6 +11,8 @@ import sys
 
 from voting.histories import World
 from voting.identity import IdentityWorld
+from voting.origin_scripts import ORIGIN_SCRIPTS, is_origin_script_right
+from voting.origins import OriginIdentityWorld, OriginWorld
 from voting.scripts import SCRIPTS, is_script_right
 
 MUTATIONS = ("publishes_before_vote", "half_suffices", "accepts_below_promise", "promises_twice",
@@ -29,6 +31,12 @@ MUTATIONS = ("publishes_before_vote", "half_suffices", "accepts_below_promise", 
              "moving_node_loses_token", "empty_node_moves_at_once", "never_renames", "one_node_renames",
              "renames_with_number_one", "leaves_no_forward", "ignores_forward", "forward_not_synced",
              "region_ends_seat")
+# Of origins that learn the outcome themselves.
+ORIGIN_MUTATIONS = ("proposal_is_a_vote", "message_precedes_sync", "message_of_any_number", "origin_needs_no_vote",
+                    "origin_vote_not_synced", "origin_takes_later_value", "origin_in_any_electorate",
+                    "any_two_voters_suffice", "pair_ignores_tokens", "pair_ignores_seats", "replies_without_merging")
+# Each of these drops a check that the others make redundant, so no history fails.
+ORIGIN_VARIANTS = ("only_origin_counts", "only_runner_counts", "message_after_the_turn", "message_of_any_electorate")
 
 
 def are_scripts_right(mutation: str) -> bool:
@@ -39,12 +47,22 @@ def is_right(seed: int, mutation: str) -> bool:
     return (IdentityWorld if seed % 2 else World)(seed, mutation).is_right()
 
 
+def are_origin_scripts_right(mutation: str) -> bool:
+    return all(is_origin_script_right(history, mutation) for history in ORIGIN_SCRIPTS)
+
+
+def origin_world(seed: int, mutation: str) -> OriginWorld:
+    return (OriginIdentityWorld if seed % 2 else OriginWorld)(seed, mutation)
+
+
 def count_wrong(histories: int, mutation: str = "") -> int:
-    return sum(not is_right(seed, mutation) for seed in range(histories))
+    """Each seed runs without and with forwarded turns."""
+    wrong = sum(not (is_right(seed, mutation) and origin_world(seed, mutation).is_right()) for seed in range(histories))
+    return wrong + (not are_scripts_right(mutation)) + (not are_origin_scripts_right(mutation))
 
 
 if __name__ == "__main__":
     count = int(sys.argv[1]) if len(sys.argv) > 1 else 1000
-    wrong = count_wrong(count, *sys.argv[2:3]) + (not are_scripts_right("".join(sys.argv[2:3])))
+    wrong = count_wrong(count, *sys.argv[2:3])
     print(f"{count} histories, {wrong} wrong")
     sys.exit(1 if wrong else 0)
