@@ -330,9 +330,14 @@ struct bytes bytes_take_until(struct bytes *text, uint8_t separator)
 
 size_t bytes_find(struct bytes text, const char *part)
 {
-    size_t at = 0;
-    while (at < text.len && !bytes_starts_with(bytes_after(text, at), part)) at++;
-    return at;
+    if (part[0] == '\0') return 0;
+    for (size_t at = 0; at < text.len; at++) {
+        const uint8_t *first = memchr(text.ptr + at, part[0], text.len - at);
+        if (!first) break;
+        at = (size_t)(first - text.ptr);
+        if (bytes_starts_with(bytes_after(text, at), part)) return at;
+    }
+    return text.len;
 }
 
 size_t utf8_decode(struct bytes text, uint32_t *ret_point)

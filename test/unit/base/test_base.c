@@ -761,6 +761,19 @@ static void test_extending_an_array_zeroes_only_the_new_items(void **state)
     mem_free(items);
 }
 
+static void test_find_returns_the_first_match_or_the_length(void **state)
+{
+    (void)state;
+    const struct bytes text = bytes_of_text("a::b:c:b:");
+    assert_int_equal(bytes_find(text, "a:"), 0);
+    assert_int_equal(bytes_find(text, ":b:"), 2);
+    assert_int_equal(bytes_find(text, ":c:b:"), 4);
+    assert_int_equal(bytes_find(text, ":b:d"), text.len);
+    assert_int_equal(bytes_find(text, "x"), text.len);
+    assert_int_equal(bytes_find(text, ""), 0);
+    assert_int_equal(bytes_find(bytes_of(NULL, 0), "a"), 0);
+}
+
 static void test_only_hex_digits_have_a_value(void **state)
 {
     (void)state;
@@ -811,6 +824,7 @@ int main(void)
         cmocka_unit_test(test_non_canonical_decimal_is_invalid),
         cmocka_unit_test(test_number_outside_64_bits_is_out_of_range),
         cmocka_unit_test(test_extending_an_array_zeroes_only_the_new_items),
+        cmocka_unit_test(test_find_returns_the_first_match_or_the_length),
         cmocka_unit_test(test_only_hex_digits_have_a_value),
         cmocka_unit_test(test_random_is_xoshiro256),
         cmocka_unit_test(test_same_seed_gives_the_same_draws),
