@@ -42,14 +42,6 @@ const char *limit_batch_add(struct limit_batch *batch, struct bytes key, struct 
 
 /* --- The amount in use --- */
 
-/* One limit of a call. */
-struct limit_state {
-    struct command_context *context;
-    struct limit_item *item;
-    struct limit_hash hash; /* without negative counts, or buckets from a window or more ahead */
-    int64_t now_ms;         /* (6) */
-};
-
 static int64_t clamp(int128 n, int64_t max)
 {
     return n < 0 ? 0 : n > max ? max : (int64_t)n;
@@ -242,8 +234,9 @@ const char *limit_denial(const struct command_context *c, const struct limit_bat
 }
 
 /* Every answer depends on the time. But a transaction or script that has begun to write must run to its end. */
-static enum err check_batch(struct limit_state *s, struct limit_batch *batch)
+enum err command_limit_check(struct limit_state *s, struct limit_batch *batch)
 {
+    REQUIRE(s->context->is_atomic);
     batch->decisive = 0;
     if (keyspace_ttls_refused(s->context->service->keyspace) && !s->context->has_atomic_writes) return ERR_SKEWED;
     struct limit_plan plan = { 0 };
@@ -261,11 +254,11 @@ static enum err check_batch(struct limit_state *s, struct limit_batch *batch)
     return err;
 }
 
-static enum err finish_batch(struct limit_state *s, struct limit_batch *batch)
+enum err command_limit_finish(struct limit_state *s, struct limit_batch *batch)
 {
     const bool was_spending = s->context->is_spending;
     enum err err = ERR_OK;
-    s->context->is_spending = true; /* check_batch has checked the right that each cost needs */
+    s->context->is_spending = true; /* the check has covered the right that each cost needs */
     for (uint32_t i = 0; err == ERR_OK && i < batch->count; i++) {
         struct limit_item *item = &batch->items[i];
         if (s->item != item) err = read_state(s, item); /* an earlier item may have written to the same key */
@@ -290,15 +283,6 @@ lock_set command_limit_locks(const struct command_context *c, struct limit_batch
     return locks;
 }
 
-enum err command_limit_pass(struct command_context *c, struct limit_batch *batch, enum limit_pass pass)
-{
-    REQUIRE(c->is_atomic);
-    struct limit_state s = { .context = c };
-    const enum err err = pass == LIMIT_PASS_CHECK ? check_batch(&s, batch) : finish_batch(&s, batch);
-    limit_hash_release(&s.hash);
-    return err;
-}
-
 enum err command_limit(struct command_context *c, struct limit_batch *batch)
 {
     REQUIRE(batch->count > 0 && batch->count <= LIMITS_MAX);
@@ -308,8 +292,8 @@ enum err command_limit(struct command_context *c, struct limit_batch *batch)
     enum err err = has_own_section ? command_atomic_begin(c, locks, NULL, NULL) : ERR_OK;
     if (err != ERR_OK) return err;
     struct limit_state s = { .context = c };
-    err = check_batch(&s, batch);
-    if (err == ERR_OK) err = finish_batch(&s, batch);
+    err = command_limit_check(&s, batch);
+    if (err == ERR_OK) err = command_limit_finish(&s, batch);
     limit_hash_release(&s.hash);
     /* This error returns no count, so it need not wait for a commit that the full disk holds up. */
     if (err == ERR_FULL && has_own_section)

@@ -73,13 +73,21 @@ MUST_USE enum err command_limit(struct command_context *c, struct limit_batch *b
 /* Why the user's role may use limits, but not with these costs; otherwise NULL. It explains an ERR_DENIED. */
 const char *limit_denial(const struct command_context *c, const struct limit_batch *batch);
 
-/* The parts of command_limit, for a caller whose section has further conditions and writes. */
-enum limit_pass {
-    LIMIT_PASS_CHECK,  /* finds the errors, sets is_rejected, and writes nothing */
-    LIMIT_PASS_FINISH, /* counts the costs unless the batch is rejected, and sets the other results */
+/* The limit of a call that was read last. It starts as zeroes with the context; release `hash` at the end. */
+struct limit_state {
+    struct command_context *context;
+    struct limit_item *item;
+    struct limit_hash hash; /* without negative counts, or buckets from a window or more ahead */
+    int64_t now_ms;         /* (6) */
 };
+
+/* The parts of command_limit, for a caller whose section has further conditions and writes. */
 lock_set command_limit_locks(const struct command_context *c, struct limit_batch *batch);
-MUST_USE enum err command_limit_pass(struct command_context *c, struct limit_batch *batch, enum limit_pass pass);
+/* Finds the errors, sets is_rejected, and writes nothing. */
+MUST_USE enum err command_limit_check(struct limit_state *s, struct limit_batch *batch);
+/* Counts the costs unless the batch is rejected, and sets the other results. It reuses what the check has read, so the
+ * caller must not write the limits' keys in between. */
+MUST_USE enum err command_limit_finish(struct limit_state *s, struct limit_batch *batch);
 
 /* Reads each window in use in the key, with the limit of its newest bucket, which is 0 for a legacy bucket. Fails like
  * limit_hash_read. */

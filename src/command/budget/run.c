@@ -169,6 +169,7 @@ enum err run_end(struct budget_run *r)
     r->context->is_spending = false;
     command_atomic_end(r->context);
     buffer_release(&r->text);
+    limit_hash_release(&r->limit.hash);
     return r->err;
 }
 

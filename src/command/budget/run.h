@@ -36,6 +36,7 @@ struct budget_run {
     struct buffer text; /* the value that is being written; see run_text */
     struct key_room room;
     struct ledger_settings ledger; /* all zeroes unless the run writes under `strict`, or derives the due rows */
+    struct limit_state limit;      /* from usage_check to usage_finish */
 };
 
 /* How the increments of a step get their receipts, by which the cluster corrects a step that ran on two nodes. */

@@ -154,7 +154,8 @@ void usage_check(struct budget_run *r, enum usage_mode mode)
         if (mode == USAGE_RESENT || (mode == USAGE_NEW && *cost < 0)) *cost = 0;
     }
     if (mode == USAGE_GRANTED) estimates_bound_refunds(r);
-    const enum err err = r->err == ERR_OK ? command_limit_pass(r->context, &call->batch, LIMIT_PASS_CHECK) : ERR_OK;
+    r->limit = (struct limit_state){ .context = r->context };
+    const enum err err = r->err == ERR_OK ? command_limit_check(&r->limit, &call->batch) : ERR_OK;
     if (err != ERR_OK) note_key_error(r, call->batch.decisive, err);
     for (uint32_t i = 0; mode != USAGE_RESENT && i < call->meters_count && r->err == ERR_OK; i++)
         check_meter(r, i, mode);
@@ -181,7 +182,7 @@ static void record_event(struct budget_run *r, const struct named_meter *meter, 
 void usage_finish(struct budget_run *r, enum usage_mode mode, const struct step_ids *ids)
 {
     struct budget_call *call = r->call;
-    if (r->err == ERR_OK) (void)run_note(r, command_limit_pass(r->context, &call->batch, LIMIT_PASS_FINISH));
+    if (r->err == ERR_OK) (void)run_note(r, command_limit_finish(&r->limit, &call->batch));
     /* The first attempt's events may be on no peer yet. */
     if (mode == USAGE_RESENT && call->meters_count > 0) command_await_peer(r->context);
     if (mode == USAGE_RESENT || call->batch.is_rejected) return;
