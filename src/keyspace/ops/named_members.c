@@ -25,6 +25,8 @@ static enum err copy_text(struct value value, struct member_value *field, struct
 static enum err read_member(const struct open_key *o, enum key_type type, struct member_value *member,
                             struct buffer *text, uint64_t *commit)
 {
+    *member = (struct member_value){ .name = member->name };
+    if (o->collection == 0) return ERR_OK;
     struct read_result reading;
     const struct key_member m = key_member_look_up(o, type, member->name, commit, &reading);
     *member = (struct member_value){ m.name, reading.value, .exists = reading.exists, .form = reading.form };
