@@ -126,7 +126,9 @@ enum err stripe_force_expand(struct stripe *s, struct cell *c)
     const struct counter_view view = cell_decode(s, c, &room);
     struct expanded *copy = expanded_copy_of(view);
     enum err err = copy ? ERR_OK : ERR_NOMEM;
-    if (err == ERR_OK && c->pending) copy->own = (uint16_t)(view_find(view, stripe_own(s)) - view.entries);
+    /* With its own entry known, a decimal keeps its cached value through a merge, and so its fast increments. */
+    const bool has_own = c->pending || cell_is_decimal(c);
+    if (err == ERR_OK && has_own) copy->own = (uint16_t)(view_find(view, stripe_own(s)) - view.entries);
     if (err == ERR_OK && cell_is_ahead(c)) err = expanded_catch_up(s, c, &copy->entries[copy->own].entry);
     if (err != ERR_OK) {
         expanded_free(copy);

@@ -4,6 +4,7 @@
 
 #include "keyspace/gc/retire.h"
 #include "keyspace/keys/open_key.h"
+#include "keyspace/store/encoding.h"
 #include "test/unit/allocations.h"
 
 #include <stdlib.h>
@@ -140,6 +141,32 @@ static void test_decimals_are_added_in_place_between_commits(void **state)
     assert_true(reads(c, 2, decimal_format(sum, &room)));
 }
 
+static bool has_cached_decimal(struct cluster *c, uint32_t node)
+{
+    struct open_key o;
+    const struct key_member m = open_member(c, node, &o);
+    const bool is_cached = cell_get_decimal(stripe_cell(o.s, m.cell), &(decimal){ 0 });
+    key_unlock(&o);
+    return is_cached;
+}
+
+static void test_a_decimal_stays_cached_through_a_peers_increment_but_not_its_reset(void **state)
+{
+    struct cluster *c = *state;
+    assert_ok(add(c, 0, DECIMAL_ONE / 4, true));
+    cluster_sync(c);
+    assert_ok(add(c, 1, DECIMAL_ONE / 2, true));
+    assert_converges_on(c, "0.75");
+    assert_true(has_cached_decimal(c, 0));
+    assert_ok(add(c, 0, DECIMAL_ONE / 8, true));
+    assert_converges_on(c, "0.875");
+    set(c, 1, "2");
+    assert_converges_on(c, "2");
+    assert_false(has_cached_decimal(c, 0));
+    assert_ok(add(c, 0, DECIMAL_ONE / 4, true));
+    assert_converges_on(c, "2.25");
+}
+
 static void test_an_integer_increment_needs_a_whole_value(void **state)
 {
     struct cluster *c = *state;
@@ -216,6 +243,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_removal_clears_observed_increments_in_either_unit, start, finish),
         cmocka_unit_test_setup_teardown(test_decimals_add_up_exactly_in_any_order, start, finish),
         cmocka_unit_test_setup_teardown(test_decimals_are_added_in_place_between_commits, start, finish),
+        cmocka_unit_test_setup_teardown(test_a_decimal_stays_cached_through_a_peers_increment_but_not_its_reset, start,
+                                        finish),
         cmocka_unit_test_setup_teardown(test_an_integer_increment_needs_a_whole_value, start, finish),
         cmocka_unit_test_setup_teardown(test_text_hides_a_concurrent_increment_unless_it_is_a_number, start, finish),
         cmocka_unit_test_setup_teardown(test_the_last_text_wins_at_any_length, start, finish),
