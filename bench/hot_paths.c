@@ -3,9 +3,13 @@
  * cancel out in the difference between two runs. One thread, no socket, no disk. */
 #include "test/unit/resp/resp_fixture.h"
 
+#include "command/budget/call.h"
 #include "command/context.h"
 #include "command/shard_table.h"
 #include "crdt/block.h"
+#include "keyspace/format_gate.h"
+#include "keyspace/receipts/batch.h"
+#include "keyspace/receipts/retention.h"
 #include "keyspace/replica.h"
 
 #include <stdio.h>
@@ -14,6 +18,9 @@
 #define COUNTERS 4096u
 #define PIPELINE 64u
 #define FIELDS 8u /* of each hash */
+#define CUSTOMERS 512u
+#define NODES_MAX 3u
+#define ID_WINDOW_MS 600000u
 
 struct bench {
     struct resp_fixture fixture;
@@ -23,7 +30,8 @@ struct bench {
     struct buffer pipelines[COUNTERS / PIPELINE]; /* together they cover all counters */
     struct buffer out, block;
     struct batch batch;
-    uint64_t commit, seq;
+    struct id128 own;
+    uint64_t commit, seq, receipts_sent;
 };
 
 struct name {
@@ -42,15 +50,28 @@ static void make_names(const struct keyspace *k)
     }
 }
 
+static struct bench *bench_new(uint8_t node)
+{
+    struct bench *b = calloc(1, sizeof *b);
+    uint32_t replica;
+    REQUIRE(b);
+    resp_fixture_init(&b->fixture);
+    b->keyspace = b->fixture.service.keyspace;
+    b->own = b->fixture.view.replica;
+    b->own.bytes[1] += node;
+    REQUIRE(replicas_intern(b->fixture.replicas, &b->own, &replica) == ERR_OK);
+    keyspace_set_own(b->keyspace, replica);
+    return b;
+}
+
 /* Commits the changed counters, as the node thread does. */
 static void take_and_publish(struct bench *b)
 {
-    static const struct id128 own = { { 0xab, 1 } };
     struct block_writer w;
     buffer_clear(&b->block);
     b->batch.count = 0;
     block_begin(&w, &b->block,
-                &(struct block_header){ .kind = BLOCK_DELTA, .replica = own, .incarnation_id = 1, .from = b->seq });
+                &(struct block_header){ .kind = BLOCK_DELTA, .replica = b->own, .incarnation_id = 1, .from = b->seq });
     REQUIRE(keyspace_take(b->keyspace, ++b->commit, b->seq + 1, &b->batch, &w) == ERR_OK);
     b->seq += b->batch.count;
     block_end(&w, b->seq);
@@ -200,6 +221,101 @@ static void feed_limit(struct bench *b, uint32_t buckets, uint32_t count)
     feed(b, write_limit, COMMIT_EACH_PIPELINE, count);
 }
 
+/* Merges the last commit of `from`: its receipts, and then its entries. */
+static void merge_commit(struct bench *b, const struct bench *from, struct bytes receipts)
+{
+    struct block_reader reader;
+    struct bytes name;
+    struct entry e;
+    uint32_t replica;
+    if (receipts.len > 0)
+        REQUIRE(receipt_batch_merge(b->keyspace, receipts, keyspace_clock_ms(b->keyspace),
+                                    &(struct batch_extent){ 0 }) == ERR_OK);
+    REQUIRE(replicas_intern(b->fixture.replicas, &from->own, &replica) == ERR_OK);
+    REQUIRE(block_open(&reader, buffer_view(&from->block)) == ERR_OK);
+    while (block_next(&reader, b->fixture.replicas, &name, &e) == ERR_OK)
+        REQUIRE(keyspace_merge_with_images(b->keyspace, replica, keyspace_hash(b->keyspace, name), name, &e, NULL, 0,
+                                           &(cell_ref){ 0 }) == ERR_OK);
+}
+
+/* A random node runs the step, 2 ms after the last, and commits it. The others merge it. */
+static void run_step(struct bench **nodes, uint32_t count, struct budget_call *call)
+{
+    struct bench *b = nodes[random_below(&nodes[0]->fixture.random, count)];
+    struct command_context context = { .service = &b->fixture.service, .peer = &b->fixture.peer };
+    struct receipts *r = keyspace_receipts(b->keyspace);
+    for (uint32_t i = 0; i < count; i++)
+        keyspace_set_clock(nodes[i]->keyspace, keyspace_clock_us(nodes[i]->keyspace) + 2000);
+    context.is_unrestricted = true;
+    call->level = CONSISTENCY_STRICT;
+    REQUIRE(budget_call_check(&context, call) == ERR_OK && budget_call_run(&context, call) == ERR_OK);
+    budget_call_release(call);
+    take_and_publish(b);
+    buffer_clear(&b->out);
+    if (r->own[LOG_STEPS]) (void)receipt_batch_write(r, r->own[LOG_STEPS], &b->receipts_sent, &b->out);
+    for (uint32_t i = 0; i < count; i++) {
+        if (nodes[i] != b) merge_commit(nodes[i], b, buffer_view(&b->out));
+    }
+}
+
+static struct customer {
+    char budget[20], limit[20], meter[20];
+} customers[CUSTOMERS];
+
+/* The request of paid_request.py, for a random customer. */
+static void charge(struct bench **nodes, uint32_t count)
+{
+    char id[] = "0000000000000000-0000-0000-000000000";
+    const uint32_t customer = (uint32_t)random_below(&nodes[0]->fixture.random, CUSTOMERS);
+    const uint64_t number = random_u64(&nodes[0]->fixture.random);
+    hex_write(bytes_of(&number, sizeof number), id);
+    struct budget_call call = {
+        &budget_steps[BUDGET_CHARGE],
+        .arguments = { [ARGUMENT_ID] = bytes_of_text(id), [ARGUMENT_AMOUNT] = bytes_of_text("2.75") },
+        .budgets[0].name = bytes_of_text(customers[customer].budget),
+        .limits[0] = { bytes_of_text(customers[customer].limit),
+                       { .limit = bytes_of_text("10000"), .window = bytes_of_text("1d") } },
+        .meters[0] = { bytes_of_text(customers[customer].meter), .text = bytes_of_text("1200") },
+        .count = 1,
+        .limits_count = 1,
+        .meters_count = 1,
+    };
+    run_step(nodes, count, &call);
+    REQUIRE(call.state == BUDGET_IS_CHARGED);
+}
+
+static void add_customer(struct bench **nodes, uint32_t count, uint32_t customer)
+{
+    struct customer *c = &customers[customer];
+    snprintf(c->budget, sizeof c->budget, "budget:%012u", customer);
+    snprintf(c->limit, sizeof c->limit, "limit:%012u", customer);
+    snprintf(c->meter, sizeof c->meter, "tokens:%012u", customer);
+    struct budget_call call = {
+        &budget_steps[BUDGET_TOPUP],
+        .arguments = { [ARGUMENT_ID] = bytes_of_text("payment"), [ARGUMENT_AMOUNT] = bytes_of_text("1000000") },
+        .budgets[0].name = bytes_of_text(c->budget),
+        .count = 1,
+    };
+    run_step(nodes, count, &call);
+}
+
+/* A request is so long that the paths count a tenth of one as an operation, which keeps the test short. */
+static void paid_requests(uint32_t nodes_count, uint32_t count)
+{
+    struct bench *nodes[NODES_MAX];
+    for (uint8_t i = 0; i < nodes_count; i++) {
+        nodes[i] = bench_new(i);
+        struct keyspace *k = nodes[i]->keyspace;
+        keyspace_receipts(k)->own_writer = nodes[i]->own;
+        keyspace_receipts(k)->own_incarnation_id = i + 1u;
+        keyspace_limit_ids(k, ID_WINDOW_MS, ID_MEMORY_DEFAULT);
+        keyspace_support_format_8(k, true);
+        keyspace_end_recovery(k);
+    }
+    for (uint32_t i = 0; i < CUSTOMERS; i++) add_customer(nodes, nodes_count, i);
+    for (uint32_t i = 0; i < count; i++) charge(nodes, nodes_count);
+}
+
 /* False if the path is unknown. */
 static bool run(struct bench *b, const char *path, uint32_t count)
 {
@@ -233,6 +349,10 @@ static bool run(struct bench *b, const char *path, uint32_t count)
         merge(b, make_increment, count);
     else if (strcmp(path, "join-expire") == 0)
         merge(b, make_increment_with_ttl, count);
+    else if (strcmp(path, "paid-commit-tenth") == 0)
+        paid_requests(1, count / 10);
+    else if (strcmp(path, "paid-replicated-tenth") == 0)
+        paid_requests(NODES_MAX, count / 10);
     else
         return false;
     return true;
@@ -240,13 +360,11 @@ static bool run(struct bench *b, const char *path, uint32_t count)
 
 int main(int argc, char **argv)
 {
-    struct bench *b = calloc(1, sizeof *b);
-    if (argc != 3 || !b) {
+    if (argc != 3) {
         fputs("usage: hot_paths PATH COUNT, with a path from bench/instructions.txt\n", stderr);
         return 2;
     }
-    resp_fixture_init(&b->fixture);
-    b->keyspace = b->fixture.service.keyspace;
+    struct bench *b = bench_new(0);
     load_sample(b);
     b->session = resp_session_new(&b->fixture.service, &b->fixture.peer);
     REQUIRE(b->session);
