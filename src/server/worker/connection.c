@@ -45,6 +45,7 @@ static const struct refusal tls_required = {
 
 static void session_free(struct connection *c)
 {
+    (void)task_hand_off(); /* the session may hold much memory, or have work to finish */
     connection_cancel_backlog_wait(c);
     if (c->protocol == PROTOCOL_RESP) resp_session_free(c->session.resp);
     if (c->protocol == PROTOCOL_HTTP) http_session_free(c->session.http);

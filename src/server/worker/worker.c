@@ -61,6 +61,7 @@ struct worker {
     uint64_t dispatch_ms;               /* when the dispatchers are due */
     uint64_t announced;                 /* the last feed change that this worker has announced */
     uint64_t iteration_bytes;           /* fed and committed in this loop iteration */
+    uint64_t pause_ends_us;             /* see may_await_sync; 0: input is read */
     uint64_t busy_us;                   /* not yet reported to the balance */
     uint64_t counted_until_us;          /* earlier time is in busy_us */
     struct random random;
@@ -216,8 +217,8 @@ static void arm_dispatchers(struct worker *w)
 }
 
 /* If no reply was sent in this iteration, all active clients wait for the disk. If that is fast, the worker reads no
- * input until the sync ends: what arrives meanwhile then shares one commit, which saves syncs and wake-ups. A slow or
- * hung sync delays other clients only briefly. */
+ * input until they are answered: what arrives meanwhile then shares one commit, which saves syncs and wake-ups. A slow
+ * or hung sync delays other clients only briefly. */
 static bool may_await_sync(const struct worker *w)
 {
     const bool is_quick = atomic_load_explicit(&w->server->watermark.is_quick, memory_order_relaxed);
@@ -232,6 +233,7 @@ static void commit_fed(struct worker *w, bool is_iteration_over)
     struct connections *set = &w->connections;
     const bool is_small = set->fed_bytes <= INLINE_COMMIT_BYTES_MAX;
     const bool may_pause = is_iteration_over && may_await_sync(w);
+    w->pause_ends_us = 0;
     w->iteration_bytes += set->fed_bytes;
     set->fed_bytes = 0;
     if (is_iteration_over) {
@@ -249,10 +251,8 @@ static void commit_fed(struct worker *w, bool is_iteration_over)
     const uint64_t wanted = watermark_unregister(w->waiter);
     w->waits.needs_step = false; /* the commit is that step */
     node_loop_commit(w->server->node_loop);
-    if (!watermark_rearm(&w->server->watermark, w->waiter, wanted))
-        send_replies(w);
-    else if (may_pause && wanted != WATERMARK_NONE)
-        loop_task_pause(&w->task, clock_us() + WATERMARK_QUICK_US);
+    if (!watermark_rearm(&w->server->watermark, w->waiter, wanted)) send_replies(w);
+    if (may_pause) w->pause_ends_us = clock_us() + WATERMARK_QUICK_US;
 }
 
 /* In a long iteration, replies to the first clients while later ones are still being served. */
@@ -299,6 +299,9 @@ static void on_idle(void *context)
     expedite_reads(w);
     arm_dispatchers(w);
     drain_check(w);
+    if (LIST_EMPTY(&w->connections.waiting) || (w->pause_ends_us > 0 && clock_us() >= w->pause_ends_us))
+        w->pause_ends_us = 0;
+    if (w->pause_ends_us > 0) loop_task_pause(&w->task, w->pause_ends_us);
     if (!was_fed) return;
     if (feed_is_on(feed) && feed_last(feed) != w->announced) {
         w->announced = feed_last(feed); /* a read may have expired a counter */
