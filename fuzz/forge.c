@@ -468,16 +468,17 @@ static void forge_vote(struct random *r, struct buffer *out)
 
 static void forge_forward(struct random *r, struct buffer *out)
 {
-    const enum forward_message kind = (enum forward_message)(1 + random_below(r, FORWARD_DECLINED));
+    const enum forward_message kind = (enum forward_message)(1 + random_below(r, FORWARD_VOTED));
     buffer_u8(out, (uint8_t)kind);
     if (kind == FORWARD_OFFER) return;
-    if (kind == FORWARD_PERMIT) {
+    if (kind == FORWARD_RESULTS || kind == FORWARD_DECLINED) {
+        forge_frontier(r, out);
+    } else {
         buffer_u64(out, forge_seq(r));
         buffer_u64(out, forge_proposal_number(r));
-        buffer_u64(out, random_below(r, 3));
-    } else {
-        forge_frontier(r, out);
     }
+    if (kind == FORWARD_VOTED) return;
+    if (kind == FORWARD_PERMIT) buffer_u64(out, random_below(r, 3));
     for (uint64_t left = random_below(r, 3); left > 0; left--) {
         buffer_u64(out, random_below(r, 3));
         if (kind == FORWARD_PERMIT)

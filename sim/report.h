@@ -62,7 +62,7 @@
 enum fault { FAULT_LIST(X) FAULT_COUNT };
 #undef X
 
-#define SCENARIOS_MAX 288u
+#define SCENARIOS_MAX 320u
 
 /* A ring of the latest trace events, printed after a failure. */
 #define TRACE_RING_RECORDS 64u

@@ -40,6 +40,24 @@ FAULTS = tuple(Mutant(*fields, scenario="SIM-90f") for fields in (
      "buffer_u8(out, (uint8_t)call->refused_by);", "buffer_u8(out, 0);"),
 ))
 
+EARLY_RESULTS = tuple(Mutant(*fields, scenario="SIM-90k") for fields in (
+    ("origin_awaits_runner", "an origin that is a quorum with its runner replies by itself", RUNNER,
+     "l->options & OPTION_EARLY_RESULTS &&", "l->options & OPTION_EARLY_RESULTS && n->failed &&"),
+    ("proposal_is_runners_vote", "... once the runner's vote is on disk", RUNNER,
+     "|| !proposer_has_voted(n)) continue;", ") continue;"),
+    ("origins_vote_not_synced", "... and its own", "src/node/strict/voter.c",
+     "n->commits.synced >= link->verdict_append;", "n->commits.written >= link->verdict_append;"),
+    ("any_pair_is_quorum", "... but not on five nodes", "src/node/strict/vote_quorum.c",
+     "    return vote_quorum_is_met(count);", "    return count.intact == 2;"),
+    ("early_reply_precedes_merge", "... and it merges the writes first", "src/node/strict/frontier.c",
+     "if (writes->bytes && extend(", "if (writes->bytes && n->failed && extend("),
+    ("fresh_misses_early_reply", "a read barrier awaits a turn that an origin may have acknowledged",
+     "src/node/replication/barrier.c", "kind == BARRIER_READ && n->barrier->is_proposal_disclosed;", "false;"),
+    ("exact_misses_early_reply", "... and so does the lock, if the runner undoes that turn", "src/node/strict/turns.c",
+     "    if (!barrier_is_proposal_disclosed(n)) (void)leave_lock(n);",
+     "    barrier_proposal_ended(n);\n    (void)leave_lock(n);"),
+))
+
 AVAILABILITY = tuple(Mutant(*fields, scenario="SIM-90d") for fields in (
     ("late_step_not_recalled", "the origin recalls a step that is late", ORIGIN,
      "#define LATE_PERIODS 2u", "#define LATE_PERIODS 40u"),
@@ -76,4 +94,4 @@ REPLAYS = tuple(Mutant(*fields, scenario="SIM-90p") for fields in (
      "if (call->is_replayed || action", "if (action"),
 ))
 
-FORWARDING_MUTANTS = FAULTS + REPLAYS + AVAILABILITY + COSTS
+FORWARDING_MUTANTS = FAULTS + REPLAYS + EARLY_RESULTS + AVAILABILITY + COSTS

@@ -465,3 +465,134 @@ void scenario_recalled_pipelines(uint64_t seed, struct tally *tally)
     (void)await_runner(a);
     availability_finish(a);
 }
+
+/* --- Results that come with the proposal --- */
+
+#define HELD_VOTES_MS 90u /* an origin recalls its steps a little later */
+#define EARLY_ROUNDS 9u
+
+/* A turn whose runner hears no vote, and for which only the origin has a fast disk. */
+struct held_turn {
+    uint32_t runner, origin, other;
+    struct id128 replica; /* the runner's */
+    uint64_t seq;         /* of the turn's last write */
+};
+
+static void count_reply(struct strict_clients *c, uint32_t node, uint64_t sent_ms, const enum strict_reply *reply)
+{
+    (void)sent_ms;
+    ((struct forwarding *)c)->latencies[node].replies += reply && *reply == REPLY_ACKNOWLEDGED;
+}
+
+static bool holds_turn(struct sim *s, uint32_t node, const struct held_turn *turn)
+{
+    const struct replicas *replicas = sim_node(s, node)->replicas;
+    const uint32_t replica = replicas_find(replicas, &turn->replica);
+    return replica != REPLICA_NONE && replicas_version(replicas, replica)->known >= turn->seq;
+}
+
+/* Returns whether the origin has replied by itself. One of the two disks is slower, so that the other's vote comes
+ * first. */
+static bool hold_turn(struct forwarding *f, struct held_turn *turn)
+{
+    struct availability *a = &f->cluster;
+    struct sim *s = a->sim;
+    a->clients.idle_nodes = 0;
+    for (uint32_t i = 0; i < s->options.nodes; i++) sim_slow_disk(s, i, 0);
+    turn->runner = await_runner(a);
+    turn->origin = draw_other(s, turn->runner);
+    a->clients.idle_nodes = ~(1u << turn->runner | 1u << turn->origin);
+    availability_serve(a, HELD_VOTES_MS);
+    await_copy(a);
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        if (i == turn->runner || i == turn->origin) continue;
+        sim_slow_disk(s, i, 2 * HELD_VOTES_MS);
+        turn->other = i;
+    }
+    sim_slow_disk(s, sim_random(s, 1) == 0 ? turn->runner : turn->origin, SYNC_MS);
+    delay(s, turn->origin, turn->runner, HELD_VOTES_MS, HELD_VOTES_MS);
+    const struct node *runner = sim_node(s, turn->runner);
+    turn->replica = *replicas_id(runner->replicas, runner->own);
+    for (uint32_t ms = 0; ms < HELD_VOTES_MS / 2; ms++) {
+        const uint64_t replies = f->latencies[turn->origin].replies;
+        availability_serve(a, 1);
+        turn->seq = runner->own_seq + runner->commits.proposed;
+        const bool has_replied = f->latencies[turn->origin].replies > replies;
+        if (has_replied && runner->commits.proposed > 0 && holds_turn(s, turn->origin, turn)) return true;
+    }
+    return false;
+}
+
+/* `frozen_ms`: the runner stays paused for that long after the read is sent. */
+static void expect_visible(struct availability *a, const struct held_turn *turn, uint32_t node, enum consistency level,
+                           uint32_t frozen_ms)
+{
+    struct sim *s = a->sim;
+    struct sim_session session = { 0 };
+    sim_session_open(&session, s, node);
+    (void)sim_session_send(&session, (struct request_profile){ .level = level, .use = USES_ALL_VALUES });
+    for (uint32_t ms = 0; sim_session_poll(&session) == ADMIT_WAIT; ms++) {
+        scenario_expect(s, ms < RECOVERY_MS, "a read of a lower level is admitted");
+        if (frozen_ms > 0 && ms == frozen_ms) sim_resume(s, turn->runner);
+        availability_serve(a, 1);
+    }
+    scenario_expect(s, holds_turn(s, node, turn), "a read under fresh or exact sees an acknowledged step");
+    sim_session_end_feed(&session);
+    sim_session_close(&session);
+    if (sim_machine(s, turn->runner)->paused) sim_resume(s, turn->runner);
+}
+
+static void read_at_once(struct forwarding *f, const struct held_turn *turn)
+{
+    struct sim *s = f->cluster.sim;
+    const uint32_t node = sim_random(s, 3) == 0 ? turn->runner : turn->other;
+    expect_visible(&f->cluster, turn, node, sim_random(s, 3) == 0 ? CONSISTENCY_EXACT : CONSISTENCY_FRESH, 0);
+}
+
+/* The runner wakes just after its vote has timed out, and undoes the writes. The read has just asked for the lock. */
+static void read_after_abort(struct forwarding *f, const struct held_turn *turn)
+{
+    struct sim *s = f->cluster.sim;
+    const uint32_t timeout = (uint32_t)timeout_ms(sim_node(s, turn->runner), TIMEOUT_VOTE), early_ms = 60;
+    sim_pause(s, turn->runner);
+    for (uint32_t i = 0; i < s->options.nodes; i++) sim_slow_disk(s, i, i == turn->runner ? SYNC_MS : 0);
+    availability_serve(&f->cluster, timeout - early_ms);
+    expect_visible(&f->cluster, turn, turn->other, CONSISTENCY_EXACT, early_ms + sim_random(s, early_ms));
+}
+
+/* All lose what they have not synced. A majority without the runner or without the origin then goes on. */
+static void lose_power(struct forwarding *f, const struct held_turn *turn)
+{
+    struct sim *s = f->cluster.sim;
+    const uint32_t absent = sim_machine(s, turn->runner)->extra_sync_ms > 0 ? turn->origin : turn->runner;
+    for (uint32_t i = 0; i < s->options.nodes; i++) sim_slow_disk(s, i, 0);
+    f->cluster.clients.idle_nodes = 0;
+    cut_all_power(&f->cluster, absent, 4 * SETTLING_MS);
+}
+
+void scenario_early_results(uint64_t seed, struct tally *tally)
+{
+    static void (*const sequels[])(struct forwarding *, const struct held_turn *) = {
+        read_at_once,
+        read_after_abort,
+        lose_power,
+    };
+    struct forwarding f = { 0 };
+    start_measured(&f, seed, 0, tally);
+    f.cluster.clients.observe = count_reply;
+    struct sim *s = f.cluster.sim;
+    const bool is_pair_a_quorum = s->options.nodes == 3;
+    for (uint32_t tries = 0, rounds = 0; rounds < EARLY_ROUNDS; tries++) {
+        struct held_turn turn = { 0 };
+        scenario_expect(s, tries < FAULTS_MAX, "an origin replies although its runner hears no vote");
+        const bool has_replied = hold_turn(&f, &turn);
+        scenario_expect(s, is_pair_a_quorum || !has_replied, "two of five nodes decide nothing");
+        f.cluster.clients.idle_nodes = UINT32_MAX;
+        if (has_replied) sequels[rounds % 3](&f, &turn);
+        rounds += has_replied || !is_pair_a_quorum;
+    }
+    f.cluster.clients.idle_nodes = 0;
+    for (uint32_t i = 0; i < s->options.nodes; i++) sim_slow_disk(s, i, 0);
+    (void)await_runner(&f.cluster);
+    availability_finish(&f.cluster);
+}

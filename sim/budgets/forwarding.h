@@ -11,7 +11,10 @@ void scenario_forwarding_costs(uint64_t seed, struct tally *tally);
 /* Late and lost messages, crashes and power losses in quick succession, while steps are being forwarded. Each run
  * must have steps that are returned, recalled and left unconfirmed. */
 void scenario_forwarding_faults(uint64_t seed, struct tally *tally);
-/* The same with a consumer of the ledger. */
+/* On three nodes, an origin replies before its runner knows the outcome. Reads of the other levels see that step, and
+ * it survives the runner's abort and a power loss. */
+void scenario_early_results(uint64_t seed, struct tally *tally);
+/* scenario_forwarding_faults with a consumer of the ledger. */
 void scenario_ledger_with_forwarding(uint64_t seed, struct tally *tally);
 /* Streamed steps and reads share the runner's turns, and wait no longer than single steps. */
 void scenario_pipeline_costs(uint64_t seed, struct tally *tally);

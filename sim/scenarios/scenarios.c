@@ -351,6 +351,7 @@ static const struct scenario scenarios[] = {
     { "SIM-90e", "... share one runner's turns of one sync each, also beside a slow disk", scenario_forwarding_costs },
     { "SIM-90f", "... never run after their answer, and survive a power loss of all nodes",
       scenario_forwarding_faults },
+    { "SIM-90k", "... and hold once their origin has learned the outcome by itself", scenario_early_results },
     { "SIM-90g", "refunds, revocations, replaced plans and deletions follow the reference", scenario_budget_reversals },
     { "SIM-90h", "an incomplete replica keeps only its own records of requests in memory", scenario_pinned_records },
     { "SIM-90i", "plans and purchases follow a payment provider's late and repeated webhooks", scenario_subscriptions },

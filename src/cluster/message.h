@@ -119,6 +119,7 @@ bool range_item_next(struct reader *items, struct range_item *ret_item);
 #define OPTION_CLOCK_PROVISIONAL (1u << 28) /* it has just restarted (node/peers/timekeeper.h) */
 /* It has acknowledged events that no peer of its region has confirmed. */
 #define OPTION_UNREPLICATED_EVENTS (UINT64_C(1) << 32)
+#define OPTION_EARLY_RESULTS (UINT64_C(1) << 33) /* it takes types 5 and 6 of FRAME_FORWARD */
 /* Every release since 0.9.0 sends these bits in every state, and a peer without them is refused. The unnamed ones
  * have no other meaning. */
 #define OPTIONS_REQUIRED (256u | 512u | 8192u | 65536u | 131072u | 262144u | 524288u | 1u << 24)

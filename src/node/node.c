@@ -377,6 +377,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     step_sync_step(n);
     origin_step(n);
     voter_step(n);
+    origin_learn(n);
     demand = turns_seal(n, demand);
     begin_append(n, demand);
     drain_handover_step(n, timed);

@@ -69,6 +69,7 @@ static void link_free(struct peer_link *l)
     receipt_link_release(&l->receipts);
     peering_link_release(&l->peering);
     vote_link_release(&l->votes);
+    origin_link_release(&l->origin);
     runner_link_release(&l->runner);
     unsynced_link_release(&l->unsynced);
     buffer_release(&l->tunnel.input);

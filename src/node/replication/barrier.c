@@ -12,6 +12,7 @@ struct barrier {
     struct barrier_rounds rounds;
     uint64_t polls;
     bool has_lock_request; /* a peer has sent one since the start */
+    bool is_proposal_disclosed;
 };
 
 struct barrier_rounds *node_barrier_rounds(const struct node *n)
@@ -37,6 +38,7 @@ static void take_request(struct node *n, struct peer_link *l, enum barrier_kind 
 {
     struct barrier_incoming *in = &l->barrier.in[kind];
     *in = (struct barrier_incoming){ .round = round, .seq = n->own_seq };
+    in->awaits_proposal = kind == BARRIER_READ && n->barrier->is_proposal_disclosed;
     if (kind == BARRIER_POLL) {
         in->append = n->commits.appended + (keyspace_is_dirty(n->keyspace) || staging_blocks(n)->count > 0);
         in->awaits_proposal = keyspace_is_proposing(n->keyspace);
@@ -47,13 +49,25 @@ static void take_request(struct node *n, struct peer_link *l, enum barrier_kind 
     }
 }
 
+void barrier_proposal_disclosed(struct node *n)
+{
+    n->barrier->is_proposal_disclosed = true;
+}
+
+bool barrier_is_proposal_disclosed(const struct node *n)
+{
+    return n->barrier->is_proposal_disclosed;
+}
+
 void barrier_proposal_ended(struct node *n)
 {
+    n->barrier->is_proposal_disclosed = false;
     FOR_EACH_PEER (n, l) {
-        const struct barrier_incoming *in = &l->barrier.in[BARRIER_POLL];
-        if (!in->awaits_proposal) continue;
-        take_request(n, l, BARRIER_POLL, in->round);
-        n->wake.pump_ms = 0;
+        for (enum barrier_kind kind = 0; kind < BARRIER_KINDS; kind++) {
+            if (!l->barrier.in[kind].awaits_proposal) continue;
+            take_request(n, l, kind, l->barrier.in[kind].round);
+            n->wake.pump_ms = 0;
+        }
     }
 }
 
@@ -151,7 +165,7 @@ void barrier_reply(struct node *n, struct peer_link *l)
     for (enum barrier_kind kind = 0; kind < BARRIER_KINDS; kind++) {
         struct barrier_incoming *in = &l->barrier.in[kind];
         if (in->round == 0 || l->cursor < in->seq || n->commits.published < in->append) continue;
-        if (kind == BARRIER_POLL && (in->awaits_proposal || commits_finished(&n->commits) < in->append)) continue;
+        if (in->awaits_proposal || (kind == BARRIER_POLL && commits_finished(&n->commits) < in->append)) continue;
         if (kind != BARRIER_READ) sync_send_digest(n, l, REPLICA_NONE);
         send_message(n, l, BARRIER_REPLY, kind, in->round);
         in->round = 0;

@@ -6,7 +6,8 @@
  * each kind, a link carries one request at a time.
  *
  *  (1) A peer replies once it has published and sent every entry that it had committed when the request arrived.
- *      That includes all writes that it had acknowledged, in any durability mode.
+ *      That includes all writes that it had acknowledged, in any durability mode. If another node may have
+ *      acknowledged the writes of its strict turn (strict/runner.h), it first ends that turn.
  *  (2) It replies only directly after its newest entry, because a delta omits entries superseded beyond its end.
  *  (3) A reply counts once the entries before it are merged here. If this node has dropped some, as with a full disk,
  *      their retransmission does not satisfy (2), so it asks again after merging that.
@@ -47,7 +48,7 @@ struct barrier_outgoing {
 struct barrier_incoming {
     uint64_t round;       /* 0: none */
     uint64_t seq, append; /* to be published before the reply; for a poll, synced */
-    bool awaits_proposal; /* rule (5) */
+    bool awaits_proposal; /* rules (1) and (5) */
 };
 
 /* Of this node, on one link. Until the last state has ended, it ignores the peer's withdrawals, which may have crossed
@@ -80,7 +81,10 @@ void barrier_receive(struct node *n, struct peer_link *l, struct bytes body);
 bool barrier_has_lock_request(const struct node *n);
 /* Sends the replies that are due. Call when the peer has been sent all of this node's entries. */
 void barrier_reply(struct node *n, struct peer_link *l);
-/* The writes of this node's strict turn have been published or undone. */
+/* From now on, another node may acknowledge the writes of this node's strict turn. */
+void barrier_proposal_disclosed(struct node *n);
+bool barrier_is_proposal_disclosed(const struct node *n);
+/* Those writes have been published or undone. */
 void barrier_proposal_ended(struct node *n);
 
 /* The peer is waiting, so entries for it are not held back for batching. */

@@ -35,6 +35,11 @@ bool lock_has_holders(const struct node *n)
     return atomic_load(&n->lock->shared.turns.holders) > 0;
 }
 
+void lock_expire(struct node *n)
+{
+    atomic_store(&n->lock->shared.valid_until_ms, 0);
+}
+
 static bool competes(const struct node *n)
 {
     return lock_role(n) == ROLE_COMPETES;

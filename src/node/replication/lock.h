@@ -35,6 +35,8 @@
 
 /* Call after catch_up_step. */
 void lock_step(struct node *n);
+/* Call when the links have closed, if clients may run before the next lock_step. */
+void lock_expire(struct node *n);
 bool lock_has_holders(const struct node *n);
 /* Whether the node holds it without a recent reply from some member of the region. */
 bool lock_lacks_member(const struct node *n);

@@ -89,7 +89,7 @@ void sync_send_options(struct node *n, struct peer_link *l)
     const bool is_on_probation = l->stage == LINK_ESTABLISHED && !link_is_present(n, l);
     struct buffer body = { 0 };
     options_put(&body, OPTIONS_REQUIRED | format_options(n) | bootstrap_options(n) | timekeeper_options(n) |
-                           event_status_options(n) |
+                           event_status_options(n) | OPTION_EARLY_RESULTS |
                            (n->config.gc_enabled ? OPTION_GC | OPTION_STRICT | OPTION_PAXOS | OPTION_VOTERS : 0) |
                            (n->leave != LEAVE_NONE ? OPTION_LEAVING : OPTION_UNSYNCED) |
                            (n->config.is_diskless ? OPTION_DISKLESS : 0) |

@@ -3,6 +3,7 @@
 
 #include "node/context.h"
 #include "node/peers/region.h"
+#include "node/strict/writes.h"
 
 static bool extend(struct node *n, struct frontier *f, uint32_t count)
 {
@@ -47,6 +48,15 @@ void frontier_extend_to(struct node *n, struct frontier *f, uint32_t replica, ui
 {
     const uint64_t writer = incarnations_writer_at(replicas_history(n->replicas, replica), seq);
     if (extend(n, f, replica + 1)) raise_position(&f->positions[replica], (struct position){ seq, seq, writer });
+}
+
+void frontier_of_value(struct node *n, struct frontier *f, const struct frontier *floor, const struct writes *writes)
+{
+    frontier_release(f);
+    frontier_raise(n, f, floor);
+    const struct block_header *last = &writes->header;
+    if (writes->bytes && extend(n, f, writes->replica + 1))
+        raise_position(&f->positions[writes->replica], (struct position){ last->to, last->to, last->incarnation_id });
 }
 
 /* --- Comparing --- */

@@ -9,6 +9,8 @@
 
 #include "node/part.h"
 
+struct writes;
+
 struct position {
     uint64_t known, complete, incarnation_id; /* as in struct replica_version */
 };
@@ -30,6 +32,8 @@ void frontier_capture(struct node *n, struct frontier *f);
 void frontier_raise(struct node *n, struct frontier *f, const struct frontier *to);
 /* The same for one replica, of which the node holds all entries up to `seq`. */
 void frontier_extend_to(struct node *n, struct frontier *f, uint32_t replica, uint64_t seq);
+/* Sets it to a floor that the node holds, and the writes, which may be none. */
+void frontier_of_value(struct node *n, struct frontier *f, const struct frontier *floor, const struct writes *writes);
 
 /* Whether this node's versions are at least those of f. */
 bool frontier_is_reached(const struct node *n, const struct frontier *f);

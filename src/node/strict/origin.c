@@ -3,8 +3,10 @@
 
 #include "node/context.h"
 #include "node/replication/early_release.h"
+#include "node/replication/gossip.h"
 #include "node/strict/runner.h"
 #include "node/strict/turns.h"
+#include "node/strict/vote_quorum.h"
 #include "node/strict/voter.h"
 
 #define LATE_PERIODS 2u             /* a recall is always safe, and the node's own turn may need most of a second */
@@ -87,6 +89,7 @@ static void send_step(struct node *n, struct peer_link *l, uint32_t index)
     node_send_body(n, l, FRAME_FORWARD, &body);
     vote_link_expedite(n, l, seq);
     n->origin->link = step->link = l->id;
+    l->origin.last_step = step->shared->number;
     l->origin.unanswered++;
 }
 
@@ -119,26 +122,62 @@ static void route_steps(struct node *n, struct peer_link *runner)
 
 /* --- Receiving --- */
 
-/* Results of recalled steps are ignored. False: the message is malformed. */
-static bool read_results(struct node *n, struct peer_link *l, struct reader *r, struct frontier *floor)
+struct step_result {
+    uint64_t number;
+    uint8_t state;
+    struct bytes result;
+};
+
+static bool read_result(struct reader *r, struct step_result *ret_result)
+{
+    ret_result->number = reader_u64(r);
+    ret_result->state = reader_u8(r);
+    ret_result->result = reader_string(r, FORWARD_STEP_BYTES_MAX);
+    return !r->failed && ret_result->state >= FORWARD_ANSWERED && ret_result->state <= FORWARD_UNKNOWN;
+}
+
+/* Results of recalled steps are ignored, and so is the second result of a step, by rule (7). False: they are
+ * malformed. */
+static bool take_results(struct node *n, struct peer_link *l, struct reader *r, struct frontier *floor)
 {
     struct origin *o = n->origin;
-    if (!frontier_read(n, r, floor)) return false;
-    while (reader_left(r) > 0) {
-        const uint64_t number = reader_u64(r);
-        const uint8_t state = reader_u8(r);
-        const struct bytes result = reader_string(r, FORWARD_STEP_BYTES_MAX);
-        if (r->failed || state < FORWARD_ANSWERED || state > FORWARD_UNKNOWN) return false;
-        if (number <= o->ended) continue;
-        struct open_step *step = number - o->ended <= o->count ? &o->steps[number - o->ended - 1] : NULL;
-        if (!step || step->link != l->id || step->shared->state != FORWARD_OPEN) return false;
-        buffer_bytes(&step->shared->result, result);
+    for (struct step_result got; reader_left(r) > 0;) {
+        if (!read_result(r, &got)) return false;
+        if (got.number <= o->ended) continue;
+        struct open_step *step = got.number - o->ended <= o->count ? &o->steps[got.number - o->ended - 1] : NULL;
+        if (!step || step->link != l->id) return false;
+        if (step->shared->state != FORWARD_OPEN && got.number <= l->origin.early.last_step) continue;
+        if (step->shared->state != FORWARD_OPEN) return false;
+        buffer_bytes(&step->shared->result, got.result);
         if (step->shared->result.failed) continue; /* it stays open, so it is recalled together with its followers */
-        step->shared->state = state;
-        if (state != FORWARD_ANSWERED) break_pipelines(o, number);
+        step->shared->state = got.state;
+        if (got.state != FORWARD_ANSWERED) break_pipelines(o, got.number);
         step->floor = *floor;
         *floor = (struct frontier){ 0 };
         l->origin.unanswered--;
+    }
+    return true;
+}
+
+static bool read_early(struct node *n, struct peer_link *l, struct reader *r, enum forward_message kind)
+{
+    struct early_results *early = &l->origin.early;
+    struct vote_id id;
+    id.electorate = reader_u64(r);
+    id.number = reader_u64(r);
+    if (kind == FORWARD_VOTED) {
+        const bool is_current = early->id.electorate == id.electorate && early->id.number == id.number;
+        if (is_current && early->stage == EARLY_PROPOSED) early->stage = EARLY_VOTED;
+        return true;
+    }
+    early->stage = EARLY_PROPOSED;
+    early->id = id;
+    buffer_clear(&early->results);
+    buffer_bytes(&early->results, reader_bytes(r, reader_left(r)));
+    node_fail(n, buffer_end(&early->results));
+    struct reader results = reader_of(buffer_view(&early->results));
+    for (struct step_result got; reader_left(&results) > 0; early->last_step = got.number) {
+        if (!read_result(&results, &got)) return false;
     }
     return true;
 }
@@ -152,7 +191,9 @@ void forward_receive(struct node *n, struct peer_link *l, struct bytes body)
     if (kind == FORWARD_OFFER)
         n->origin->offers_until_ms = l->origin.offer_until_ms = n->now_ms + timeout_ms(n, TIMEOUT_OFFER);
     if (kind == FORWARD_PERMIT) is_valid = runner_receive(n, l, &r);
-    if (kind == FORWARD_RESULTS || kind == FORWARD_DECLINED) is_valid = read_results(n, l, &r, &floor);
+    if (kind == FORWARD_RESULTS || kind == FORWARD_DECLINED)
+        is_valid = frontier_read(n, &r, &floor) && take_results(n, l, &r, &floor);
+    if (kind == FORWARD_PROPOSED || kind == FORWARD_VOTED) is_valid = read_early(n, l, &r, kind);
     if (kind == FORWARD_DECLINED) avoid(n, l);
     frontier_release(&floor);
     if (!is_valid || reader_end(&r) != ERR_OK) link_broken(n, l, "malformed message about forwarded steps");
@@ -218,6 +259,18 @@ static void recall(struct node *n)
     }
 }
 
+/* Steps whose results have come with a proposal need no further permit. */
+static bool awaits_turn(const struct peer_link *l)
+{
+    return l->origin.unanswered > 0 && l->origin.last_step > l->origin.early.last_step;
+}
+
+static void tell_workers(struct node *n)
+{
+    atomic_store(&gate_of(n)->broken, n->origin->broken);
+    atomic_store(&gate_of(n)->ended, n->origin->ended);
+}
+
 void origin_step(struct node *n)
 {
     struct origin *o = n->origin;
@@ -229,11 +282,34 @@ void origin_step(struct node *n)
     route_steps(n, runner);
     end_steps(n);
     FOR_EACH_PEER (n, l) {
-        if (l->origin.unanswered > 0 && l->origin.permit.number != voter_latest_proposal(n).number) send_permit(n, l);
+        if (awaits_turn(l) && l->origin.permit.number != voter_latest_proposal(n).number) send_permit(n, l);
     }
     atomic_store(&gate_of(n)->offer_until_ms, runner ? runner->origin.offer_until_ms : 0);
-    atomic_store(&gate_of(n)->broken, o->broken);
-    atomic_store(&gate_of(n)->ended, o->ended);
+    tell_workers(n);
+}
+
+/* The writes take the path of a block from their owner, whose own copy is then a duplicate. */
+static void take_chosen(struct node *n, struct peer_link *l)
+{
+    const struct acceptor_state *value = acceptor_state(n);
+    struct reader results = reader_of(buffer_view(&l->origin.early.results));
+    struct frontier floor = { 0 };
+    frontier_of_value(n, &floor, &value->floor, &value->writes);
+    if (!take_results(n, l, &results, &floor)) link_broken(n, l, "malformed message about forwarded steps");
+    frontier_release(&floor);
+    l->origin.early.stage = EARLY_NONE;
+    for (struct reader r = reader_of(writes_view(&value->writes)); reader_left(&r) > 0 && l->stage == LINK_ESTABLISHED;)
+        gossip_block(n, l, writes_next_block(&r));
+}
+
+void origin_learn(struct node *n)
+{
+    struct peer_link *l = origin_awaited_link(n);
+    if (!l || l->origin.early.stage != EARLY_VOTED || l->origin.early.last_step <= n->origin->ended) return;
+    if (!voter_has_accepted(n, l, l->origin.early.id) || !vote_quorum_is_pair(n, l)) return;
+    take_chosen(n, l);
+    end_steps(n);
+    tell_workers(n);
 }
 
 uint64_t origin_wake_at_ms(const struct node *n)

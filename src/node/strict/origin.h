@@ -13,7 +13,8 @@
  *      then avoids that peer for a while.
  *  (6) A follower is sent only on the link of its pipeline's earlier steps, and only if none of them is known to have
  *      been returned or recalled. The node does not track single pipelines: each such event ends all that have begun.
- */
+ *  (7) If this node and the runner are a quorum, the results come with the proposal. They hold once both votes are on
+ *      disk. The node then merges the writes that it has accepted, and ignores the runner's later report. */
 #ifndef QUIPU_NODE_STRICT_ORIGIN_H
 #define QUIPU_NODE_STRICT_ORIGIN_H
 
@@ -23,6 +24,8 @@
 void forward_receive(struct node *n, struct peer_link *l, struct bytes body);
 /* Call before voter_step, so that a permit reaches the runner before the vote that ends its round. */
 void origin_step(struct node *n);
+/* Rule (7). Call after voter_step, and before the step's append begins. */
+void origin_learn(struct node *n);
 uint64_t origin_wake_at_ms(const struct node *n);
 /* The link of the oldest open step, or NULL. */
 struct peer_link *origin_awaited_link(const struct node *n);

@@ -198,6 +198,12 @@ static bool lacks_promise(const struct node *n)
     return false;
 }
 
+bool proposer_has_voted(const struct node *n)
+{
+    const struct proposer *p = n->proposer;
+    return p->phase == PHASE_PROPOSE && p->has_own_vote && p->vote_append > 0 && n->commits.synced >= p->vote_append;
+}
+
 /* Rules (1) and (5). Votes count only while their link lasts, since that tells the peer's token. */
 static bool collect_votes(struct node *n)
 {

@@ -40,6 +40,8 @@ struct vote_id proposer_open(struct node *n);
 /* After the commands. Any writes are in the append that has just begun. */
 void proposer_propose(struct node *n, const struct writes *writes);
 enum proposal_outcome proposer_step(struct node *n);
+/* Whether the node has accepted the proposal of this round, and that vote is on disk. */
+bool proposer_has_voted(const struct node *n);
 void proposer_close(struct node *n);
 
 /* The time that the round needs beyond the usual, because it carries large writes. */

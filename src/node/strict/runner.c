@@ -9,6 +9,7 @@
 #include "node/forward_gate.h"
 #include "node/strict/electorate.h"
 #include "node/strict/proposer.h"
+#include "node/strict/vote_quorum.h"
 #include "node/strict/voter.h"
 
 #define MISSED_TURNS_MAX 3u
@@ -17,6 +18,7 @@
 struct runner {
     step_runner *run;
     void *context;
+    struct vote_id turn;      /* the latest that has run steps */
     uint64_t serves_until_ms; /* rule (1) */
     uint64_t offer_until_ms, offer_again_ms;
     bool wants_offer, has_queue; /* the latter may stay true for a step after the last queue has emptied */
@@ -138,11 +140,35 @@ static void report_results(struct node *n, struct peer_link *l)
     vote_link_expedite(n, l, replicas_version(n->replicas, n->own)->known);
 }
 
+static void send_early(struct node *n, struct peer_link *l, enum early_stage stage)
+{
+    struct buffer body = { 0 };
+    buffer_u8(&body, stage == EARLY_PROPOSED ? FORWARD_PROPOSED : FORWARD_VOTED);
+    buffer_u64(&body, n->runner->turn.electorate);
+    buffer_u64(&body, n->runner->turn.number);
+    if (stage == EARLY_PROPOSED) buffer_bytes(&body, buffer_view(&l->runner.results));
+    node_send_body(n, l, FRAME_FORWARD, &body);
+    l->runner.early = stage;
+}
+
+void runner_send_early(struct node *n)
+{
+    FOR_EACH_PEER (n, l) {
+        if (l->runner.results.len == 0 || l->votes.asked.number != n->runner->turn.number) continue;
+        if (l->runner.early == EARLY_NONE && l->options & OPTION_EARLY_RESULTS && vote_quorum_is_pair(n, l))
+            send_early(n, l, EARLY_PROPOSED);
+        if (l->runner.early != EARLY_PROPOSED || !proposer_has_voted(n)) continue;
+        send_early(n, l, EARLY_VOTED);
+        if (n->commits.proposed > 0) barrier_proposal_disclosed(n);
+    }
+}
+
 void runner_report(struct node *n, bool is_confirmed)
 {
     FOR_EACH_PEER (n, l) {
         if (l->runner.results.len > 0) (is_confirmed ? report_results : report_failure)(n, l);
         buffer_release(&l->runner.results);
+        l->runner.early = EARLY_NONE;
     }
 }
 
@@ -203,6 +229,7 @@ static bool is_permitted(const struct node *n, struct vote_id permit, struct vot
 void runner_run(struct node *n, struct vote_id turn)
 {
     if (!n->runner->has_queue) return;
+    n->runner->turn = turn;
     const bool may_run = keyspace_is_proposing(n->keyspace) && !n->commits.awaits_writers &&
                          !gate_is_closed(keyspace_merge_gate(n->keyspace));
     FOR_EACH_PEER (n, l) {

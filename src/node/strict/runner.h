@@ -9,7 +9,9 @@
  *  (3) The results are sent once the turn is chosen and published. If it fails, their outcome is unknown.
  *  (4) A turn never waits for an origin. One whose steps keep missing their turns is declined.
  *  (5) Once a step has been returned or its turn has failed, no follower runs whose pipeline had begun by then.
- *  (6) A step's marks are kept until its origin reports that it has ended. */
+ *  (6) A step's marks are kept until its origin reports that it has ended.
+ *  (7) An origin that is a quorum together with this node also gets its results with the proposal, and is told once
+ *      this node's vote is on disk. It may then reply (origin.h), whatever becomes of the turn here. */
 #ifndef QUIPU_NODE_STRICT_RUNNER_H
 #define QUIPU_NODE_STRICT_RUNNER_H
 
@@ -28,6 +30,8 @@ bool runner_is_offering(const struct node *n);
 bool runner_wants_turn(const struct node *n);
 /* At the start of the turn with this number, while no client uses the keyspace. */
 void runner_run(struct node *n, struct vote_id turn);
+/* Rule (7), while its vote is pending. */
+void runner_send_early(struct node *n);
 /* At its end. */
 void runner_report(struct node *n, bool is_confirmed);
 /* Returns the steps that wait for a turn. */

@@ -35,7 +35,7 @@ enum turn_stage {
     TURN_FLUSHING, /* instead of a proposal: its writes have yet to be published */
     TURN_VOTING,
     TURN_PUBLISHING,
-    TURN_ABANDONING, /* it has left the lock, and the node has yet to change its replica ID */
+    TURN_ABANDONING, /* the node has yet to change its replica ID. It has left the lock, but see rule (4) */
 };
 
 struct turns {
@@ -500,7 +500,10 @@ static bool end_vote(struct node *n)
     struct turns *t = n->turns;
     const bool is_late = is_overdue(n, TIMEOUT_VOTE);
     const enum proposal_outcome outcome = is_late ? PROPOSAL_REFUSED : proposer_step(n);
-    if (outcome == PROPOSAL_PENDING) return false;
+    if (outcome == PROPOSAL_PENDING) {
+        runner_send_early(n);
+        return false;
+    }
     if (outcome == PROPOSAL_CHOSEN && n->commits.proposed > 0) {
         commit_confirm_proposal(n);
         t->stage = TURN_PUBLISHING;
@@ -509,7 +512,7 @@ static bool end_vote(struct node *n)
     report_outcome(n, outcome == PROPOSAL_CHOSEN);
     if (is_late) t->late_vote_ms = n->now_ms;
     if (is_late) refuse_waiters(n); /* they have queued all this time, and would wait as long again */
-    (void)leave_lock(n);
+    if (!barrier_is_proposal_disclosed(n)) (void)leave_lock(n);
     if (n->commits.proposed > 0)
         abandon(n);
     else
@@ -527,6 +530,8 @@ void turns_conclude(struct node *n)
         (void)leave_lock(n);
     } else if (t->stage == TURN_ABANDONING && commits_finished(&n->commits) == n->commits.appended) {
         divergence_abandon_replica(n);
+        lock_expire(n);
+        if (barrier_is_proposal_disclosed(n)) (void)leave_lock(n);
         t->stage = TURN_IDLE;
     } else {
         return;
@@ -584,7 +589,8 @@ static const char *check(const struct node *n)
 {
     const struct turns *t = n->turns;
     const bool is_proposing = keyspace_is_proposing(n->keyspace);
-    const bool holds_lock = t->stage > TURN_LOCKING && t->stage != TURN_ABANDONING;
+    const bool holds_lock =
+        t->stage > TURN_LOCKING && (t->stage != TURN_ABANDONING || barrier_is_proposal_disclosed(n));
     if (n->commits.proposed > 0 && t->stage != TURN_VOTING && t->stage != TURN_PUBLISHING)
         return "turns.h (1): writes are proposed only during a vote";
     if (is_proposing && !atomic_load(&t->gate.is_closed)) return "turns.h (2): the gate is closed during a proposal";

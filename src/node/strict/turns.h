@@ -10,7 +10,9 @@
  *      written. Other keys may be read once its commands have ended.
  *  (3) If it is not chosen in time, the node undoes the commit, and continues under a new replica ID. It does so only
  *      a few times in a row, and refuses its clients otherwise.
- *  (4) The node holds the region lock from the start of a turn to its end, so that turns rarely compete.
+ *  (4) The node holds the region lock from the start of a turn to its end, so that turns rarely compete. If an
+ *      origin may have acknowledged the writes that it undoes, it holds the lock until it has its new ID. The next
+ *      holder then fetches them, as it does the writes of an unreachable member.
  *  (5) If the lock lacks a member, or the node may have missed a turn, a probe goes first. So a node that would lose
  *      the vote refuses its clients before their commands run.
  *  (6) A node probes even without clients if it has accepted a value and does not learn the outcome, or to change the

@@ -55,6 +55,21 @@ struct vote_count vote_quorum_reachable(const struct node *n, const struct confi
     return vote_quorum_count(n, c, true, is_responsive);
 }
 
+static bool is_nobody(const struct node *n, const struct peer_link *l)
+{
+    (void)n, (void)l;
+    return false;
+}
+
+bool vote_quorum_is_pair(const struct node *n, const struct peer_link *l)
+{
+    const struct configuration *c = electorate_voters(n);
+    if (!c) return false;
+    struct vote_count count = vote_quorum_count(n, c, true, is_nobody);
+    add(&count, vote_quorum_standing(n, c, l));
+    return vote_quorum_is_met(count);
+}
+
 bool vote_quorum_is_majority(struct vote_count count)
 {
     return 2 * count.intact + (count.no_history > 0) > count.voters;

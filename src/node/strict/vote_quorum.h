@@ -29,6 +29,8 @@ struct vote_count vote_quorum_count(const struct node *n, const struct configura
                                     peer_test *test);
 /* Counts this node, and the connected peers that the region lock has not found silent and whose disks have room. */
 struct vote_count vote_quorum_reachable(const struct node *n, const struct configuration *c);
+/* Whether this node and that peer alone are a quorum of the current voters. */
+bool vote_quorum_is_pair(const struct node *n, const struct peer_link *l);
 
 bool vote_quorum_is_majority(struct vote_count count); /* rules (1) and (2) */
 bool vote_quorum_is_met(struct vote_count count);

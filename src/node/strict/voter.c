@@ -139,6 +139,15 @@ void voter_step(struct node *n)
     }
 }
 
+/* A request keeps its number and its verdict once it is answered. */
+bool voter_has_accepted(const struct node *n, const struct peer_link *l, struct vote_id id)
+{
+    const struct vote_link *link = &l->votes;
+    if (id.electorate != electorate_id(n) || id.number != acceptor_state(n)->accepted) return false;
+    return link->request.id.number == id.number && link->verdict == VOTE_ACCEPT &&
+           n->commits.synced >= link->verdict_append;
+}
+
 bool voter_is_timed(const struct node *n)
 {
     return n->voter->is_timed;

@@ -25,6 +25,8 @@ uint64_t voter_highest(const struct node *n);
 struct vote_id voter_latest_proposal(const struct node *n);
 /* When it last gave its vote. */
 uint64_t voter_voted_ms(const struct node *n);
+/* Whether the acceptor's value is this proposal of that peer, and the vote for it is on disk. */
+bool voter_has_accepted(const struct node *n, const struct peer_link *l, struct vote_id id);
 /* Whether a link is so new that the node may have missed a request on it. */
 bool voter_may_have_missed_turn(const struct node *n);
 /* Gives the node's own request this number, and fills in what rule (2) needs. */
