@@ -23,7 +23,7 @@ root = include_directories('.', '..')
 xxhash = dependency('libxxhash')
 lz4 = dependency('liblz4')
 jansson = dependency('jansson')
-libuv = dependency('libuv')
+libuv = dependency('libuv', version: '>=1.44.2')
 gnutls = dependency('gnutls')
 hiredis = dependency('hiredis', include_type: 'system')
 libcsv = meson.get_compiler('c').find_library('csv', has_headers: 'csv.h') # it has no pkg-config file
