@@ -64,7 +64,7 @@ static struct bench *bench_new(uint8_t node)
     return b;
 }
 
-/* Commits the changed counters, as the node thread does. */
+/* Commits the changed counters, as the node loop does. */
 static void take_and_publish(struct bench *b)
 {
     struct block_writer w;

@@ -4,7 +4,7 @@
  *
  * node_step, the keyspace, the journal and recovery are the production code. Only their environment is simulated. Links
  * (network.c) are ordered and reliable while they last, and can be partitioned in either direction, slowed or broken;
- * frames.c also breaks those rules. The writer thread (machine.c) writes and syncs after delays. Disks (disk.c) lose
+ * frames.c also breaks those rules. The writer (machine.c) writes and syncs after delays. Disks (disk.c) lose
  * and tear unsynced writes. The oracles (oracle.h) check every step. */
 #ifndef QUIPU_SIM_SIM_H
 #define QUIPU_SIM_SIM_H

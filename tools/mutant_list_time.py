@@ -9,7 +9,7 @@ CLOCK = "src/keyspace/store/clock.c"
 TIME_MUTANTS = tuple(Mutant(*fields, scenario="SIM-14b") for fields in (
     ("time_follows_jump", "a jump is held back", KEEPER, "t->followed_ms >= CLOCK_JUMP_HOLD_MS",
      "t->followed_ms >= 1000"),
-    ("time_worker_follows_jump", "... also before the node thread has seen it", CLOCK,
+    ("time_worker_follows_jump", "... also before the node loop has seen it", CLOCK,
      "return has_jumped ?", "return has_jumped && wall_us == 0 ?"),
     ("time_never_follows", "... until it has lasted", KEEPER,
      "n->now_ms - t->followed_ms >= CLOCK_JUMP_HOLD_MS", "n->failed"),
@@ -71,7 +71,7 @@ TIME_MUTANTS += tuple(Mutant(*fields, scenario="SIM-14e") for fields in (
      "CLOCK_SPREAD_MS : precision_ms(n)", "CLOCK_SPREAD_MS : CLOCK_TOLERANCE_MS"),
     ("time_keeps_small_skew", "a clock that is under 2 s from the median is corrected too", KEEPER,
      "margin_ms = precision_ms(n) /", "margin_ms = CLOCK_TOLERANCE_MS /"),
-    ("time_worker_follows_step", "a small step does not move the time before the node thread has seen it", KEEPER,
+    ("time_worker_follows_step", "a small step does not move the time before the node loop has seen it", KEEPER,
      "? precision_ms(n) * 1000 : 0", "? CLOCK_TOLERANCE_MS * 1000 : 0"),
     ("time_follows_step_alone", "... nor while the node is cut off", KEEPER,
      "kept_ms = has_jumped ?", "kept_ms = has_jumped || !n->failed ?"),

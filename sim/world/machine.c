@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* machine: the environment of one node: its process, its disk and its writer thread. */
+/* machine: the environment of one node: its process, its disk and its writer. */
 #include "sim/world/world.h"
 
 #include "node/context.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cursor_answer: the origin's side of cursor.h. It runs on the node thread, so each answer takes bounded work. */
+/* cursor_answer: the origin's side of cursor.h. It runs on the node loop, so each answer takes bounded work. */
 #ifndef QUIPU_COMMAND_CURSOR_ANSWER_H
 #define QUIPU_COMMAND_CURSOR_ANSWER_H
 

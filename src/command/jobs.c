@@ -56,7 +56,7 @@ enum err command_finish_jobs(struct command_context *c)
 {
     const struct service *service = c->service;
     enum err err = ERR_OK;
-    for (uint32_t pauses = 0; c->jobs; spinlock_pause()) { /* the node thread needs the stripe's lock too */
+    for (uint32_t pauses = 0; c->jobs; spinlock_pause()) { /* the node loop needs the stripe's lock too */
         if (!awaits_commit(c)) {
             pauses = 0;
         } else if (service->ops->commit && pauses < COMMIT_PAUSES_MAX) {

@@ -6,7 +6,7 @@
  * increments. From these, any node can tell which increments are in its own history of the replica, and which were
  * reassigned.
  *  (1) A list has the same content on every node, whatever history that node holds. Reassignment does not rewrite it.
- *  (2) Its local meaning (`resolved`) depends on the histories. The node thread resolves it, under the stripe's lock,
+ *  (2) Its local meaning (`resolved`) depends on the histories. The node loop resolves it, under the stripe's lock,
  *      when a counter gets an entry and when a replica is reassigned. That changes no value.
  *  (3) The provenance of a finalized incarnation is dropped, since it can no longer be reassigned.
  *  (4) A list has no baseline for the replica whose entry contains it. It would clear nothing there, and a block cannot

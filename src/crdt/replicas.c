@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* IDs are stored in chunks that never move, so other threads can read one while the node thread adds more. A reader
- * gets an index only after its ID was written, and a release store of `count` follows each ID. Only the node thread
+/* IDs are stored in chunks that never move, so other threads can read one while the node loop adds more. A reader
+ * gets an index only after its ID was written, and a release store of `count` follows each ID. Only the node loop
  * uses the hash table and the version vector. */
 #include "crdt/replicas.h"
 
@@ -33,7 +33,7 @@ struct replicas {
     uint32_t table_slots;
 };
 
-/* As replicas_count, for the node thread, which needs no ordering because only it adds IDs. */
+/* As replicas_count, for the node loop, which needs no ordering because only it adds IDs. */
 static uint32_t count_relaxed(const struct replicas *r)
 {
     return atomic_load_explicit(&r->count, memory_order_relaxed);

@@ -7,7 +7,7 @@
  *
  * Each ID has a small index that is fixed while the process runs. Index 0 is unused, so that a zeroed field means no
  * replica. IDs are only appended, so any thread may call replicas_id, replicas_count and replicas_former_to for an
- * index that it was given. Everything else belongs to the node thread.
+ * index that it was given. Everything else belongs to the node loop.
  *
  *  (1) known: every live entry of the replica up to this seq is in the keyspace, at that seq or a later one. An entry
  *      is not live once its owner has superseded it. So if seqs 5 and 9 changed the same counter, a node can know 7 and

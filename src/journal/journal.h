@@ -19,7 +19,7 @@
  *  (8) A record that the caller calls continued is never the last of its write. If a torn tail follows it, it is part
  *      of that tail, so a run of such records is recovered whole or not at all.
  *
- * One thread at a time, usually the writer thread, except where noted. It uses no clock, and files only via
+ * One thread at a time, usually for the writer, except where noted. It uses no clock, and files only via
  * storage.h. */
 #ifndef QUIPU_JOURNAL_JOURNAL_H
 #define QUIPU_JOURNAL_JOURNAL_H
@@ -91,8 +91,8 @@ MUST_USE enum err journal_write(struct journal *j);
 bool journal_fits(const struct journal *j);
 /* Whether the active segment has less than 1/32 of its space left, and the next one is ready. */
 bool journal_is_nearly_used(const struct journal *j);
-/* Makes all earlier writes durable. To sync on another thread, call journal_sync_begin on the writer thread, sync the
- * returned file elsewhere, then call journal_sync_end on the writer thread. At most one such sync runs at a time.
+/* Makes all earlier writes durable. To sync on another thread, call journal_sync_begin as the journal's owner, sync the
+ * returned file elsewhere, then call journal_sync_end as its owner. At most one such sync runs at a time.
  * Meanwhile journal_write continues, and a rotation does not wait for it. */
 MUST_USE enum err journal_sync(struct journal *j);
 struct journal_sync {

@@ -2,7 +2,7 @@
 /* feed: a ring of the last FEED_RECORDS changes, for notifications.
  *
  * Local writes do not touch it. A change is recorded when its commit is published (once per counter and commit), when a
- * peer's block is merged, and when a key expires, by the node thread or by the reader that finds it expired. So an
+ * peer's block is merged, and when a key expires, by the node loop or by the reader that finds it expired. So an
  * increment costs the same with or without subscribers, and a hot counter does not fill the ring. A restart cannot undo
  * a change that is reported after keyspace_unsynced_commit.
  *  (1) Changes are numbered from 1, starting at feed_start. Nothing is recorded before.

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* keyspace: all counters of this node, in stripes that the workers and the node thread share.
+/* keyspace: all counters of this node, in stripes that the workers and the node loop share.
  *
  * A counter's own entry has a durable version and pending changes. Workers make the changes and put the counter on its
- * stripe's dirty list. The node thread takes the lists for a commit, which assigns sequence numbers, and publishes the
+ * stripe's dirty list. The node loop takes the lists for a commit, which assigns sequence numbers, and publishes the
  * new versions once the commit is durable, or earlier if the region lock waits for it. The keyspace calls the
  * published version the durable one. Invariants:
  *  (1) Only the durable version is replicated. A seq is assigned only to a version that is in a commit's block.
@@ -13,7 +13,7 @@
  *  (5) Several commits may be in flight; they are published in order.
  *  (6) One commit takes all that is written under one hold of a stripe's lock, or inside the commit gate (section.h).
  * A counter keeps its location, so a cell reference is valid while the counter is stored. Any thread may call these
- * functions; those for the node thread are in replica.h. */
+ * functions; those for the node loop are in replica.h. */
 #ifndef QUIPU_KEYSPACE_KEYSPACE_H
 #define QUIPU_KEYSPACE_KEYSPACE_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* proposal: a commit that the node may still abort, because it takes effect only if other nodes accept it. Only the
- * holder of the node lock may call these.
+ * node loop may call these.
  *
  *   begin --> clients write --> keyspace_take --+--> keyspace_publish ------------------+--> end
  *                                               +--> keyspace_abort --> new replica ID -+

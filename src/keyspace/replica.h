@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replica: the node thread's interface to the keyspace: commits, merges and reassignment. Only the holder of the node
- * lock may call it. keyspace.h has the invariants. */
+/* replica: the node loop's interface to the keyspace: commits, merges and reassignment. Only that loop may call it.
+ * keyspace.h has the invariants. */
 #ifndef QUIPU_KEYSPACE_REPLICA_H
 #define QUIPU_KEYSPACE_REPLICA_H
 

@@ -260,7 +260,7 @@ enum err tcp_link_dial(struct tcp_link *k, const char *address)
     (void)snprintf(port, sizeof port, "%u", endpoint.port);
     struct addrinfo hints = { .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM };
     k->lookup.data = k;
-    /* A numeric address needs no resolver, and must not queue behind stalled lookups in the pool. */
+    /* A numeric address needs no resolver, and must not queue behind stalled lookups in libuv's pool. */
     struct addrinfo numeric = hints, *addresses = NULL;
     numeric.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV;
     if (getaddrinfo(endpoint.host, port, &numeric, &addresses) == 0) {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* view: an immutable snapshot of what a node knows of its cluster. The node thread builds it, and workers answer from
+/* view: an immutable snapshot of what a node knows of its cluster. The node loop builds it, and workers answer from
  * it. It is reference-counted, and any thread may use it. */
 #ifndef QUIPU_NODE_VIEW_H
 #define QUIPU_NODE_VIEW_H

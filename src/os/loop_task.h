@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* loop_task: a libuv event loop as a task of the pool (task_pool.h). "On the loop" means in a run of that task, whichever
- * thread it is on. A run calls `on_wake` if the loop was woken, then does one iteration if there is input or a timer is
- * due, and ends with `on_idle`. */
+/* loop_task: a libuv event loop as a task of the pool (task_pool.h). "On the loop" means in a run of that task,
+ * whichever thread it is on. A run calls `on_wake` if the loop was woken, then does one iteration if there is input or
+ * a timer is due, and ends with `on_idle`. */
 #ifndef QUIPU_OS_LOOP_TASK_H
 #define QUIPU_OS_LOOP_TASK_H
 

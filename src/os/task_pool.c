@@ -44,8 +44,8 @@ struct task_pool {
 struct pool_thread {
     struct task_pool *pool; /* NULL outside the pool */
     bool defers;
-    bool has_deferred;      /* tasks may be ready, or the timer may be wrong, and no other thread knows */
-    uint64_t deferred_us;   /* since when */
+    bool has_deferred;    /* tasks may be ready, or the timer may be wrong, and no other thread knows */
+    uint64_t deferred_us; /* since when */
 };
 
 static _Thread_local struct pool_thread self;

@@ -60,7 +60,7 @@ void incremental_continue(struct resp_session *s, incremental_slice *slice)
         incremental_begin(s, slice);
         return;
     }
-    while (!slice(s)) spinlock_pause(); /* the node thread needs the stripe's lock too */
+    while (!slice(s)) spinlock_pause(); /* the node loop needs the stripe's lock too */
     incremental_release(s);
 }
 

@@ -615,7 +615,7 @@ void node_loop_report_pods(struct node_loop *nl, uint64_t count)
 }
 
 enum err node_loop_admin_request(struct node_loop *nl, enum admin_request_kind kind, struct bytes name,
-                                   struct node_request *request)
+                                 struct node_request *request)
 {
     /* A name that is too long or contains a NUL cannot be a member's. */
     const bool is_name = name.len > 0 && name.len < ADDRESS_BYTES_MAX && !memchr(name.ptr, '\0', name.len);

@@ -56,10 +56,9 @@ struct node_request {
 };
 /* The name need not be a member's. */
 MUST_USE enum err node_loop_admin_request(struct node_loop *nl, enum admin_request_kind kind, struct bytes name,
-                                            struct node_request *request);
+                                          struct node_request *request);
 /* Waits for peers to acknowledge writes. A second call from the same thread, with NULL for `wanted`, ends the wait. */
-MUST_USE enum err node_loop_ack(struct node_loop *nl, const struct ack_wanted *wanted,
-                                  struct node_request *request);
+MUST_USE enum err node_loop_ack(struct node_loop *nl, const struct ack_wanted *wanted, struct node_request *request);
 /* As node_report_pods. */
 void node_loop_report_pods(struct node_loop *nl, uint64_t count);
 enum shutdown_step {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* provenance: records and resolves the provenance of a counter's baselines (baselines.h). Private to the node thread's
+/* provenance: records and resolves the provenance of a counter's baselines (baselines.h). Private to the node loop's
  * side of the keyspace; call under the stripe's lock. */
 #ifndef QUIPU_KEYSPACE_MERGE_PROVENANCE_H
 #define QUIPU_KEYSPACE_MERGE_PROVENANCE_H

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Creating the keyspace, and the operations that any thread may call. replica.h has those of the node thread, and
+/* Creating the keyspace, and the operations that any thread may call. replica.h has those of the node loop, and
  * stripe.h the layout. */
 #include "keyspace/replica.h"
 

@@ -24,7 +24,7 @@ void keyspace_set_clock(struct keyspace *k, uint64_t now_us)
     atomic_store(&k->clock_us, now_us);
 }
 
-/* The correction is read after the clock, so that an outdated one cannot undo the node thread's step back. */
+/* The correction is read after the clock, so that an outdated one cannot undo the node loop's step back. */
 void keyspace_tick_clock(struct keyspace *k, uint64_t wall_us, uint64_t monotonic_us)
 {
     uint64_t current_us = atomic_load(&k->clock_us), now_us;

@@ -5,7 +5,7 @@
  *  (1) A bucket is packed soon after its period has ended, if it exists and nothing else refers to its cell: no
  *      pending write, before-image, GC queue or deferred repair.
  *  (2) Any change of a packed bucket first unpacks it, and only it.
- *  (3) Only the node thread packs, and never while it has a key open.
+ *  (3) Only the node loop packs, and never while it has a key open.
  *  (4) Packing keeps up with the creation of cells, so a start, an initial sync or a backfill leaves at most about two
  *      loose buckets for each run. keyspace_pack (replica.h) packs those later.
  *  (5) A deleted bucket keeps its cell until GC frees it, and takes several times the memory of a packed one. So

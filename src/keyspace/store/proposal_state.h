@@ -10,7 +10,7 @@
 struct proposal_state {
     _Atomic(uint64_t) commit;  /* 0 once its outcome is known */
     _Atomic(uint64_t) expired; /* keys that it has changed, and that have expired since */
-    /* Only for the node thread. */
+    /* Only for the node loop. */
     bool is_open;
     uint64_t began_us;
     struct deferred_repair *repairs; /* merge/repairs.h */

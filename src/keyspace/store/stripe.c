@@ -450,7 +450,7 @@ enum err keyspace_writes_refused(const struct keyspace *k)
     return (enum err)atomic_load_explicit(&k->refused, memory_order_relaxed);
 }
 
-/* A writer increments the count and then checks for refusal; the node thread refuses writes and then reads the count.
+/* A writer increments the count and then checks for refusal; the node loop refuses writes and then reads the count.
  * With the fences, at least one of them sees the other. */
 
 void keyspace_begin_work(struct keyspace *k)

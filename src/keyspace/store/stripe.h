@@ -81,11 +81,11 @@ struct keyspace {
     uint32_t gc_stripe;                  /* where keyspace_collect continues */
     atomic_bool has_garbage;             /* some GC queue may not be empty */
     atomic_uint growth_hint;    /* a stripe's expected final size, in sixteenths of its current one; 0: unknown */
-    bool has_provenance;        /* some baseline may have provenance; only for the node thread */
+    bool has_provenance;        /* some baseline may have provenance; only for the node loop */
     bool keeps_provenance;      /* the same, since the latest provenance_pass began */
-    bool has_ignored_baselines; /* see keyspace_ignores_baselines; only for the node thread */
+    bool has_ignored_baselines; /* see keyspace_ignores_baselines; only for the node loop */
     uint64_t finalizing;        /* see keyspace_expect_finalization; likewise */
-    bool has_recovered;         /* only for the node thread */
+    bool has_recovered;         /* only for the node loop */
     uint64_t recovered_ms;      /* see keyspace_recovered_ms; likewise */
     struct memory_usage *usage; /* memory_usage.h */
     struct feed *feed;          /* feed.h */

@@ -15,7 +15,7 @@
 
 struct unsynced_keys {
     _Atomic(uint64_t) commit; /* the highest of all slots, or 0 once that is synced */
-    uint64_t expected;        /* see keyspace_expect_unsynced; only for the node thread */
+    uint64_t expected;        /* see keyspace_expect_unsynced; only for the node loop */
     _Atomic(uint64_t) slots[1u << UNSYNCED_SLOT_BITS];
 };
 
@@ -26,7 +26,7 @@ static inline uint32_t unsynced_slot(uint64_t hash)
     return (uint32_t)(hash >> (64 - UNSYNCED_SLOT_BITS));
 }
 
-/* For the node thread, before it unlocks the stripe in which it has published or merged an entry with this hash. */
+/* For the node loop, before it unlocks the stripe in which it has published or merged an entry with this hash. */
 static inline void unsynced_keys_add(struct unsynced_keys *keys, uint64_t hash)
 {
     _Atomic(uint64_t) *slot = &keys->slots[unsynced_slot(hash)];

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* failover: follows changes of the primary for Sentinel clients. The node thread reports each view; subscribed sessions
+/* failover: follows changes of the primary for Sentinel clients. The node loop reports each view; subscribed sessions
  * are woken on their workers and publish +odown and +switch-master. node-redis listens only for the first. */
 #ifndef QUIPU_RESP_TOPOLOGY_FAILOVER_H
 #define QUIPU_RESP_TOPOLOGY_FAILOVER_H

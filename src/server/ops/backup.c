@@ -22,7 +22,7 @@ struct backup {
     bool is_working, is_over;
 };
 
-/* In the pool */
+/* In libuv's pool */
 
 static enum err open_archive(struct backup *b)
 {

@@ -85,7 +85,7 @@ static void queue_remove(struct login *login)
     login->queue = NULL;
 }
 
-/* In the pool */
+/* In libuv's pool */
 
 /* NULL: the queues are empty and this thread has retired. Both happen under one lock, so no new login is stranded. */
 static struct login *take_next(struct logins *all, bool *ret_is_new)

@@ -37,7 +37,7 @@ static void visit_counter(void *context, const struct visit *visit)
     v->result.counters++;
 }
 
-/* In the pool. */
+/* In libuv's pool. */
 static void walk_slice(uv_work_t *work)
 {
     struct verifier *v = work->data;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Workers increment while a node thread commits, merges and walks. Afterwards every total must be exact, and each
+/* Workers increment while a node loop commits, merges and walks. Afterwards every total must be exact, and each
  * increment must be in the commit whose number it was given or in the previous one. Run it under ThreadSanitizer
  * too. */
 #include "test/unit/keyspace/keyspace_fixture.h"
@@ -112,7 +112,7 @@ static void *worker_run(void *context)
     return NULL;
 }
 
-/* The node thread's role, run on the test's thread */
+/* The node loop's role, run on the test's thread */
 
 static void world_take(struct world *w, struct commit *c)
 {
@@ -225,7 +225,7 @@ static void check_totals(struct world *w, const struct worker *workers)
     assert_int_equal(keyspace_count(w->f.keyspace), SHARED + WORKERS + created);
 }
 
-static void test_workers_add_while_the_node_thread_commits(void **state)
+static void test_workers_add_while_the_node_loop_commits(void **state)
 {
     (void)state;
     struct world w = { 0 };
@@ -371,7 +371,7 @@ static void test_a_capped_keyspace_is_full_for_all_threads(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_workers_add_while_the_node_thread_commits),
+        cmocka_unit_test(test_workers_add_while_the_node_loop_commits),
         cmocka_unit_test(test_a_change_reads_the_clock_once),
         cmocka_unit_test(test_refusing_writes_waits_for_a_write_in_progress),
         cmocka_unit_test(test_a_capped_keyspace_is_full_for_all_threads),

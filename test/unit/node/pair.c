@@ -79,7 +79,7 @@ void pair_kill(struct pair *p, uint32_t which)
     n->incarnation++;
 }
 
-/* --- The writer thread --- */
+/* --- The writer --- */
 
 static enum err pair_append(struct pair *p, uint32_t which, const struct action *a)
 {

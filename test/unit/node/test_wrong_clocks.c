@@ -368,7 +368,7 @@ static void test_stale_heartbeats_are_ignored_after_a_suspend(void **state)
     sim_free(s);
 }
 
-/* A process is paused for three minutes (docker pause), and serves a client before the node thread wakes. */
+/* A process is paused for three minutes (docker pause), and serves a client before the node loop wakes. */
 static void test_increment_right_after_a_pause_uses_the_current_time(void **state)
 {
     (void)state;

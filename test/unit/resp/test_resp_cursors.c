@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Cursors, and a session that gets those of another node. The test plays the node thread. */
+/* Cursors, and a session that gets those of another node. The test plays the node loop. */
 #include "test/unit/testing.h"
 
 #include "command/admission.h"
