@@ -303,8 +303,8 @@ static void add_customer(struct bench **nodes, uint32_t count, uint32_t customer
 static void paid_requests(uint32_t nodes_count, uint32_t count)
 {
     struct bench *nodes[NODES_MAX];
-    for (uint8_t i = 0; i < nodes_count; i++) {
-        nodes[i] = bench_new(i);
+    for (uint32_t i = 0; i < nodes_count; i++) {
+        nodes[i] = bench_new((uint8_t)i);
         struct keyspace *k = nodes[i]->keyspace;
         keyspace_receipts(k)->own_writer = nodes[i]->own;
         keyspace_receipts(k)->own_incarnation_id = i + 1u;
